@@ -180,6 +180,8 @@ fn undo(release: Release, is_static: bool) {
         "{lines}"
     );
     scene.assert_observer_starts_at(&start);
+    let of_runbook = scene.kraftd(&["history", "--topic=payments", "--type=topic", "--undo"]);
+    assert!(of_runbook.contains("\nkafka-topics.sh "), "{of_runbook}");
     let script = scene.kraftd(&["history", "--undo", &format!("--since={}", first + 1)]);
     println!("{}{script}", scene.kraftd(&["history"]));
     scene.execute(&script);

@@ -83,7 +83,7 @@ raft/recovery/ image/gap.rs cli/recover/ | the gaps after a loss
 raft/own_view.rs wire/raft/own_view.rs | the clock in the answer to a survey
 net/oauth/ net/tls/ server/login.rs server/peer/login.rs runtime/security.rs | validity periods
 controller/security/tokens/ | validity periods of delegation tokens
-observe/past.rs cli/history.rs cli/status.rs cli/access.rs | the age of records
+observe/past.rs cli/history.rs cli/status.rs cli/access.rs cli/remote.rs | the age of records
 cli/logging.rs cli/quorum/mod.rs cli/storage_tool/ | timestamps in the output
 ";
 

@@ -139,13 +139,64 @@ pub fn describe(acl: &Acl) -> String {
 /// The decisions for the best and for the worst address of the client.
 type Range<'a> = [Reason<'a>; 2];
 
+/// Kafka compares the host of an entry only with the client's address.
+fn is_host_name(acl: &Acl) -> bool {
+    acl.host != WILDCARD && !acl.host.contains([':', '/']) && acl.host.parse::<IpAddr>().is_err()
+}
+
+/// Why an entry that looks as if it matched the resource `name` does not.
+fn mistake(acl: &Acl, name: &str) -> Option<&'static str> {
+    if acl.is_about(name) {
+        return is_host_name(acl).then_some("its host is no IP address");
+    }
+    let (start, _) = acl.resource_name.split_once('*')?;
+    let why = "* is no pattern, except as a whole literal name";
+    name.starts_with(start.trim_end_matches('.')).then_some(why)
+}
+
 fn outcome([best, worst]: Range<'_>) -> Option<bool> {
     (best.allows() == worst.allows()).then_some(best.allows())
 }
 
 impl Question<'_> {
+    /// The answer for the request. CreateTopics and DeleteTopics first ask for their operation on
+    /// the cluster, and then ignore the ACLs of the topic.
     #[must_use]
     pub fn answer(&self, evidence: Evidence<'_>) -> Answer {
+        let mut own = self.of_resource(evidence);
+        let (Operation::Create | Operation::Delete, Resource::Topic(_)) =
+            (self.operation, self.resource)
+        else {
+            return own;
+        };
+        let of_cluster = Self {
+            resource: Resource::Cluster,
+            ..self.clone()
+        };
+        let mut wider = of_cluster.of_resource(evidence);
+        let operation = operation_name(self.operation.code());
+        let rule = format!("{operation} on the cluster permits it for every topic.");
+        if wider.allowed == Some(false) || wider.reason == own.reason && wider.notes == own.notes {
+            return own;
+        }
+        if own.allowed != Some(true) && (wider.allowed.is_some() || own.allowed.is_some()) {
+            let notes = [
+                rule,
+                format!("By the ACLs of the topic alone: {}", own.reason),
+            ];
+            wider.notes.splice(..0, notes);
+            return wider;
+        }
+        own.notes.extend(
+            self.principal
+                .is_none()
+                .then(|| format!("{rule} --cluster lists who has it.")),
+        );
+        own
+    }
+
+    /// The decision of the authorizer on one resource.
+    fn of_resource(&self, evidence: Evidence<'_>) -> Answer {
         let (kind, name) = self.resource.parts();
         let entries: Vec<&Acl> = evidence.acls.about(kind, name).collect();
         let rules = AuthorizerRules {
@@ -194,6 +245,7 @@ impl Question<'_> {
                 self.operation,
                 |acl| match &host {
                     Some(host) => host.is_in(acl),
+                    None if is_host_name(acl) => false,
                     None => acl.host == WILDCARD || (acl.permission_type == ALLOW) == is_best,
                 },
             )
@@ -234,7 +286,10 @@ impl Question<'_> {
             _ => format!("Denied: no ACL of the resource allows {operation} to {who}."),
         };
         let host = self.host.map(Host::new);
-        for acl in entries.iter().filter(|it| is_for(it, principal)) {
+        for acl in entries
+            .iter()
+            .filter(|it| is_for(it, principal) && !is_host_name(it))
+        {
             let applies =
                 is_to(acl, self.operation) && host.as_ref().is_none_or(|it| it.is_in(acl));
             let allows = acl.permission_type == ALLOW;
@@ -246,12 +301,17 @@ impl Question<'_> {
             };
             answer.notes.push(format!("{words}: {}.", cite(acl)));
         }
-        if let (Operation::Create, Resource::Topic(_), Some(false)) =
-            (self.operation, self.resource, answer.allowed)
-        {
-            answer
-                .notes
-                .push("CREATE on the cluster also permits a new topic (--cluster).".to_owned());
+        let (kind, name) = self.resource.parts();
+        let all = evidence
+            .acls
+            .by_id()
+            .values()
+            .filter(|_| answer.allowed == Some(false));
+        let own = all.filter(|it| it.resource_type == kind && it.permission_type == ALLOW);
+        for acl in own.filter(|it| is_for(it, principal) && is_to(it, self.operation)) {
+            let note =
+                mistake(acl, name).map(|why| format!("Never matches, as {why}: {}.", cite(acl)));
+            answer.notes.extend(note);
         }
         answer
     }
@@ -357,12 +417,52 @@ mod tests {
     }
 
     fn answer(question: &Question<'_>, image: &Image) -> Answer {
-        question.answer(Evidence {
+        question.of_resource(evidence(image))
+    }
+
+    fn evidence(image: &Image) -> Evidence<'_> {
+        Evidence {
             acls: image.acls(),
             added: &|id| (id.as_u128() == 2).then_some(Timestamp(61_000)),
             now: Timestamp(99_000),
             doubt: None,
-        })
+        }
+    }
+
+    #[test]
+    fn cluster_permits_a_deletion_and_useless_entries_are_named() {
+        let mut image = Image::empty();
+        for row in [
+            "4 kafka-cluster 3 User:root * 2 3",
+            "2 orders.eu 3 User:* * 6 2",
+            "2 * 4 User:a * 3 3",
+            "2 orders.* 3 User:a * 3 3",
+            "2 other.* 3 User:a * 3 3",
+            "2 orders.eu 3 User:a app.example 3 3",
+        ] {
+            add(&mut image, &Vec::from_iter(row.split(' ')));
+        }
+        let request = |who: &str, operation| {
+            let question = Question {
+                principal: parse_principal(who).ok(),
+                operation,
+                resource: Resource::Topic("orders.eu"),
+                host: None,
+                super_users: Some(BTreeSet::new()),
+                allows_without_acl: Some(false),
+            };
+            question.answer(evidence(&image))
+        };
+        let allowed = ["User:root", "User:a", ""].map(|it| request(it, Operation::Delete).allowed);
+        assert_eq!(allowed, [Some(true), Some(false), Some(true)]);
+        let denied = request("User:a", Operation::Read);
+        assert_eq!((denied.allowed, denied.notes.len()), (Some(false), 3));
+        assert!(
+            denied
+                .notes
+                .iter()
+                .all(|it| it.starts_with("Never matches"))
+        );
     }
 
     /// Also without the address, and in the list of who may.
@@ -446,7 +546,7 @@ mod tests {
         add(&mut image, &["2", "billing.", "4", "User:*", "*", "3", "2"]);
         let one = answer(&reading("User:shop"), &image);
         let reason = "Denied by: User:* DENY READ on topics with the prefix \"billing.\" \
-                      (added 00:01:01 UTC).";
+                  (added 00:01:01 UTC).";
         assert_eq!(one.reason, reason);
         assert_eq!(
             one.notes,

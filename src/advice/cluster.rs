@@ -1,23 +1,26 @@
-//! Advice on the nodes: racks, balance, flapping, voters and upgrades.
+//! Advice on the nodes: racks, balance, flapping, voters and recent events.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::counts::Load;
 use super::finding::Finding;
 use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
+use super::survey::Scope;
 use super::timeline::Since;
-use crate::image::{Broker, ConfigResource, FeatureRange};
+use crate::image::{Broker, ConfigResource, ZkMigration};
 use crate::keys::SHUTDOWN_GUARD;
-use crate::types::features::{METADATA_VERSION, MetadataVersion};
-use crate::types::format::{age_ms, count, examples, form, number};
-use crate::types::{NodeId, PartitionId};
+use crate::types::PartitionId;
+use crate::types::format::{age_ms, clock, count, form, number};
 
 /// A broker may differ from the mean of its rack by this share, and always by one.
 const SKEW_PERCENT: usize = 10;
 /// So many exits from the ISR within this time are flapping.
 const FLAPS_MIN: usize = 3;
 const FLAPS_MS: u64 = 3_600_000;
+/// For how long an unclean election is reported.
+const UNCLEAN_MS: u64 = 24 * 3_600_000;
 
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let replicas = (
@@ -37,9 +40,12 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         not_preferred(subject),
         few_voters(subject),
         guard_off(subject),
+        cordoned(subject),
+        migration(subject),
+        unclean_elections(subject),
     ];
     let found = found.into_iter().flatten().chain(flapping(subject));
-    found.chain(upgrades(subject)).collect()
+    found.chain(super::upgrades::findings(subject)).collect()
 }
 
 fn missing_racks(subject: &Subject<'_>) -> Option<Finding> {
@@ -137,6 +143,55 @@ fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
+fn cordoned(subject: &Subject<'_>) -> Option<Finding> {
+    let all = subject.image().brokers().values();
+    let brokers = Vec::from_iter(all.filter(|it| !it.has_uncordoned_dir()).map(|it| it.id.0));
+    let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
+    let text = format!("{who} only cordoned log directories, which get no new replicas.");
+    let advice = "Unless the directories are about to leave, remove cordoned.log.dirs.";
+    Some(Finding {
+        brokers,
+        ..Finding::advice("broker-cordoned", text, advice)
+    })
+}
+
+fn migration(subject: &Subject<'_>) -> Option<Finding> {
+    let state = match subject.image().zk_migration() {
+        ZkMigration::Done => return None,
+        ZkMigration::Waiting => "waits for the brokers (PRE_MIGRATION)",
+        ZkMigration::Running => "is not finalized (MIGRATION)",
+    };
+    let text = format!("The migration from ZooKeeper {state}.");
+    let advice = "Finish it with Java controllers of Kafka 3.9.";
+    Some(Finding::advice("migration-unfinished", text, advice))
+}
+
+/// The partitions work again, so nothing else shows the loss.
+fn unclean_elections(subject: &Subject<'_>) -> Option<Finding> {
+    let all = subject.timeline.unclean.iter();
+    let recent = all.filter(|(_, it)| age_ms(it.0, subject.as_of) < UNCLEAN_MS);
+    let named = recent.filter_map(|(id, it)| Some((subject.image().topic_by_id(*id)?, it)));
+    let named =
+        named.filter(|it| !matches!(subject.scope, Scope::Topic(only) if only != it.0.name()));
+    let mut found = Vec::from_iter(named);
+    found.sort_unstable_by_key(|(topic, it)| (Reverse(it.0), topic.name()));
+    let &(topic, &(time, index)) = found.first()?;
+    let text = format!(
+        "{} had an unclean election, which can lose acknowledged messages; the last was that of \
+         {}-{index} at {}.",
+        count(found.len(), "topic"),
+        topic.name(),
+        clock(time, subject.now)
+    );
+    let advice = "`kraftd history --topic` lists the elections. Tell the owners of the topics.";
+    let topics = found.iter().take(subject.listed_max());
+    Some(Finding {
+        since: Some(Since::exactly(time)),
+        topics: topics.map(|it| it.0.shared_name()).collect(),
+        ..Finding::advice("recent-unclean-election", text, advice)
+    })
+}
+
 /// If several followers flap only on partitions of one leader, that leader is the cause.
 fn flapping(subject: &Subject<'_>) -> Vec<Finding> {
     let (image, mut leaders, mut followers) = (subject.image(), BTreeSet::new(), Vec::new());
@@ -172,79 +227,4 @@ fn flapping(subject: &Subject<'_>) -> Vec<Finding> {
         }
     });
     findings.collect()
-}
-
-fn level_name(level: i16) -> String {
-    let known = MetadataVersion::from_level(level);
-    known.map_or_else(|| format!("level {level}"), |it| it.name().to_owned())
-}
-
-/// As in the controller, every registered node counts, also one that does not run.
-fn upgrades(subject: &Subject<'_>) -> Vec<Finding> {
-    let image = subject.image();
-    let highest = |features: &BTreeMap<String, FeatureRange>| {
-        features.get(METADATA_VERSION).map_or(0, |(_, max)| *max)
-    };
-    let brokers = image.brokers().values();
-    let brokers = brokers.map(|it| ("broker", it.id, highest(&it.features)));
-    let controllers = image.controllers().values();
-    let controllers = controllers.map(|it| ("controller", it.id, highest(&it.features)));
-    let nodes: Vec<(&str, NodeId, i16)> = brokers.chain(controllers).collect();
-    let levels = nodes.iter().map(|it| it.2);
-    let (Some(used), Some(common), Some(newest)) = (
-        image.features().metadata_version(),
-        levels.clone().min(),
-        levels.max(),
-    ) else {
-        return Vec::new();
-    };
-    let mut found = Vec::new();
-    let (name, uses) = (level_name(common), used.name());
-    let mut voters = subject.quorum.voter_ids();
-    let are_known =
-        used.controller_registration() && voters.all(|id| image.controllers().contains_key(&id));
-    if common > used.level() {
-        let (check, who, advice) = match are_known {
-            true => (
-                "upgrade-available",
-                "nodes",
-                "An upgrade can rarely be undone.",
-            ),
-            false => (
-                "upgrade-unknown",
-                "registered nodes",
-                "Not every controller is registered: check their releases first. An upgrade can \
-                 rarely be undone.",
-            ),
-        };
-        let text = format!(
-            "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
-            BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
-        );
-        found.push(match image.brokers().values().all(|it| it.is_active()) {
-            true => Finding {
-                remedies: vec![Action::UpgradeMetadata(common).into()],
-                ..Finding::advice(check, text, advice)
-            },
-            false => Finding::advice(check, text, "Wait until all brokers run."),
-        });
-    }
-    if newest > common.max(used.level()) {
-        let older = nodes.iter().filter(|it| it.2 < newest);
-        let names = older.clone();
-        let names = names.map(|(role, id, level)| format!("{role} {id} ({})", level_name(*level)));
-        let names = Vec::from_iter(names);
-        let text = format!(
-            "The upgrade of {METADATA_VERSION} from {uses} to {} is blocked by {}.",
-            level_name(newest),
-            examples(&names, names.len())
-        );
-        let advice = "Upgrade these nodes, or unregister those that were retired.";
-        let brokers = older.filter(|it| it.0 == "broker").map(|it| it.1.0);
-        found.push(Finding {
-            brokers: brokers.collect(),
-            ..Finding::advice("upgrade-blocked", text, advice)
-        });
-    }
-    found
 }

@@ -7,6 +7,7 @@ use super::survey::PartitionName;
 use super::timeline::{BrokerEvent, Since};
 use crate::controller::partitions::partition_change::{Change, Election, Rules};
 use crate::controller::partitions::replica::ReplicaPhase;
+use crate::controller::partitions::stop::allows_unclean;
 use crate::image::{BrokerPhase, FoundPartition, Partition};
 use crate::records::Record;
 
@@ -45,9 +46,27 @@ pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Expla
     let event = after.as_ref().map(|it| format!(", after {it}"));
     let clause = Since::clause(since, subject.now);
     let rules = Rules::of(subject.image());
-    let line = |id: &i32| (*id, replica_line(rules, found, *id));
+    let line = |id: &i32| match would_erase(subject, partition, *id) {
+        true => (
+            *id,
+            format!("Broker {id} is starting without the directory of this replica."),
+        ),
+        false => (*id, replica_line(rules, found, *id)),
+    };
+    let is_pending = partition.leader() < 0 && allows_unclean(subject.image())(topic.config());
+    let runs = |id| rules.may_lead(partition, id);
+    let pending = is_pending.then(|| elected(rules, found, &runs, Election::Unclean));
+    let pending = pending.flatten().map_or_else(String::new, |id| {
+        format!(
+            " Unclean elections are enabled, so the controller will elect broker {id} by itself, \
+             by default within 5 minutes."
+        )
+    });
     Some(Explanation {
-        text: format!("{name} {state}{clause}{}.", event.unwrap_or_default()),
+        text: format!(
+            "{name} {state}{clause}{}.{pending}",
+            event.unwrap_or_default()
+        ),
         partition: name,
         condition,
         since,
@@ -113,6 +132,17 @@ fn nearest_event(subject: &Subject<'_>, partition: Partition<'_>, since: Since) 
     Some(format!("broker {id} {}", event.words()))
 }
 
+/// Whether a broker starts without the directory of an offline partition that it may lead. It would
+/// create the replica anew, and the other replicas would truncate theirs.
+pub(super) fn would_erase(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool {
+    let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
+    partition.leader() < 0
+        && partition.replicas().len() > 1
+        && candidates.iter().any(|it| it.contains(&id))
+        && subject.is_starting(id)
+        && !Rules::of(subject.image()).has_online_replica(partition, id)
+}
+
 /// The risk if a replica is the only one that runs.
 fn prospect(rules: Rules<'_>, found: FoundPartition<'_>, broker: i32) -> MayLose {
     match elected(rules, found, &|id| id == broker, Election::Online) {
@@ -169,6 +199,8 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
 fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
     let ((topic, index, partition), rules) = (found, Rules::of(subject.image()));
     let action = |id: i32| match ReplicaPhase::of(rules, partition, id) {
+        _ if would_erase(subject, partition, id) => Action::StopBroker(id),
+        ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),
         ReplicaPhase::Down(_) => Action::StartBroker(id),
         ReplicaPhase::DirectoryOffline => Action::RepairDirectory(id),
         _ => Action::WaitFor(id),
@@ -180,9 +212,12 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
     }
     let runs = |id: i32| rules.may_lead(partition, id);
     let unclean = elected(rules, found, &runs, Election::Unclean);
-    let repairs = replicas.filter(|id| !runs(*id)).map(|id| Remedy {
-        action: action(id),
-        may_lose: prospect(rules, found, id),
+    let repairs = replicas.filter(|id| !runs(*id)).map(|id| match action(id) {
+        stop @ Action::StopBroker(_) => stop.into(),
+        action => Remedy {
+            action,
+            may_lose: prospect(rules, found, id),
+        },
     });
     let useful = repairs.filter(|it| it.may_lose != MayLose::Messages || unclean.is_none());
     let mut remedies = Vec::from_iter(useful);

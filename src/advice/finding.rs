@@ -9,7 +9,7 @@ use super::timeline::Since;
 use crate::image::Image;
 
 /// The checks whose findings are only advice.
-pub const ADVICE: [&str; 25] = [
+pub const ADVICE: [&str; 29] = [
     "single-replica",
     "no-restart",
     "min-isr-above-replicas",
@@ -32,9 +32,13 @@ pub const ADVICE: [&str; 25] = [
     "ghost-registration",
     "few-voters",
     "guard-off",
+    "broker-cordoned",
+    "migration-unfinished",
+    "recent-unclean-election",
     "upgrade-available",
     "upgrade-blocked",
     "upgrade-unknown",
+    "features-behind",
 ];
 
 /// The worst first.

@@ -26,6 +26,7 @@ mod tests;
 pub mod timeline;
 mod topics;
 mod trouble;
+mod upgrades;
 mod verdict;
 
 pub use self::condition::{ByCondition, Condition};

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use super::condition::Condition;
 use super::finding::Finding;
+use super::layout::THROTTLED;
 use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use super::survey::{Listed, Lists, Survey};
 use super::timeline::Since;
 use super::trouble::earliest;
 use crate::image::{ConfigResource, configs};
+use crate::types::NodeId;
 use crate::types::format::{count, form, number};
 
 const RATES: [&str; 2] = [
@@ -56,7 +58,22 @@ fn about(
 }
 
 fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
-    let brokers = subject.image().configs_of(configs::BROKER);
+    // A rate applies only on its broker, and to the replicas that a topic lists.
+    let mut throttled = BTreeSet::<i32>::new();
+    for (topic, _, partition) in subject.partitions(moving) {
+        let lists = THROTTLED.map(|key| topic.config().and_then(|it| it.get(key)));
+        if lists.into_iter().flatten().any(|it| !it.trim().is_empty()) {
+            throttled.extend(partition.replicas());
+        }
+    }
+    let applies = |name: &str| {
+        name.parse()
+            .map_or(!throttled.is_empty(), |id| throttled.contains(&id))
+    };
+    let brokers = subject
+        .image()
+        .configs_of(configs::BROKER)
+        .filter(|it| applies(it.0));
     let rates = brokers.flat_map(|(_, map)| RATES.map(|key| map.get(key)));
     let lowest = rates.filter_map(|it| it?.trim().parse::<u64>().ok()).min();
     let what = lowest.map(|it| format!(", with a throttle of {} bytes/s", number(it)));
@@ -81,25 +98,37 @@ fn throttles(subject: &Subject<'_>) -> Option<Finding> {
     if subject.counts.of(Condition::Reassigning) > 0 {
         return None;
     }
-    let (mut brokers, mut remedies) = (Vec::new(), Vec::new());
+    let (mut brokers, mut remedies, mut has_default) = (Vec::new(), Vec::new(), false);
     for (name, map) in subject.image().configs_of(configs::BROKER) {
         let keys = Vec::from_iter(RATES.into_iter().filter(|key| map.get(key).is_some()));
-        if !keys.is_empty() {
-            brokers.extend(name.parse::<i32>());
+        if keys.is_empty() {
+            continue;
+        }
+        let id = name.parse::<i32>().ok();
+        brokers.extend(id);
+        has_default |= id.is_none();
+        // The tool would wait for a broker that does not run.
+        if id.is_none_or(|id| {
+            subject
+                .image()
+                .broker(NodeId(id))
+                .is_some_and(|it| it.is_active())
+        }) {
             let (kind, name) = (configs::BROKER, name.to_owned());
             let keys = keys.into_iter().map(str::to_owned).collect();
             remedies.push(Action::DeleteConfigs(ConfigResource { kind, name }, keys).into());
         }
     }
-    let owners = match remedies.len() {
-        0 => return None,
-        all if all > brokers.len() => "All brokers have".to_owned(),
-        _ => brokers_have(&brokers),
+    let owners = match has_default {
+        true => "All brokers have".to_owned(),
+        false if brokers.is_empty() => return None,
+        false => brokers_have(&brokers),
     };
     brokers.sort_unstable();
     remedies.truncate(subject.examples_max());
     let text = format!("{owners} a replication throttle, although nothing is being moved.");
-    let advice = "On topics with throttled replicas, it slows a restarted broker. Remove it:";
+    let advice = "On topics with throttled replicas, it slows a restarted broker. Remove it \
+                  while the broker runs.";
     Some(Finding {
         brokers,
         remedies,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::node::Replica;
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{NodeId, Offset, ReplicaKey, Timestamp};
+use crate::types::{NodeId, Offset, ReplicaKey, Timestamp, majority};
 
 /// How a replica takes part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,6 +119,13 @@ impl QuorumView {
 
     pub fn has_voter(&self, id: NodeId) -> bool {
         self.voter_ids().any(|it| it == id)
+    }
+
+    /// Whether too few voters are in sync for a commit. The leader resigns only seconds later.
+    pub fn lacks_majority(&self) -> bool {
+        let contacts = self.voters.iter().map(|it| it.contact(STOP_EVIDENCE_MS));
+        let in_sync = contacts.filter(|it| *it == Contact::InSync).count();
+        !self.voters.is_empty() && in_sync < majority(self.voters.len())
     }
 
     /// Whether a stop can rely on this voter: it runs, has caught up and would vote.

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::counts::Counts;
 use super::quorum::QuorumView;
 use super::survey::{LISTED_MAX, Listed, Scope, Survey};
-use super::timeline::Timeline;
+use super::timeline::{BrokerEvent, Timeline};
 use crate::image::{FoundPartition, Image};
 use crate::types::format::{EXAMPLES_MAX, examples};
 use crate::types::{NodeId, PartitionId, Timestamp};
@@ -70,6 +70,14 @@ impl<'a> Subject<'a> {
             (Scope::Cluster, false) => Cow::Borrowed(self.counts.cached_survey()),
             _ => Cow::Owned(self.counts.survey(self.scope, self.listed_max())),
         }
+    }
+
+    /// Whether the broker has registered, and has not become active since.
+    pub(super) fn is_starting(&self, id: i32) -> bool {
+        matches!(
+            self.timeline.broker_state(id),
+            Some((_, BrokerEvent::Registered))
+        )
     }
 
     pub fn partitions(&self, listed: &Listed) -> impl Iterator<Item = FoundPartition<'a>> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use smallvec::SmallVec;
+use smallvec::{SmallVec, smallvec};
 
 use super::condition::Condition;
 use crate::controller::configs::min_isr::Defaults;
@@ -105,6 +105,8 @@ pub(super) enum Cause {
     NoCandidate,
     /// The replica runs, but is not in sync.
     Lagging(i32),
+    /// Several followers run, but none is in sync with this leader.
+    Unfollowed(i32),
     /// Only replicas that a reassignment adds are missing.
     Reassignment,
 }
@@ -174,6 +176,9 @@ fn causes(rules: Rules<'_>, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
     let is_candidate = |id: &i32| candidates.iter().any(|it| it.contains(id));
     if is_offline && down.iter().any(is_candidate) {
         down.retain(|id| is_candidate(id));
+    }
+    if !is_offline && partition.isr().len() == 1 && down.is_empty() && up.len() > 1 {
+        return smallvec![Cause::Unfollowed(partition.leader())];
     }
     let lagging = up.into_iter().filter(|_| !is_offline);
     let cause = |id| match ReplicaPhase::of(rules, partition, id) {

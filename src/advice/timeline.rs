@@ -162,6 +162,8 @@ pub struct Timeline {
     /// The last change of `min.insync.replicas` by topic; of the brokers under the empty name.
     min_isr: Recent<String, Timestamp>,
     acls: Recent<Uuid, Timestamp>,
+    /// The last unclean election of each topic, with its partition.
+    pub(super) unclean: BTreeMap<Uuid, (Timestamp, i32)>,
     /// The time of a change of a leader, while only changes of partitions have followed it.
     leader_moved: Option<Timestamp>,
     /// The epoch of the quorum's leader, and when it began.
@@ -280,6 +282,12 @@ impl Timeline {
 
     fn change_partition(&mut self, it: &PartitionChangeRecord, time: Timestamp) {
         let key = (it.topic_id, it.partition_id);
+        if it.leader >= 0 && it.leader_recovery_state == 1 {
+            self.unclean.insert(it.topic_id, (time, it.partition_id));
+            if self.unclean.len() > ENTRIES_MIN {
+                self.unclean.pop_first();
+            }
+        }
         let from_zero = self.start.is_some_and(|(first, _)| first == Offset::ZERO);
         let is_known = from_zero && self.partitions.horizon.is_none();
         let past = self.partitions.entry(key, time);

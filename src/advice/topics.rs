@@ -1,5 +1,6 @@
 //! Advice on topics: one finding for each weakness.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::condition::Condition;
@@ -87,13 +88,17 @@ fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Acti
 pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let mut found = Vec::from_iter(assumed_min_isr(subject, survey));
     for (&weakness, all) in &subject.counts.weaknesses {
-        let is_expected = match weakness {
-            Weakness::SingleReplica => subject.image().brokers().len() < 2,
-            Weakness::Throttled => subject.counts.of(Condition::Reassigning) > 0,
-            _ => false,
+        let is_moving = |name: &Arc<str>| {
+            let counts = subject.counts.topics.get(name);
+            counts.is_some_and(|it| it[Condition::Reassigning as usize] > 0)
         };
+        let mut all = Cow::Borrowed(all);
+        if weakness == Weakness::Throttled && all.iter().any(is_moving) {
+            all.to_mut().retain(|name| !is_moving(name));
+        }
+        let is_alone = weakness == Weakness::SingleReplica && subject.image().brokers().len() < 2;
         let (topics, total): (Vec<Arc<str>>, usize) = match subject.scope {
-            _ if is_expected => continue,
+            _ if is_alone || all.is_empty() => continue,
             Scope::Topic(name) if all.contains(name) => (vec![name.into()], 1),
             Scope::Topic(_) | Scope::Broker(_) => continue,
             Scope::Cluster => {

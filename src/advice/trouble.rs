@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::condition::Condition;
-use super::explain::{onset, shortage};
+use super::explain::{onset, shortage, would_erase};
 use super::finding::{Effect, Finding, Severity};
 use super::remedy::Action;
 use super::subject::Subject;
@@ -37,6 +37,7 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     for cause in causes {
         let lists = survey.causes.get(&cause).unwrap_or(&none);
         let mut finding = of_cause(subject, cause, lists);
+        warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
         add_effects(subject, &mut finding, lists);
         found.push(finding);
     }
@@ -61,6 +62,15 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
             format!(
                 "After a restart, wait. Otherwise check the log of broker {id}, its disk, its \
                  connections to the leaders, and replication throttles."
+            ),
+        ),
+        Cause::Unfollowed(id) => (
+            "followers-lagging",
+            Some(id),
+            format!("Broker {id} leads partitions whose followers all run, but are not in sync"),
+            format!(
+                "If the followers have restarted, wait. Otherwise check that they reach broker \
+                 {id} at its advertised.listeners, and its log and its disk."
             ),
         ),
         Cause::NoCandidate => (
@@ -157,6 +167,22 @@ fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
     };
     (finding.since, finding.brokers) = (since, vec![id]);
     finding
+}
+
+/// Kafka elects the last replica in sync whatever is left of it.
+fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Listed) {
+    let shared =
+        || (subject.partitions(offline).map(|it| it.2)).filter(|it| it.replicas().len() > 1);
+    let (&[id], Some(_)) = (&finding.brokers[..], shared().next()) else {
+        return;
+    };
+    if shared().any(|it| would_erase(subject, it, id)) {
+        finding.remedies = vec![Action::StopBroker(id).into()];
+        finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
+    }
+    finding.advice += " On a new disk it would lead with empty replicas, and the other replicas \
+                       would delete all their messages: if its data is lost, elect another replica \
+                       first.";
 }
 
 fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {

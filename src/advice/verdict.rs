@@ -91,7 +91,7 @@ fn rank(it: &Finding) -> impl Ord + use<> {
     (
         it.severity,
         is_of_metadata,
-        it.check == "replica-lagging",
+        it.check.ends_with("-lagging"),
         effect,
     )
 }

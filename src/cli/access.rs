@@ -111,12 +111,14 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
         super_users: args.super_users.clone(),
         allows_without_acl: args.allow_if_no_acl,
     };
-    let answer = question.answer(Evidence {
+    let mut answer = question.answer(Evidence {
         acls: past.image.acls(),
         added: &|id| past.timeline.acl_added(id),
         now: wall_clock(),
         doubt: past.lacks_records.then_some("the source lacks records"),
     });
+    let staleness = args.source.staleness(&past);
+    (answer.notes).extend(staleness.map(|it| format!("Assumed: the ACLs are current. {it}")));
     let (assumed, notes): (Vec<_>, Vec<_>) = answer
         .notes
         .iter()

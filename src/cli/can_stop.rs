@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::past::Past;
 use super::remote::SourceArgs;
-use super::{progress, quorum, report};
+use super::{progress, quorum, report, status};
 use crate::advice::stop::{Answer, Evidence, Nodes, Question, Reply, waves};
 use crate::advice::{QuorumView, Severity};
 use crate::observe::text::one_line;
@@ -93,8 +93,8 @@ pub(super) fn run(args: &CanStopArgs) -> Result<ExitCode, Failure> {
     }
 }
 
-/// The inner error says why no metadata could be read.
-fn look(source: &SourceArgs) -> Result<Result<Look, Vec<String>>, Failure> {
+/// The inner error is the answer without metadata.
+fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
     let is_live = source.fetch.remote.bootstrap_controller.is_some();
     let query = || match is_live {
         true => quorum::outline(&source.fetch.remote),
@@ -104,15 +104,21 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Vec<String>>, Failure> {
     if outline.lacks_leader {
         let texts = outline.findings.into_iter().map(|it| it.text);
         let last = "Only a leader serves the metadata.".to_owned();
-        return Ok(Err(texts.chain([last]).collect()));
+        return Ok(Err(Answer::unknown(texts.chain([last]).collect()).into()));
     }
     progress::restart();
     let past = match source.load(false) {
-        Err(failure) if failure.kind == FailureKind::Unreachable => {
-            report::note(&failure.text);
-            return Ok(Err(vec!["No leader sent the metadata.".to_owned()]));
+        Ok(past) => past,
+        Err(failure) => {
+            let kind = failure.kind;
+            let (_, cause, advice) = status::without_metadata(failure)?;
+            let mut answer = Answer::unknown(vec![format!("{cause}.")]);
+            answer
+                .lines
+                .extend((kind != FailureKind::Unreachable).then(|| advice.to_owned()));
+            answer.is_final = kind == FailureKind::TooNew;
+            return Ok(Err(Box::new(answer)));
         }
-        other => other?,
     };
     // A node may have died during the copy.
     let outline = query()?;
@@ -146,7 +152,7 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
     };
     let look = match look(&args.source)? {
         Ok(look) => look,
-        Err(lines) => return Ok(Answer::unknown(lines)),
+        Err(answer) => return Ok(*answer),
     };
     question.answer(Evidence {
         image: &look.past.image,
@@ -202,7 +208,7 @@ fn print_answer(args: &CanStopArgs) -> Result<ExitCode, Failure> {
 
 fn print_waves(args: &CanStopArgs) -> Result<ExitCode, Failure> {
     let unknown = |sentence: &str| FailureKind::Unreachable.with(sentence);
-    let look = look(&args.source)?.map_err(|lines| unknown(&lines.join(" ")))?;
+    let look = look(&args.source)?.map_err(|it| unknown(&it.lines.join(" ")))?;
     if let Some(doubt) = &look.doubt {
         return Err(unknown(doubt));
     }

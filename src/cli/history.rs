@@ -193,10 +193,8 @@ impl Report<'_> {
             }
             failed => return Ok(failed),
         };
-        let mut steps = undo::steps(&history.end.image, listed.iter().rev());
-        if let Some(topic) = &self.args.topic {
-            undo::confine(&mut steps, topic);
-        }
+        let topic = self.args.topic.as_deref();
+        let steps = undo::steps(&history.end.image, topic, listed.iter().rev());
         match steps.iter().any(|it| !it.remedies.is_empty()) {
             true => writeln!(
                 out,
@@ -204,6 +202,9 @@ impl Report<'_> {
                 undo::PREFACE
             )?,
             false => writeln!(out, "# No listed change can be undone.")?,
+        }
+        if let Some(sentence) = self.args.source.staleness(&history.end) {
+            writeln!(out, "# {sentence}")?;
         }
         for step in steps {
             let (event, sentence) = (step.event, Sentence::of(&step.event.change));

@@ -38,6 +38,9 @@ pub(super) struct PlanArgs {
     /// Ignore racks, so that partitions may use fewer racks than now.
     #[arg(long)]
     disable_rack_aware: bool,
+    /// min.insync.replicas of the brokers' files, for clusters whose metadata has no default.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    min_isr: Option<u16>,
     /// Write the present replicas of the same partitions to this new file.
     #[arg(long, value_name = "FILE", value_parser = path::parser())]
     rollback: Option<PathBuf>,
@@ -74,8 +77,11 @@ pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
         },
         selects: &selects,
         ignores_racks: args.disable_rack_aware,
+        min_isr: args.min_isr.map(usize::from),
     };
-    publish(args, &Plan::new(&past.image, request)?)
+    let mut plan = Plan::new(&past.image, request)?;
+    plan.warnings.extend(args.source.staleness(&past));
+    publish(args, &plan)
 }
 
 /// The files come first: a plan without its rollback must not be executed.

@@ -5,14 +5,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use clap::Args;
 
-use super::past::Past;
+use super::past::{Past, files_end};
 use super::progress::phase;
 use super::{path, report};
 use crate::observe::origin::Origin;
 use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
 pub(super) use crate::storage::backup::archive::temporary_dir;
-use crate::types::Failure;
+use crate::types::{Failure, Timestamp};
 
 /// How to reach a cluster.
 #[derive(Clone, Debug, Default, Args)]
@@ -134,6 +134,13 @@ impl SourceArgs {
             return Err(hint.into());
         }
         self.fetch.open(self.source.as_deref(), wants_history)
+    }
+
+    /// For an answer that people act on: files may be older than the cluster.
+    pub(super) fn staleness(&self, past: &Past) -> Option<String> {
+        let now = Timestamp(jiff::Timestamp::now().as_millisecond());
+        let end = self.source.as_ref().map(|_| files_end(past, now))?;
+        Some(format!("{end}; later changes are unknown."))
     }
 
     /// The newest metadata, with `wants_history` also its timeline. Prints the notes.

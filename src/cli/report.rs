@@ -48,8 +48,9 @@ pub(super) fn exit(result: Result<ExitCode, Failure>) -> ExitCode {
     result.unwrap_or_else(|failure| {
         note(&failure.text);
         ExitCode::from(match failure.kind {
-            FailureKind::Unreachable => 3,
-            FailureKind::Invalid | FailureKind::NotFound | FailureKind::Unreadable => 1,
+            FailureKind::Unreachable | FailureKind::Rejected => 3,
+            FailureKind::Invalid | FailureKind::NotFound => 1,
+            FailureKind::Unreadable | FailureKind::TooNew => 1,
         })
     })
 }

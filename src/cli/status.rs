@@ -14,7 +14,6 @@ use crate::advice::{self, ADVICE, Counts, Finding, Scope, Severity, Subject, Ver
 use crate::net::wall_clock;
 use crate::observe::Leaf;
 use crate::tools::quorum::outline::Outline;
-use crate::types::format::{clock, number};
 use crate::types::{Failure, FailureKind, Timestamp};
 
 /// The keys of `--json`, for `kraftd help json`.
@@ -86,17 +85,15 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
         return Ok(print(args, verdict, None, outline.cluster_id));
     }
     let past = match args.source.load(true) {
-        Err(failure) if failure.kind == FailureKind::Unreachable => {
-            report::note(&failure.text);
-            let text = "No leader sent the metadata, so brokers and partitions are unknown.";
-            let advice = "The quorum may just have lost its majority; try again.";
-            outline
-                .findings
-                .push(Finding::new("stale", Severity::Unknown, text, advice));
-            let verdict = Verdict::new(None, outline.findings, text.to_owned());
+        Err(failure) => {
+            let (check, text, advice) = without_metadata(failure)?;
+            let text = format!("{text}, so brokers and partitions are unknown.");
+            let finding = Finding::new(check, Severity::Unknown, &text, advice);
+            outline.findings.push(finding);
+            let verdict = Verdict::new(None, outline.findings, text);
             return Ok(print(args, verdict, None, outline.cluster_id));
         }
-        other => other?,
+        Ok(past) => past,
     };
     let mut counts = Counts::default();
     let stated = args.min_isr.map(usize::from);
@@ -124,6 +121,32 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
     Ok(print(args, verdict, Some((&subject, &past)), cluster_id))
 }
 
+/// The check, the cause and the advice if a failure leaves the state unknown; else that failure.
+pub(super) fn without_metadata(
+    failure: Failure,
+) -> Result<(&'static str, &'static str, &'static str), Failure> {
+    let words = match failure.kind {
+        FailureKind::Unreachable => (
+            "stale",
+            "No leader sent the metadata",
+            "The quorum may just have lost its majority; try again.",
+        ),
+        FailureKind::Rejected => (
+            "stale",
+            "The controllers do not tell the id of the cluster",
+            "Below metadata.version 3.7, pass --cluster-id. If they are starting, try again.",
+        ),
+        FailureKind::TooNew => (
+            "incomplete",
+            "The metadata has something that this release cannot read",
+            "If a newer Kafka release wrote it, upgrade kraftd.",
+        ),
+        _ => return Err(failure),
+    };
+    report::note(&failure.text);
+    Ok(words)
+}
+
 /// What the source cannot show.
 fn of_source(past: &Past, is_live: bool, now: Timestamp) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -133,16 +156,8 @@ fn of_source(past: &Past, is_live: bool, now: Timestamp) -> Vec<Finding> {
         found.push(Finding::new("incomplete", Severity::Unknown, text, advice));
     }
     if !is_live {
-        let at = past.provenance;
-        let end = match at.time.0 > 0 {
-            true => format!(
-                "end at {} (offset {})",
-                clock(at.time, now),
-                number(at.offset)
-            ),
-            false => "have no time".to_owned(),
-        };
-        let text = format!("The files {end}; the quorum and later changes are unknown.");
+        let end = super::past::files_end(past, now);
+        let text = format!("{end}; the quorum and later changes are unknown.");
         let advice = "For the present state, use --bootstrap-controller.";
         found.push(Finding::new("stale", Severity::Unknown, text, advice));
     }

@@ -55,8 +55,9 @@ pub fn start(settings: Settings, security: Security) -> Result<Server, String> {
     let describe = |error| {
         let (host, port) = (&address.host, address.port);
         format!(
-            "Cannot open HTTP on {host}:{port} ({error}); set another address with --http or \
-             kraftd.http.listener, which also replace the port of a metrics exporter"
+            "Cannot open HTTP on {host}:{port} ({error}); stop a node that still runs there, or \
+             set another address with --http or kraftd.http.listener, which also replace the port \
+             of a metrics exporter"
         )
     };
     let mut builder = Builder::new_multi_thread();

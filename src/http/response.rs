@@ -38,8 +38,10 @@ impl From<Failure> for Error {
     fn from(failure: Failure) -> Self {
         match failure.kind {
             FailureKind::Invalid => Self::invalid(failure),
-            FailureKind::NotFound | FailureKind::Unreadable => Self::not_found(failure),
-            FailureKind::Unreachable => Self::unavailable(failure),
+            FailureKind::NotFound | FailureKind::Unreadable | FailureKind::TooNew => {
+                Self::not_found(failure)
+            }
+            FailureKind::Unreachable | FailureKind::Rejected => Self::unavailable(failure),
         }
     }
 }

@@ -29,7 +29,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_s
 /// Reads of about 1 MiB whose newest events go to the recent changes at once.
 const READS_MAX: usize = 8;
 /// During a burst the feed of the recent changes reads this seldom, and each read keeps so many
-/// changes of partitions. Meanwhile it holds an old image. A subscriber gets as many as possible.
+/// changes of partitions. Meanwhile it holds an old image. A subscriber or a start gets more.
 const BURST_PAUSE: Duration = Duration::from_millis(20);
 const BURST_EVENTS: usize = 100;
 
@@ -60,6 +60,8 @@ pub(super) struct Reader {
     fills_recent: bool,
     /// The last read had more changes of partitions than that.
     has_skipped: bool,
+    /// The feed has read the log of the node's start.
+    has_caught_up: bool,
 }
 
 impl Reader {
@@ -89,6 +91,7 @@ impl Reader {
             live: Arc::clone(live),
             fills_recent: false,
             has_skipped: false,
+            has_caught_up: false,
         }
     }
 
@@ -193,6 +196,7 @@ impl Reader {
             self.jump(published.log_start, events)?;
         }
         self.share_image(published);
+        self.has_caught_up |= published.is_current && self.feed.end >= published.end;
         Ok(())
     }
 
@@ -224,7 +228,10 @@ impl Reader {
             end = batches.last().map_or(end, Batch::end_offset);
         }
         let recent = self.live.recent();
-        let kept = [BURST_EVENTS, EVENTS_MAX][usize::from(recent.has_subscribers())];
+        let kept = match self.has_caught_up && !recent.has_subscribers() {
+            true => BURST_EVENTS,
+            false => EVENTS_MAX,
+        };
         match self
             .fills_recent
             .then(|| Burst::find(&batches, EVENTS_MAX, kept))

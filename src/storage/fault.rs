@@ -88,7 +88,10 @@ impl Error for StorageFault {}
 
 impl From<StorageFault> for Failure {
     fn from(fault: StorageFault) -> Self {
-        FailureKind::Unreadable.with(fault.sentence)
+        match fault.kind {
+            FaultKind::Unsupported => FailureKind::TooNew.with(fault.sentence),
+            _ => FailureKind::Unreadable.with(fault.sentence),
+        }
     }
 }
 

@@ -10,6 +10,10 @@ pub enum FailureKind {
     NotFound,
     /// No node responds, or none leads. Another attempt may succeed.
     Unreachable,
+    /// The controllers respond, but refuse what the command needs.
+    Rejected,
+    /// The files have something that this release does not know.
+    TooNew,
     /// The files are missing or damaged, or lack the requested state.
     Unreadable,
 }

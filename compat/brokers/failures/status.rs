@@ -46,6 +46,7 @@ fn status_agrees_with_brokers_and_its_commands_work() {
         "unclean-election",
         "weak-min-isr",
         "upgrade-available",
+        "features-behind",
     ] {
         follow(&mut cluster, check);
     }

@@ -195,6 +195,25 @@ fn changes_resume_and_their_offsets_lead_to_earlier_states() {
 }
 
 #[test]
+fn log_has_the_reason_of_a_refused_topic() {
+    let (kraftd, _) = start("");
+    add_broker(&kraftd, "a");
+    let topic = CreatableTopic::default()
+        .with_name(StrBytes::from("wide").into())
+        .with_num_partitions(1)
+        .with_replication_factor(3);
+    kraftd.call(
+        7,
+        &m::CreateTopicsRequest::default().with_topics(vec![topic]),
+    );
+    let log = kraftd.server.stop_with_log();
+    let line = log
+        .lines()
+        .find(|it| it.contains("Refused the new topic wide"));
+    assert!(line.is_some_and(|it| it.contains("only 1 broker")), "{log}");
+}
+
+#[test]
 fn long_answers_are_streamed_with_their_status() {
     let (kraftd, client) = start("broker.session.timeout.ms=600000");
     let heartbeat = add_broker(&kraftd, "a");

@@ -13,7 +13,7 @@ use self::placement::{Node, Placement, Row};
 use super::subject::brokers_have;
 use super::survey::{LISTED_MAX, Listed};
 use crate::controller::configs::min_isr::Defaults;
-use crate::image::{FoundPartition, Image, Partition};
+use crate::image::{FoundPartition, Image};
 use crate::types::format::count;
 use crate::types::{Failure, NodeId};
 
@@ -30,6 +30,8 @@ pub struct Request<'a> {
     /// Whether a topic takes part. The others do not count either.
     pub selects: &'a dyn Fn(&str) -> bool,
     pub ignores_racks: bool,
+    /// `min.insync.replicas` of the brokers' files.
+    pub min_isr: Option<usize>,
     /// Brokers that have stopped fetching, but are not fenced yet. They get nothing.
     pub silent: &'a [i32],
 }
@@ -66,7 +68,7 @@ pub struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     /// # Errors
-    /// A sentence if a broker does not exist.
+    /// A sentence if a broker does not exist, or lacks a rack.
     pub fn new(image: &'a Image, request: Request<'_>) -> Result<Self, Failure> {
         let topics = image.topics().filter(|it| (request.selects)(it.name()));
         let of_topics = topics.flat_map(|topic| {
@@ -79,7 +81,7 @@ impl<'a> Plan<'a> {
             Goal::Balance => &[],
         };
         let nodes = nodes(image, leaving, request)?;
-        let rows = partitions.iter().map(|it| row(it.2, &nodes));
+        let rows = partitions.iter().map(|it| row(*it, &nodes));
         let mut placement = Placement::new(rows.collect(), nodes);
         let before = placement.nodes.clone();
         match request.goal {
@@ -104,7 +106,7 @@ impl<'a> Plan<'a> {
         Ok(Self {
             loads: loads.collect(),
             failures: failures(&partitions, &placement),
-            warnings: warnings(image, &moves, &placement),
+            warnings: warnings(image, request, &moves, &placement),
             moves,
         })
     }
@@ -119,7 +121,7 @@ impl<'a> Plan<'a> {
 }
 
 /// A running reassignment counts as done.
-fn row(partition: Partition<'_>, nodes: &[Node]) -> Row {
+fn row((_, index, partition): FoundPartition<'_>, nodes: &[Node]) -> Row {
     let kept = partition
         .replicas()
         .iter()
@@ -129,6 +131,7 @@ fn row(partition: Partition<'_>, nodes: &[Node]) -> Row {
     let has_idle = replicas.iter().any(|at: &usize| nodes[*at].is_idle());
     Row {
         replicas,
+        begins_topic: index.0 == 0,
         is_fixed: partition.reassigning() || partition.leader() < 0 || has_idle,
         is_changed: false,
     }
@@ -169,7 +172,17 @@ fn nodes(image: &Image, leaving: &[i32], request: Request<'_>) -> Result<Vec<Nod
             leaders: 0,
         }
     });
-    Ok(nodes.collect())
+    let nodes = Vec::from_iter(nodes);
+    // Its real rack may be that of another replica.
+    let usable = nodes.iter().filter(|it| it.is_usable).map(|it| it.id);
+    let without = Vec::from_iter(usable.filter(|id| rack(*id).is_none()));
+    if !without.is_empty() && racks.len() > 1 {
+        return Err(format!(
+            "{} no rack, unlike the others. Set broker.rack, or pass --disable-rack-aware.",
+            brokers_have(&without)
+        ));
+    }
+    Ok(nodes)
 }
 
 fn sentence(listed: &Listed, what: &str) -> Option<String> {
@@ -209,14 +222,22 @@ fn failures(partitions: &[FoundPartition<'_>], placement: &Placement) -> Vec<Str
     sentences.collect()
 }
 
-fn warnings(image: &Image, moves: &[Move<'_>], placement: &Placement) -> Vec<String> {
-    let (defaults, mut blocked) = (Defaults::stated(image, None), Listed::default());
+fn warnings(
+    image: &Image,
+    request: Request<'_>,
+    moves: &[Move<'_>],
+    placement: &Placement,
+) -> Vec<String> {
+    let defaults = Defaults::stated(image, request.min_isr);
+    let [mut blocked, mut unknown] = <[Listed; 2]>::default();
     for it in moves.iter().filter(|it| it.copies() > 0) {
         let (topic, _, old) = it.partition;
         let min_isr = defaults.of_topic(image, topic.name());
         let during = min_isr.needed_with(old.leader(), old.replicas().len() + it.copies());
         if (min_isr.needed(old)..during).contains(&old.isr().len()) {
             blocked.add(LISTED_MAX, it.partition);
+        } else if min_isr.known_on_leader(old.leader()).is_none() && old.replicas().len() < 3 {
+            unknown.add(LISTED_MAX, it.partition);
         }
     }
     let unusable = placement.nodes.iter().filter(|it| it.is_idle());
@@ -227,7 +248,12 @@ fn warnings(image: &Image, moves: &[Move<'_>], placement: &Placement) -> Vec<Str
         .iter()
         .filter(|it| it.is_leaving && !it.is_accepted);
     let refused = Vec::from_iter(refused.map(|it| it.id));
+    let runs = |id: &i32| image.broker(NodeId(*id)).is_some_and(|it| !it.fenced);
+    let is_down = |id: &&i32| !runs(id) || request.silent.contains(id);
     let all = [
+        refused.iter().find(is_down).map(|id| {
+            format!("Execute it without --throttle: Kafka's tool would wait for broker {id}.")
+        }),
         (!refused.is_empty()).then(|| {
             let who = brokers_have(&refused);
             format!("{who} to run and be uncordoned before a rollback.")
@@ -235,6 +261,11 @@ fn warnings(image: &Image, moves: &[Move<'_>], placement: &Placement) -> Vec<Str
         sentence(
             &blocked,
             "will reject acks=all until a new replica is in sync",
+        ),
+        sentence(
+            &unknown,
+            "may reject acks=all during the move; pass the brokers' min.insync.replicas with \
+             --min-isr",
         ),
         (!unusable.is_empty()).then(|| {
             let who = brokers_have(&unusable);

@@ -33,6 +33,8 @@ impl Node {
 
 pub(super) struct Row {
     pub(super) replicas: SmallVec<[usize; 4]>,
+    /// The rows of a topic follow each other.
+    pub(super) begins_topic: bool,
     /// It counts, but cannot change.
     pub(super) is_fixed: bool,
     pub(super) is_changed: bool,
@@ -105,7 +107,11 @@ impl Placement {
 
     /// Moves each replica of a leaving broker to the possible broker with the fewest replicas.
     pub(super) fn drain(&mut self) {
-        for row in 0..self.rows.len() {
+        // In their order, the first topics would all go to the emptiest broker.
+        let leaves = |row: &Row| row.replicas.iter().any(|at| self.nodes[*at].is_leaving);
+        let mut rows = Vec::from_iter((0..self.rows.len()).filter(|at| leaves(&self.rows[*at])));
+        SplitMix::new(1).shuffle(&mut rows);
+        for row in rows {
             let mut steps = Vec::new();
             // One move can free a rack for another.
             while let Some((from, to)) = self.next_of_drain(row) {
@@ -207,31 +213,45 @@ impl Placement {
     }
 
     /// Reorders the changed lists, and with `of_all` then any, until no list has a replica with at
-    /// least two fewer preferred leaders than its first one.
+    /// least two fewer preferred leaders than its first one. Steps that also even out their topic
+    /// come first.
     pub(super) fn even_leaders(&mut self, of_all: bool) {
-        while self.reorder(false) {}
-        while of_all && self.reorder(true) {}
+        for helps_topic in [true, false] {
+            while self.reorder(false, helps_topic) {}
+            while of_all && self.reorder(true, helps_topic) {}
+        }
     }
 
-    fn reorder(&mut self, of_all: bool) -> bool {
+    fn reorder(&mut self, of_all: bool, helps_topic: bool) -> bool {
         let (nodes, mut has_changed) = (&mut self.nodes, false);
-        let rows = self.rows.iter_mut();
-        for row in rows.filter(|it| !it.is_fixed && (of_all || it.is_changed)) {
-            let usable = row
-                .replicas
-                .iter()
-                .enumerate()
-                .filter(|it| nodes[*it.1].is_usable);
-            let Some((slot, &best)) = usable.min_by_key(|it| nodes[*it.1].leaders) else {
-                continue;
-            };
-            let first = row.replicas[0];
-            if nodes[first].is_usable && nodes[best].leaders + 2 <= nodes[first].leaders {
-                row.replicas.swap(0, slot);
-                nodes[first].leaders -= 1;
-                nodes[best].leaders += 1;
-                (row.is_changed, has_changed) = (true, true);
+        let mut of_topic = vec![0_usize; nodes.len()];
+        for rows in self.rows.chunk_by_mut(|_, next| !next.begins_topic) {
+            let firsts = rows.iter().filter_map(|it| it.replicas.first());
+            firsts.for_each(|at| of_topic[*at] += 1);
+            for row in rows
+                .iter_mut()
+                .filter(|it| !it.is_fixed && (of_all || it.is_changed))
+            {
+                let Some(&first) = row.replicas.first() else {
+                    continue;
+                };
+                let helps = |at: usize| !helps_topic || of_topic[at] + 2 <= of_topic[first];
+                let slots = row.replicas.iter().copied().enumerate();
+                let usable = slots.filter(|it| nodes[it.1].is_usable && helps(it.1));
+                if let Some((slot, best)) = usable.min_by_key(|it| nodes[it.1].leaders)
+                    && nodes[first].is_usable
+                    && nodes[best].leaders + 2 <= nodes[first].leaders
+                {
+                    row.replicas.swap(0, slot);
+                    nodes[first].leaders -= 1;
+                    nodes[best].leaders += 1;
+                    of_topic[first] -= 1;
+                    of_topic[best] += 1;
+                    (row.is_changed, has_changed) = (true, true);
+                }
             }
+            let firsts = rows.iter().filter_map(|it| it.replicas.first());
+            firsts.for_each(|at| of_topic[*at] = 0);
         }
         has_changed
     }

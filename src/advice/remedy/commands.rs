@@ -11,7 +11,6 @@ use crate::controller::security::authorize::{
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
 use crate::node::Replica;
 use crate::types::OneLine;
-use crate::types::features::METADATA_VERSION;
 use crate::types::shell::{CommandLine, replace_voter_commands};
 
 type Result<T> = std::result::Result<T, &'static str>;
@@ -54,7 +53,10 @@ impl Remedy {
     /// None for an action that no tool does.
     pub fn commands(&self, at: Bootstrap<'_>) -> Result<Vec<CommandLine>> {
         Ok(vec![match &self.action {
-            Action::StartBroker(_) | Action::RepairDirectory(_) | Action::WaitFor(_) => {
+            Action::StartBroker(_)
+            | Action::StopBroker(_)
+            | Action::RepairDirectory(_)
+            | Action::WaitFor(_) => {
                 return Ok(Vec::new());
             }
             Action::ElectUnclean(it, _) => at
@@ -106,9 +108,9 @@ impl Remedy {
             Action::UnregisterBroker(id) => at
                 .tool("kafka-cluster.sh unregister", &[])?
                 .option("--id", id),
-            Action::UpgradeMetadata(level) => at
+            Action::UpgradeFeature(name, level) => at
                 .tool("kafka-features.sh", &["upgrade"])?
-                .option("--feature", format!("{METADATA_VERSION}={level}")),
+                .option("--feature", format!("{name}={level}")),
             Action::CompareControllers(address) => {
                 CommandLine::new("kraftd quorum").option(CONTROLLER, address)
             }
@@ -220,15 +222,33 @@ impl Bootstrap<'_> {
             &*acl.resource_name,
             pattern_name(acl.pattern_type).to_lowercase(),
         );
-        let resource: &[&str] = match resource_name(acl.resource_type) {
-            "TOPIC" => &["--topic", name],
-            "GROUP" => &["--group", name],
-            "CLUSTER" if name == "kafka-cluster" && pattern == "literal" => &["--cluster"],
-            "TRANSACTIONAL_ID" => &["--transactional-id", name],
-            "DELEGATION_TOKEN" => &["--delegation-token", name],
-            "USER" => &["--user-principal", name],
+        // The Admin API accepts any operation, the tool only these and ALL.
+        let (resource, operations): (&[&str], _) = match resource_name(acl.resource_type) {
+            "TOPIC" => (
+                &["--topic", name],
+                "READ WRITE CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
+            ),
+            "GROUP" => (
+                &["--group", name],
+                "READ DELETE DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
+            ),
+            "CLUSTER" if name == "kafka-cluster" && pattern == "literal" => (
+                &["--cluster"],
+                "CREATE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS \
+                 IDEMPOTENT_WRITE",
+            ),
+            "TRANSACTIONAL_ID" => (
+                &["--transactional-id", name],
+                "WRITE DESCRIBE TWO_PHASE_COMMIT",
+            ),
+            "DELEGATION_TOKEN" => (&["--delegation-token", name], "DESCRIBE"),
+            "USER" => (&["--user-principal", name], "CREATE_TOKENS DESCRIBE_TOKENS"),
             _ => return Err(UNSUPPORTED),
         };
+        let mut operations = operations.split(' ').chain(["ALL"]);
+        if !operations.any(|it| it == operation_name(acl.operation)) {
+            return Err("kafka-acls.sh refuses this operation on this resource");
+        }
         let permission = permission_name(acl.permission_type).to_lowercase();
         let [principal, host] = ["principal", "host"].map(|it| format!("--{permission}-{it}"));
         let operation = operation_name(acl.operation).replace('_', "");

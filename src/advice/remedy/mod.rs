@@ -25,6 +25,8 @@ pub enum MayLose {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     StartBroker(i32),
+    /// It is starting without a log directory, and would lead with an empty replica.
+    StopBroker(i32),
     RepairDirectory(i32),
     /// Until the broker has caught up.
     WaitFor(i32),
@@ -50,7 +52,7 @@ pub enum Action {
     AddAcl(Acl),
     RemoveAcl(Acl),
     UnregisterBroker(i32),
-    UpgradeMetadata(i16),
+    UpgradeFeature(&'static str, i16),
     // The others have the address of a controller that works.
     CompareControllers(String),
     UnregisterController(String, NodeId),
@@ -76,6 +78,7 @@ impl Remedy {
         };
         match &self.action {
             Action::StartBroker(id) => format!("Start broker {id}{risk}."),
+            Action::StopBroker(id) => format!("Stop broker {id} now, before it leads."),
             Action::RepairDirectory(id) => {
                 format!("Repair the log directory of broker {id} and restart it{risk}.")
             }

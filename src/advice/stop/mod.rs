@@ -80,9 +80,8 @@ impl Question<'_> {
                 wait_for.extend(worst.wait_for.intersection(&unseen));
             }
         }
-        let stops_voter = (evidence.quorum.voter_ids()).any(|id| nodes.contains(&id.0));
         let mut answer = Answer {
-            confirmation_ms: STOP_EVIDENCE_MS + if stops_voter { NEXT_WRITE_MS } else { 0 },
+            confirmation_ms: STOP_EVIDENCE_MS + NEXT_WRITE_MS,
             reply: objections.first().map_or(Reply::Yes, |it| it.reply),
             is_final: objections.iter().any(|it| it.is_final),
             lines: Vec::from_iter(objections.into_iter().flat_map(|it| it.lines)),
@@ -94,8 +93,13 @@ impl Question<'_> {
         };
         if answer.reply == Reply::Yes {
             answer.lines = text::yes(evidence.quorum, &answer.nodes, &answer.forecast, self);
+            answer
+                .lines
+                .extend(text::starting(&(&starting & &answer.nodes)));
         }
-        if let Some(doubt) = evidence.doubt {
+        let is_stalled = answer.reply == Reply::Yes && evidence.quorum.lacks_majority();
+        let stalled = "No majority of the voters is in sync, so no leader could move.";
+        if let Some(doubt) = evidence.doubt.or_else(|| is_stalled.then_some(stalled)) {
             answer.lines[0].insert_str(0, "In the last known state: ");
             answer.lines.insert(0, doubt.to_owned());
             (answer.reply, answer.is_final) = (Reply::Unknown, false);

@@ -9,6 +9,7 @@ use crate::advice::layout::Weakness;
 use crate::advice::quorum::QuorumView;
 use crate::advice::subject::{Subject, brokers_have};
 use crate::advice::survey::Listed;
+use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::stop::Outcome;
 use crate::image::BrokerPhase;
 use crate::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
@@ -98,9 +99,13 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
         BrokerPhase::Active => {}
         _ => return format!("Wait for broker {id}, which is stopped or still starting."),
     }
-    let own = evidence.image.partitions().map(|it| it.2);
-    let own = own.filter(|it| it.replicas().contains(&id));
-    let (in_sync, all) = own.fold((0, 0), |(in_sync, all), it| {
+    let all = || evidence.image.partitions().map(|it| it.2);
+    let own = || all().filter(|it| it.replicas().contains(&id));
+    let rules = Rules::of(evidence.image);
+    if own().any(|it| !rules.has_online_replica(it, id)) {
+        return format!("Repair the offline log directory of broker {id}; see `kraftd status`.");
+    }
+    let (in_sync, all) = own().fold((0, 0), |(in_sync, all), it| {
         (in_sync + usize::from(it.isr().contains(&id)), all + 1)
     });
     match in_sync == all {
@@ -233,6 +238,12 @@ pub(super) fn yes(
         ));
     }
     lines
+}
+
+/// For brokers that are fenced, but fetch.
+pub(super) fn starting(ids: &BTreeSet<i32>) -> Option<String> {
+    let who = brokers_have(&Vec::from_iter(ids.iter().copied()));
+    (!ids.is_empty()).then(|| format!("{who} not finished starting: a stop can repeat a recovery."))
 }
 
 /// For a cluster without a problem: whether it survives the failure of a broker or rack.

@@ -101,6 +101,59 @@ fn throttles_are_leftovers_only_without_a_reassignment() {
 }
 
 #[test]
+fn throttle_belongs_to_its_topic_and_is_removed_only_from_a_running_broker() {
+    let mut cluster = Cluster::new("---");
+    cluster.set(configs::BROKER, "", MIN_ISR, "1");
+    cluster.topic("old", &[&[1, 2]]);
+    cluster.set(configs::TOPIC, "old", layout::THROTTLED[0], "*");
+    cluster.set(
+        configs::BROKER,
+        "2",
+        "leader.replication.throttled.rate",
+        "9",
+    );
+    cluster.change_broker(2, 1, 0);
+    assert_eq!(cluster.commands("broker-throttle"), NOTHING);
+    cluster.change_broker(2, -1, 0);
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.reassign("t", &[1, 2, 3], 3);
+    assert_eq!(cluster.finding("topic-throttle").topics, ["old".into()]);
+    assert!(!cluster.finding("reassigning").text.contains("throttle"));
+}
+
+#[test]
+fn cordon_migration_and_unclean_election_are_named() {
+    let mut cluster = Cluster::new("--");
+    for name in ["other", "t"] {
+        cluster.topic(name, &[&[1, 2]]);
+    }
+    cluster.change("t", |it| (it.leader, it.leader_recovery_state) = (1, 1));
+    let text = cluster.finding("recent-unclean-election").text;
+    assert!(text.ends_with("that of t-0 at 00:00:01 UTC."), "{text}");
+    assert!(cluster.verdict(Scope::Topic("other")).findings.is_empty());
+    cluster.wait(24 * 3_600);
+    assert_eq!(cluster.checks(), NOTHING);
+    for (count, checks) in [(1, &[][..]), (2, &["broker-cordoned"])] {
+        cluster.add(BrokerRegistrationChangeRecord {
+            broker_id: 2,
+            cordoned_log_dirs: Some([DIRECTORY, Uuid::from_u128(501)][..count].to_vec()),
+            ..Default::default()
+        });
+        assert_eq!(cluster.checks(), checks);
+    }
+    cluster.add(ZkMigrationStateRecord {
+        zk_migration_state: 1,
+        ..Default::default()
+    });
+    assert!(
+        cluster
+            .finding("migration-unfinished")
+            .text
+            .contains("not finalized")
+    );
+}
+
+#[test]
 fn broker_without_replicas_becomes_a_ghost_after_an_hour() {
     let mut cluster = Cluster::new("--");
     cluster.change_broker(2, 1, 0);

@@ -11,6 +11,7 @@ fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
         goal,
         selects: &|_| true,
         ignores_racks: false,
+        min_isr: Some(1),
         silent: &[],
     };
     Plan::new(image, request).unwrap()
@@ -137,7 +138,9 @@ fn second_plan_is_empty_for_any_layout() {
     for seed in 0..60 {
         let mut rng = SplitMix::new(seed);
         let (size, kinds) = (4 + rng.below(9), 1 + rng.below(6));
-        let racks = (0..size).map(|_| char::from(b"-abcde"[rng.below(kinds) as usize]));
+        let racks = (0..size).map(|_| {
+            char::from([b"abcdef"[rng.below(kinds) as usize], b'-'][usize::from(kinds == 1)])
+        });
         let racks = String::from_iter(racks);
         let used = 3 + rng.below(size - 2) as usize;
         let image = random(&racks, used, 2, false, seed);
@@ -188,6 +191,7 @@ fn each_obstacle_has_its_sentence() {
         goal,
         selects: &|name| name == "spread",
         ignores_racks: true,
+        min_isr: Some(1),
         silent: &[],
     };
     let drain = Plan::new(&cluster.image, request(Goal::Drain(&[3]))).unwrap();
@@ -217,7 +221,8 @@ fn plan_counts_running_moves_as_done_and_names_no_fenced_broker() {
     cluster.change_broker(2, 1, 0);
     let drain = plan(&cluster.image, Goal::Drain(&[1, 2]));
     assert!(drain.moves.is_empty() && drain.failures[0].contains("too few"));
-    assert!(drain.warnings[0].ends_with("before a rollback."));
+    assert!(drain.warnings[0].starts_with("Execute it without --throttle"));
+    assert!(drain.warnings[1].ends_with("before a rollback."));
 }
 
 #[test]
@@ -228,6 +233,7 @@ fn silent_broker_gets_no_replica() {
         goal: Goal::Drain(&[1]),
         selects: &|_| true,
         ignores_racks: false,
+        min_isr: Some(1),
         silent: &[2],
     };
     let moves = Plan::new(&cluster.image, request).unwrap().moves;
@@ -235,4 +241,49 @@ fn silent_broker_gets_no_replica() {
         Vec::from_iter(moves.iter().map(|it| it.replicas[0])),
         [3, 3]
     );
+}
+
+#[test]
+fn first_topic_does_not_pay_for_the_others() {
+    let most = |plan: &Plan<'_>, image: &Image, slots| {
+        let after = executed(image, plan);
+        let topic = after.topic_by_name("a").unwrap().partitions();
+        topic
+            .filter(|it| it.1.replicas()[..slots].contains(&4))
+            .count()
+    };
+    // Broker 4 is new, and gets 50 of the 90 replicas of broker 1.
+    let mut cluster = Cluster::new("----");
+    for name in ["a", "b", "c"] {
+        cluster.topic(name, &[&[1][..], &[1], &[1], &[2], &[3]].repeat(10));
+    }
+    let drain = plan(&cluster.image, Goal::Drain(&[1]));
+    assert!((12..=22).contains(&most(&drain, &cluster.image, 1)));
+    // Only the other topic lacks leaders on broker 4.
+    let mut cluster = Cluster::new("----");
+    cluster.topic("a", &[&[1, 4][..], &[4, 1], &[2, 3], &[3, 2]].repeat(5));
+    cluster.topic("b", &[&[1, 4][..], &[1, 4], &[2, 3], &[3, 2]].repeat(5));
+    let balance = plan(&cluster.image, Goal::Balance);
+    assert_eq!(
+        (balance.moves.len(), most(&balance, &cluster.image, 1)),
+        (5, 5)
+    );
+}
+
+#[test]
+fn missing_rack_is_refused_and_an_unknown_minimum_is_named() {
+    let mut cluster = Cluster::new("ab-");
+    cluster.topic("t", &[&[1], &[1], &[1]]);
+    let request = |goal, ignores_racks| Request {
+        goal,
+        selects: &|_| true,
+        ignores_racks,
+        min_isr: None,
+        silent: &[],
+    };
+    let error = Plan::new(&cluster.image, request(Goal::Balance, false)).err();
+    assert!(error.unwrap().text.starts_with("Broker 3 has no rack"));
+    assert!(Plan::new(&cluster.image, request(Goal::Drain(&[3]), false)).is_ok());
+    let balance = Plan::new(&cluster.image, request(Goal::Balance, true)).unwrap();
+    assert!(balance.warnings[0].ends_with("--min-isr."));
 }

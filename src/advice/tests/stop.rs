@@ -213,6 +213,31 @@ fn missing_evidence_is_no_yes() {
 }
 
 #[test]
+fn broker_cannot_stop_while_the_quorum_cannot_commit() {
+    let mut cluster = cluster("---");
+    cluster.quorum.voters[1] = member(12, 2_500);
+    assert_eq!(cluster.brief(question(&[1])), "yes []");
+    cluster.quorum.voters[2] = member(13, 2_500);
+    assert_eq!(cluster.brief(question(&[1])), "unknown []");
+}
+
+#[test]
+fn failed_disk_and_unfinished_start_are_named() {
+    let mut cluster = cluster("---");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    cluster.isr("t", &[1, 3]);
+    cluster.add(BrokerRegistrationChangeRecord {
+        broker_id: 2,
+        log_dirs: vec![Uuid::from_u128(501)],
+        ..Default::default()
+    });
+    let text = |cluster: &Cluster, id| cluster.json(question(&[id]))["text"].to_string();
+    assert!(text(&cluster, 1).contains("Repair the offline log directory of broker 2"));
+    cluster.register(2, '-', 29);
+    assert!(text(&cluster, 2).contains("Broker 2 has not finished starting"));
+}
+
+#[test]
 fn ready_voters_must_be_a_majority_of_all() {
     let mut cluster = cluster("---");
     assert_eq!(cluster.brief(question(&[11])), "yes []");

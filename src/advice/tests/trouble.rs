@@ -158,6 +158,39 @@ fn offline_directory_is_the_cause() {
 }
 
 #[test]
+fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.take_offline("t", &[1], 1);
+    cluster.change_broker(1, 1, 0);
+    let advice = |cluster: &Cluster| cluster.finding("broker-down").advice;
+    assert!(advice(&cluster).starts_with("Start broker 1. On a new disk it would lead with empty"));
+    cluster.register(1, '-', 29);
+    assert!(cluster.explained("t")[3].starts_with("Wait until broker 1"));
+    cluster.add(RegisterBrokerRecord {
+        broker_id: 1,
+        log_dirs: vec![Uuid::from_u128(777)],
+        ..Default::default()
+    });
+    assert!(advice(&cluster).starts_with("Stop broker 1 now"));
+    let lines = cluster.explained("t");
+    assert_eq!(lines[3], "Stop broker 1 now, before it leads.");
+    assert!(lines[4].starts_with("As a last resort, elect broker 2."));
+    cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
+    assert!(cluster.explained("t")[0].contains("will elect broker 2 by itself"));
+}
+
+#[test]
+fn leader_without_any_follower_is_the_cause() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[3, 1, 2]]);
+    cluster.isr("t", &[3]);
+    assert_eq!(cluster.finding("followers-lagging").brokers, [3]);
+    cluster.isr("t", &[3, 1]);
+    assert_eq!(cluster.finding("replica-lagging").brokers, [2]);
+}
+
+#[test]
 fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
     let mut cluster = Cluster::new("--");
     let fetches = [(1, 60_000), (1, 100), (2, 6_000), (77, 6_000)];

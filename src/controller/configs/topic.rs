@@ -323,6 +323,8 @@ impl Typed<'_> {
     /// The rules of tiered storage (KIP-405).
     fn check_remote(&self, system_enabled: bool) -> Result<(), String> {
         if !system_enabled {
+            // The response is Java's, which points to the wrong file.
+            tracing::info!("This controller's file lacks remote.log.storage.system.enable=true");
             return Err(
                 "Tiered Storage functionality is disabled in the broker. Topic cannot be \
                  configured with remote log storage."

@@ -20,6 +20,7 @@ use crate::image::ConfigResource;
 use crate::records::{Record, TopicRecord, VersionedRecord};
 use crate::types::ids::METADATA_TOPIC;
 use crate::types::{ApiError, ErrorCode};
+use crate::types::{OneLine, quote};
 
 /// Handles CreateTopics v2 to v7.
 ///
@@ -49,7 +50,14 @@ pub(in crate::controller) fn decide(
                 records.extend(created);
                 result
             }
-            Err(error) => failed(topic.name, error),
+            Err(error) => {
+                // Brokers create internal topics, and no user sees the response.
+                if error.code != ErrorCode::TopicAlreadyExists {
+                    let (name, why) = (quote(&topic.name), error.to_string());
+                    tracing::info!("Refused the new topic {name}: {}", OneLine(&why));
+                }
+                failed(topic.name, error)
+            }
         });
         bounded(&records)?;
     }

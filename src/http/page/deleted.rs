@@ -73,7 +73,7 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
             section {
                 div.head { h2 { "Create it again" } }
                 div.answer {
-                    @for step in undo::steps(page.image, [event]) {
+                    @for step in undo::steps(page.image, None, [event]) {
                         @for note in &step.notes { p { (note) } }
                         @for text in &step.commands() { (command(text)) }
                     }

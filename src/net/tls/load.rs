@@ -161,7 +161,7 @@ fn own_keys(
             true => Problem::dead,
             false => Problem::warning,
         };
-        let fix = "keep one private key with its certificate in the store".to_owned();
+        let fix = "keep one private key with a valid certificate in the store".to_owned();
         report.add(problem(at, rule, fix));
     }
     warn_of_dates(report, at, &keys);

@@ -6,7 +6,8 @@ use super::settings::NAMING;
 use super::x509::{Certificate, Name, Naming};
 use crate::types::quote;
 
-pub(super) const CHECK_ACLS: &str = "check that ACLs, super.users and mapping rules have this name";
+pub(super) const CHECK_ACLS: &str =
+    "check that ACLs, super.users and mapping rules have the first name";
 
 pub(super) struct Principals {
     rules: Rules,

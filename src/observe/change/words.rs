@@ -207,6 +207,11 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
             F::LeaderEpoch => epoch(),
             F::Isr => list(isr, &a.isr, &b.isr),
             F::Replicas => list("replicas", &a.replicas, &b.replicas),
+            F::Adding
+                if b.adding.is_empty() && a.adding.iter().any(|it| !b.replicas.contains(it)) =>
+            {
+                list("reassignment cancelled: adding", &a.adding, &b.adding)
+            }
             F::Adding => list("adding", &a.adding, &b.adding),
             F::Removing => list("removing", &a.removing, &b.removing),
             F::Elr => list("ELR", &a.elr, &b.elr),
@@ -258,6 +263,10 @@ fn changed_broker(a: &Broker, b: &Broker, is_full: bool) -> Vec<String> {
         F::InControlledShutdown => "controlled shutdown ended".into(),
         F::IsMigrating if b.is_migrating => "migrating".into(),
         F::IsMigrating => "no longer migrating".into(),
+        F::Directories if a.epoch == b.epoch && b.directories.len() < a.directories.len() => {
+            let both = directories(&a.directories, &b.directories);
+            format!("lost a log directory: {both}")
+        }
         F::Directories => directories(&a.directories, &b.directories),
         F::Cordoned => field("cordoned directories", cordoned(a), cordoned(b)),
     });

@@ -46,10 +46,27 @@ fn lines(filter: &Filter, batches: &[Vec<Record>]) -> Vec<String> {
 
 /// The notes and commands, without the part that all commands have.
 fn undone(listed: std::ops::RangeInclusive<i64>, batches: &[Vec<Record>]) -> Vec<String> {
-    let (events, image) = follow(None, batches);
+    undone_on(&[1, 2], listed, batches)
+}
+
+/// In the end, `brokers` run.
+fn undone_on(
+    brokers: &[i32],
+    listed: std::ops::RangeInclusive<i64>,
+    batches: &[Vec<Record>],
+) -> Vec<String> {
+    let (events, mut image) = follow(None, batches);
+    for &broker_id in brokers {
+        let broker = RegisterBrokerRecord {
+            broker_id,
+            fenced: false,
+            ..Default::default()
+        };
+        image.replay(&broker.into(), Offset::ZERO).unwrap();
+    }
     let events = events.iter().rev();
     let events = events.filter(|it| listed.contains(&(it.time.0 / 10_000 - 1)));
-    let steps = undo::steps(&image, events).into_iter();
+    let steps = undo::steps(&image, None, events).into_iter();
     let texts = steps.flat_map(|it| [it.notes.clone(), it.commands()].concat());
     Vec::from_iter(texts.map(|it| it.replace(".sh --bootstrap-server \"$BOOTSTRAP\"", "")))
 }
@@ -221,8 +238,59 @@ fn secrets_and_later_changes_are_named_and_get_no_command() {
     ];
     assert_eq!(undone(1..=1, &batches), expected);
     let all = undone(1..=2, &batches);
-    assert!(all[3].ends_with("users --entity-default --add-config request_percentage=1"));
-    assert!(all[4].starts_with("kafka-acls --add --allow-principal User:a --allow-host '*'"));
+    assert_eq!(all.len(), 3, "the ACL is back, and the quota changes once");
+    assert!(all[1].ends_with("users --entity-default --add-config request_percentage=1"));
+    let batches = [vec![
+        Acl {
+            operation: 4,
+            ..acl("g")
+        }
+        .record(Uuid::from_u128(1))
+        .into(),
+    ]];
+    assert!(undone(0..=0, &batches)[0].ends_with("refuses this operation on this resource."));
+}
+
+#[test]
+fn no_entry_takes_a_value_on_the_way() {
+    let purge = [
+        vec![retention("a", "1000")],
+        vec![retention("a", "604800000")],
+    ];
+    let scratch = [
+        create("b", 8, 1),
+        vec![retention("b", "1")],
+        vec![remove(8)],
+    ];
+    let mut batches = [&[create("a", 7, 1)][..], &purge, &scratch].concat();
+    assert_eq!(undone(1..=2, &batches), [""; 0]);
+    batches.push(vec![retention("a", "5")]);
+    let [note, command] = &undone(1..=9, &batches)[..] else {
+        panic!("not one command");
+    };
+    assert!(note.ends_with("--topic has the command."), "{note}");
+    assert!(command.ends_with("a --add-config retention.ms=604800000"));
+    let [note, command] = &undone(2..=2, &batches[..6])[..] else {
+        panic!("not one command with a note");
+    };
+    assert!(note.starts_with("That can delete messages. To accept"));
+    assert!(command.starts_with("# kafka-configs ") && command.ends_with("retention.ms=1000"));
+}
+
+#[test]
+fn command_that_the_cluster_would_refuse_is_changed_or_left_out() {
+    let deleted = |partitions| [create("a", 7, partitions), vec![remove(7)]];
+    let moved = undone_on(&[1, 3], 1..=1, &deleted(1));
+    assert!(
+        moved[2].contains("--partitions 1 --replication-factor 2"),
+        "{moved:?}"
+    );
+    let few = undone_on(&[1], 1..=1, &deleted(1));
+    assert_eq!(few, ["Not undone: fewer than 2 brokers run."]);
+    assert!(undone(1..=1, &deleted(9_999))[0].contains("at most 10,000 records"));
+    let batches = [vec![config(configs::BROKER, "3", "max.connections", "9")]];
+    assert!(undone(0..=0, &batches)[0].contains("node 3 is no running broker"));
+    assert!(undone_on(&[3], 0..=0, &batches)[0].starts_with("kafka-configs "));
 }
 
 #[test]
@@ -274,8 +342,7 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
         acl.record(Uuid::from_u128(id)).into()
     };
     let (events, image) = follow(Some("a"), &[vec![acl("a", 1), acl("*", 2)]]);
-    let mut steps = undo::steps(&image, &events);
-    undo::confine(&mut steps, "a");
+    let steps = undo::steps(&image, Some("a"), &events);
     assert_eq!(
         Vec::from_iter(steps.iter().map(|it| it.commands().len())),
         [1, 0]

@@ -15,6 +15,8 @@ pub(super) enum Obstacle {
     WrongPort,
     NoResponse,
     Rejected,
+    /// The cluster is too old for the request, or the controller has no metadata yet.
+    Unsupported,
     Denied,
 }
 
@@ -35,6 +37,7 @@ pub(super) async fn discover(
             Ok(Err(code)) => (
                 match code {
                     ErrorCode::ClusterAuthorizationFailed => Obstacle::Denied,
+                    ErrorCode::UnsupportedVersion => Obstacle::Unsupported,
                     _ => Obstacle::Rejected,
                 },
                 format!(

@@ -193,6 +193,9 @@ impl Observer {
                 (Obstacle::NoResponse, _) | (Obstacle::Rejected, None) if self.copies_once => {
                     return Err(FailureKind::Unreachable.with(why));
                 }
+                (Obstacle::Unsupported, None) if self.copies_once => {
+                    return Err(FailureKind::Rejected.with(why));
+                }
                 (_, Some(id)) => {
                     tracing::info!("{why}; continuing with the id {id}");
                     break (id.clone(), home.controllers());

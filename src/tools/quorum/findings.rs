@@ -165,8 +165,9 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
     let fetch_ms = member.progress.and_then(|it| it.fetch_age_ms);
     if member.view.is_some() || fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX) {
         let what = format!("Node {id} ran a moment ago, but {failure}.");
-        let advice = "If it still runs and the other controllers cannot connect either, correct \
-                      its advertised.listeners (or controller.quorum.voters) and restart it.";
+        let advice = "If it has stopped, start it. If it runs and the other controllers cannot \
+                      connect either, correct its advertised.listeners (or \
+                      controller.quorum.voters) and restart it.";
         return Some(finding("unreachable-endpoint", what, advice));
     }
     if member.voter.is_none() && !quorum.voters.is_empty() {

@@ -1,35 +1,25 @@
 //! The remedies that take changes back. Nothing here runs them.
 
+mod net;
+mod risk;
+mod step;
+
 use std::collections::{BTreeMap, HashMap};
 
-use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
-use super::feed::Event;
-use crate::advice::remedy::{self, Action, Bootstrap, Remedy, is_plain};
+pub use self::step::Step;
+use crate::advice::remedy::{Action, Bootstrap, Remedy, is_plain};
+use crate::controller::RECORDS_PER_OPERATION_MAX;
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
+use crate::observe::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
+use crate::observe::feed::Event;
 use crate::types::features::ELR_VERSION;
-use crate::types::{Uuid, quote};
+use crate::types::format::number;
+use crate::types::{NodeId, Uuid, quote};
 
 /// What a user must know before running the commands.
 pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; add \
                            --command-config if that needs a login.";
 const CHANGED: &str = "Not undone: it has changed again since";
-
-/// How to take one change back.
-#[derive(Clone, Debug)]
-pub struct Step<'e> {
-    pub event: &'e Event,
-    /// None if the change cannot or need not be undone.
-    pub remedies: Vec<Remedy>,
-    /// What the commands do not restore, in sentences of one line.
-    pub notes: Vec<String>,
-}
-
-impl Step<'_> {
-    /// For a POSIX shell with the variable `BOOTSTRAP`.
-    pub fn commands(&self) -> Vec<String> {
-        remedy::commands(&self.remedies, Bootstrap::Variable).collect()
-    }
-}
 
 /// An action, or why there is none.
 type Undo = Result<Action, &'static str>;
@@ -45,9 +35,14 @@ pub fn is_relevant(change: &Change) -> bool {
     }
 }
 
-/// A step for each relevant event. The events and the steps are in the order from the newest to
-/// the oldest; `now` is the current metadata.
-pub fn steps<'e>(now: &Image, events: impl IntoIterator<Item = &'e Event>) -> Vec<Step<'e>> {
+/// The steps from `now`, the current metadata, to the state before the events. The events and the
+/// steps are in the order from the newest to the oldest. `topic` is the only one that the user
+/// has asked for.
+pub fn steps<'e>(
+    now: &Image,
+    topic: Option<&str>,
+    events: impl IntoIterator<Item = &'e Event>,
+) -> Vec<Step<'e>> {
     let mut state = State {
         now,
         topics: BTreeMap::new(),
@@ -73,11 +68,16 @@ pub fn steps<'e>(now: &Image, events: impl IntoIterator<Item = &'e Event>) -> Ve
             notes,
         }
     };
-    events.into_iter().map(step).collect()
+    let mut steps = net::of(events.into_iter().map(step).collect(), topic.is_some());
+    steps.iter_mut().for_each(|it| risk::mark(now, it));
+    if let Some(topic) = topic {
+        confine(&mut steps, topic);
+    }
+    steps
 }
 
 /// Removes the commands for ACLs that also match other topics than `topic`.
-pub fn confine(steps: &mut [Step<'_>], topic: &str) {
+fn confine(steps: &mut [Step<'_>], topic: &str) {
     const LITERAL: i8 = 3;
     let is_wider = |acl: &Acl| acl.pattern_type != LITERAL || acl.resource_name != topic;
     for step in steps {
@@ -162,6 +162,18 @@ impl<'e> State<'_, 'e> {
         if known.is_some() || self.now.topic_by_name(name).is_some() {
             return Err(format!("{CHANGED}; a later topic has this name."));
         }
+        let active = self.now.brokers().values().filter(|it| it.is_active());
+        if active.count() < definition.replicas {
+            let needed = definition.replicas;
+            return Err(format!("Not undone: fewer than {needed} brokers run."));
+        }
+        if 1 + definition.configs.len() + definition.partitions > RECORDS_PER_OPERATION_MAX {
+            return Err(format!(
+                "Not undone: one request writes at most {} records. Create the topic with fewer \
+                 partitions, and add the others with kafka-topics.sh --alter.",
+                number(RECORDS_PER_OPERATION_MAX)
+            ));
+        }
         self.topics.insert(name, Topic::Restored(definition.id));
         for (key, value) in &definition.configs {
             let key = (ConfigResource::topic(name), &**key);
@@ -174,10 +186,8 @@ impl<'e> State<'_, 'e> {
                     .to_owned(),
             );
         }
-        if definition.assignment.is_none() {
-            let why = "it is too long for a command, or the partitions differ in their replicas";
-            notes.push(format!("The assignment is not restored: {why}."));
-        }
+        let obstacle = self.why_not_assigned(definition);
+        notes.extend(obstacle.map(|why| format!("The assignment is not restored: {why}.")));
         // Further commands set the values that `--config` cannot.
         let configs = definition.configs.iter().cloned();
         let (configs, others): (Vec<_>, Vec<_>) = configs.partition(|it| is_plain(&it.1));
@@ -185,12 +195,31 @@ impl<'e> State<'_, 'e> {
             name: name.to_owned(),
             partitions: definition.partitions,
             replicas: definition.replicas,
-            assignment: definition.assignment.clone(),
+            assignment: definition.assignment.clone().filter(|_| obstacle.is_none()),
             configs,
         })];
         let set = |(key, value)| Ok(Action::SetConfig(ConfigResource::topic(name), key, value));
         actions.extend(others.into_iter().map(set));
         Ok(actions)
+    }
+
+    /// Kafka refuses a list of replicas with an unregistered broker, or without an active one.
+    fn why_not_assigned(&self, definition: &Definition) -> Option<&'static str> {
+        let Some(assignment) = &definition.assignment else {
+            return Some(
+                "it is too long for a command, or the partitions differ in their replicas",
+            );
+        };
+        let broker = |id: &str| self.now.broker(NodeId(id.parse().ok()?));
+        let is_valid = |list: &str| {
+            let mut brokers = list.split(':').map(broker);
+            brokers
+                .clone()
+                .all(|it| it.is_some_and(|it| it.has_uncordoned_dir()))
+                && brokers.any(|it| it.is_some_and(|it| it.is_active()))
+        };
+        let why = "some of its brokers are unregistered, cordoned or down";
+        (!assignment.split(',').all(is_valid)).then_some(why)
     }
 
     fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<Undo>, String> {

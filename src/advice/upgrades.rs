@@ -1,0 +1,123 @@
+//! Advice on the levels of features.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::finding::Finding;
+use super::remedy::Action;
+use super::subject::Subject;
+use crate::image::FeatureRange;
+use crate::types::NodeId;
+use crate::types::features::{
+    ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
+};
+use crate::types::format::{examples, list};
+
+fn level_name(level: i16) -> String {
+    let known = MetadataVersion::from_level(level);
+    known.map_or_else(|| format!("level {level}"), |it| it.name().to_owned())
+}
+
+/// As in the controller, every registered node counts, also one that does not run.
+pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
+    let image = subject.image();
+    let highest = |features: &BTreeMap<String, FeatureRange>| {
+        features.get(METADATA_VERSION).map_or(0, |(_, max)| *max)
+    };
+    let brokers = image.brokers().values();
+    let brokers = brokers.map(|it| ("broker", it.id, highest(&it.features)));
+    let controllers = image.controllers().values();
+    let controllers = controllers.map(|it| ("controller", it.id, highest(&it.features)));
+    let nodes: Vec<(&str, NodeId, i16)> = brokers.chain(controllers).collect();
+    let levels = nodes.iter().map(|it| it.2);
+    let (Some(used), Some(common), Some(newest)) = (
+        image.features().metadata_version(),
+        levels.clone().min(),
+        levels.max(),
+    ) else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    let (name, uses) = (level_name(common), used.name());
+    let mut voters = subject.quorum.voter_ids();
+    let are_known =
+        used.controller_registration() && voters.all(|id| image.controllers().contains_key(&id));
+    if common > used.level() {
+        let (check, who, advice) = match are_known {
+            true => (
+                "upgrade-available",
+                "nodes",
+                "An upgrade can rarely be undone.",
+            ),
+            false => (
+                "upgrade-unknown",
+                "registered nodes",
+                "Not every controller is registered: check their releases first. An upgrade can \
+                 rarely be undone.",
+            ),
+        };
+        let text = format!(
+            "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
+            BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
+        );
+        found.push(match image.brokers().values().all(|it| it.is_active()) {
+            true => Finding {
+                remedies: vec![Action::UpgradeFeature(METADATA_VERSION, common).into()],
+                ..Finding::advice(check, text, advice)
+            },
+            false => Finding::advice(check, text, "Wait until all brokers run."),
+        });
+    }
+    found.extend(features_behind(subject, used).filter(|_| common <= used.level()));
+    if newest > common.max(used.level()) {
+        let older = nodes.iter().filter(|it| it.2 < newest);
+        let names = older.clone();
+        let names = names.map(|(role, id, level)| format!("{role} {id} ({})", level_name(*level)));
+        let names = Vec::from_iter(names);
+        let text = format!(
+            "The upgrade of {METADATA_VERSION} from {uses} to {} is blocked by {}.",
+            level_name(newest),
+            examples(&names, names.len())
+        );
+        let advice = "Upgrade these nodes, or unregister those that were retired.";
+        let brokers = older.filter(|it| it.0 == "broker").map(|it| it.1.0);
+        found.push(Finding {
+            brokers: brokers.collect(),
+            ..Finding::advice("upgrade-blocked", text, advice)
+        });
+    }
+    found
+}
+
+/// An upgrade of `metadata.version` raises no other feature. `kraft.version` changes the kind of
+/// the quorum, which is a decision of its own.
+fn features_behind(subject: &Subject<'_>, used: MetadataVersion) -> Option<Finding> {
+    let image = subject.image();
+    let brokers = image.brokers().values().map(|it| &it.features);
+    let nodes = brokers.chain(image.controllers().values().map(|it| &it.features));
+    let others = FEATURES.iter().filter(|it| it.name != KRAFT_VERSION);
+    let levels = others.map(|it| (it.name, it.default_level(used)));
+    let behind = Vec::from_iter(levels.filter(|(name, level)| {
+        let mut ranges = nodes.clone().map(|it| it.get(*name));
+        image.features().level(name) < *level
+            && ranges.all(|it| it.is_some_and(|it| it.1 >= *level))
+    }));
+    let text = format!(
+        "A new cluster with {METADATA_VERSION} {} would also have {}.",
+        used.name(),
+        list(behind.iter().map(|(name, level)| format!("{name}={level}")))
+    );
+    // The controller would write its own minimum as the default, over that of the brokers' files.
+    let is_risky = |name| name == ELR_VERSION && subject.counts.default_min_isr.assumed().is_some();
+    let mut advice = "Raise those that you want while all brokers run.".to_owned();
+    if behind.iter().any(|it| is_risky(it.0)) {
+        advice += &format!(" Before {ELR_VERSION}, set min.insync.replicas for all brokers.");
+    }
+    let all_run = image.brokers().values().all(|it| it.is_active());
+    let safe = behind.iter().filter(|it| all_run && !is_risky(it.0));
+    (!behind.is_empty()).then(|| Finding {
+        remedies: safe
+            .map(|it| Action::UpgradeFeature(it.0, it.1).into())
+            .collect(),
+        ..Finding::advice("features-behind", text, &advice)
+    })
+}

@@ -1,0 +1,79 @@
+//! Leaves out the values on the way: a retention of one second deletes messages, however soon the
+//! next command raises it again.
+
+use std::collections::{HashMap, HashSet};
+
+use super::step::Step;
+use crate::image::{Acl, QuotaEntity};
+use crate::observe::change::Change;
+use crate::types::Uuid;
+
+/// What has one value at a time.
+#[derive(PartialEq, Eq, Hash)]
+enum Entry<'e> {
+    Config(i8, &'e str, &'e str, Option<Uuid>),
+    Quota(&'e QuotaEntity, &'e str),
+    Acl(&'e Acl),
+}
+
+/// The entry of a change, with its values before and after.
+fn entry(change: &Change) -> Option<(Entry<'_>, [Option<String>; 2])> {
+    Some(match change {
+        Change::Config(it) => (
+            Entry::Config(it.resource.kind, &it.resource.name, &it.key, it.topic_id),
+            it.values.map(String::clone),
+        ),
+        Change::Quota(entity, key, it) => (Entry::Quota(entity, key), it.map(f64::to_string)),
+        Change::Acl(_, it) if it.both().is_none() => {
+            (Entry::Acl(it.iter().next()?), it.map(|_| String::new()))
+        }
+        _ => return None,
+    })
+}
+
+fn topic_id(change: &Change) -> Option<Uuid> {
+    match change {
+        Change::Topic(_, it) => it.iter().next().map(|it| it.id),
+        Change::Config(it) => it.topic_id,
+        other => other.partition().map(|it| it.topic_id),
+    }
+}
+
+/// Only a note remains of a topic that came and went.
+fn drop_passing_topics(steps: &mut Vec<Step<'_>>) {
+    let (mut seen, mut passing) = (HashSet::new(), HashSet::new());
+    for step in &*steps {
+        if let Change::Topic(_, it) = &step.event.change {
+            passing.extend(it.iter().map(|it| it.id).filter(|id| !seen.insert(*id)));
+        }
+    }
+    steps.retain_mut(|step| {
+        if topic_id(&step.event.change).is_none_or(|id| !passing.contains(&id)) {
+            return true;
+        }
+        let note = "Not undone: the listed changes also create it; --topic has the command.";
+        (step.remedies, step.notes) = (Vec::new(), vec![note.to_owned()]);
+        matches!(&step.event.change, Change::Topic(_, it) if it.before.is_some())
+    });
+}
+
+/// Of the steps for one entry, the oldest remains, unless it sets the present value.
+pub(super) fn of(mut steps: Vec<Step<'_>>, is_topic_named: bool) -> Vec<Step<'_>> {
+    if !is_topic_named {
+        drop_passing_topics(&mut steps);
+    }
+    let (mut ends, mut is_kept) = (HashMap::new(), vec![true; steps.len()]);
+    for (at, step) in steps
+        .iter()
+        .enumerate()
+        .filter(|it| !it.1.remedies.is_empty())
+    {
+        if let Some((entry, [before, after])) = entry(&step.event.change) {
+            let (present, last) = ends.entry(entry).or_insert((after, at));
+            is_kept[std::mem::replace(last, at)] = false;
+            is_kept[at] = before != *present;
+        }
+    }
+    let kept = steps.into_iter().zip(is_kept).filter(|it| it.1);
+    kept.map(|it| it.0).collect()
+}

@@ -1,0 +1,28 @@
+//! One part of the script.
+
+use crate::advice::remedy::{Bootstrap, MayLose, Remedy};
+use crate::observe::feed::Event;
+
+/// How to take one change back.
+#[derive(Clone, Debug)]
+pub struct Step<'e> {
+    pub event: &'e Event,
+    /// None if the change cannot or need not be undone.
+    pub remedies: Vec<Remedy>,
+    /// What the commands do not restore, in sentences of one line.
+    pub notes: Vec<String>,
+}
+
+impl Step<'_> {
+    /// For a POSIX shell with the variable `BOOTSTRAP`. One that can lose messages is a comment.
+    pub fn commands(&self) -> Vec<String> {
+        let of_remedies = self.remedies.iter().flat_map(|remedy| {
+            let commands = remedy.commands(Bootstrap::Variable).into_iter().flatten();
+            commands.map(|it| match remedy.may_lose {
+                MayLose::Nothing => it.to_string(),
+                _ => format!("# {it}").replace('\n', "\n# "),
+            })
+        });
+        of_remedies.collect()
+    }
+}
