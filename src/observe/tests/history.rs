@@ -286,7 +286,7 @@ fn command_that_the_cluster_would_refuse_is_changed_or_left_out() {
         "{moved:?}"
     );
     let few = undone_on(&[1], 1..=1, &deleted(1));
-    assert_eq!(few, ["Not undone: fewer than 2 brokers run."]);
+    assert_eq!(few, ["Not undone: it needs 2 brokers, of which one runs."]);
     assert!(undone(1..=1, &deleted(9_999))[0].contains("at most 10,000 records"));
     let batches = [vec![config(configs::BROKER, "3", "max.connections", "9")]];
     assert!(undone(0..=0, &batches)[0].contains("node 3 is no running broker"));

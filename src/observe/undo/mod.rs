@@ -13,7 +13,7 @@ use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
 use crate::observe::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
 use crate::observe::feed::Event;
 use crate::types::features::ELR_VERSION;
-use crate::types::format::number;
+use crate::types::format::{count, number};
 use crate::types::{NodeId, Uuid, quote};
 
 /// What a user must know before running the commands.
@@ -162,10 +162,15 @@ impl<'e> State<'_, 'e> {
         if known.is_some() || self.now.topic_by_name(name).is_some() {
             return Err(format!("{CHANGED}; a later topic has this name."));
         }
-        let active = self.now.brokers().values().filter(|it| it.is_active());
-        if active.count() < definition.replicas {
-            let needed = definition.replicas;
-            return Err(format!("Not undone: fewer than {needed} brokers run."));
+        let (obstacle, needed) = (self.why_not_assigned(definition), definition.replicas);
+        let brokers = self.now.brokers().values();
+        let mut usable = brokers.filter(|it| it.has_uncordoned_dir());
+        let are_enough = usable.clone().count() >= needed && usable.any(|it| it.is_active());
+        if !are_enough {
+            return Err(format!(
+                "Not undone: it needs {}, of which one runs.",
+                count(needed, "broker")
+            ));
         }
         if 1 + definition.configs.len() + definition.partitions > RECORDS_PER_OPERATION_MAX {
             return Err(format!(
@@ -186,7 +191,6 @@ impl<'e> State<'_, 'e> {
                     .to_owned(),
             );
         }
-        let obstacle = self.why_not_assigned(definition);
         notes.extend(obstacle.map(|why| format!("The assignment is not restored: {why}.")));
         // Further commands set the values that `--config` cannot.
         let configs = definition.configs.iter().cloned();
