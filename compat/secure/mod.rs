@@ -3,6 +3,7 @@
 //! By default a selection runs; `SECURE=full` (`make secure`) runs every
 //! protocol and store in every mixture of controllers, and with an older broker.
 
+mod advice;
 mod cases;
 mod node;
 mod outgoing;

@@ -6,7 +6,6 @@ use super::condition::Condition;
 use super::remedy::{self, Bootstrap, Remedy};
 use super::survey::Listed;
 use super::timeline::Since;
-use crate::image::Image;
 
 /// The checks whose findings are only advice.
 pub const ADVICE: &[&str] = &[
@@ -138,9 +137,9 @@ impl Finding {
         Self::new(check, Severity::Advice, text, advice)
     }
 
-    /// Those of its remedies, with the address of a broker in `image`.
-    pub fn commands(&self, image: Option<&Image>) -> impl Iterator<Item = String> {
-        remedy::commands(&self.remedies, Bootstrap::In(image))
+    /// Those of its remedies.
+    pub fn commands(&self, at: Bootstrap<'_>) -> impl Iterator<Item = String> {
+        remedy::commands(&self.remedies, at)
     }
 
     /// Whether it counts for the verdict.

@@ -8,23 +8,29 @@ use super::condition::Condition;
 use super::counts::Counts;
 use super::explain::Explanation;
 use super::finding::{Finding, Severity};
+use super::remedy::{Bootstrap, Connection};
 use super::survey::Listed;
 use super::timeline::Since;
 use super::verdict::Verdict;
-use crate::image::Image;
 use crate::types::Json;
 use crate::types::time::iso_time;
 
 /// `source` has the keys that describe the source, as far as the caller knows them.
-pub fn document<'a>(verdict: &'a Verdict, counts: Option<&'a Counts>, source: &Value) -> Json<'a> {
+pub fn document<'a>(
+    verdict: &'a Verdict,
+    counts: Option<&'a Counts>,
+    connection: &'a Connection,
+    source: &Value,
+) -> Json<'a> {
     let image = counts.map(Counts::image);
+    let at = Bootstrap::In(image, connection);
     let reasons = verdict.problems().flat_map(|it| {
         let reason = |severity: Severity, text: &str, command: Option<String>| {
             json!({"severity": severity.key(), "text": text, "command": command})
         };
         let effects = it.effects.iter();
         let effects = effects.map(move |it| reason(Severity::of(it.condition), &it.text, None));
-        std::iter::once(reason(it.severity, &it.text, it.commands(image).next())).chain(effects)
+        std::iter::once(reason(it.severity, &it.text, it.commands(at).next())).chain(effects)
     });
     let brokers = image.map(|image| {
         let fenced = image.brokers().values().filter(|it| it.fenced).count();
@@ -47,7 +53,7 @@ pub fn document<'a>(verdict: &'a Verdict, counts: Option<&'a Counts>, source: &V
     let explanations = verdict
         .explanations
         .iter()
-        .map(move |it| explanation(it, image));
+        .map(move |it| explanation(it, at));
     let mut lists = verdict.affected.iter().flatten();
     let short = json!({
         "clusterId": source["clusterId"],
@@ -70,7 +76,7 @@ pub fn document<'a>(verdict: &'a Verdict, counts: Option<&'a Counts>, source: &V
         "truncated": lists.any(Listed::is_cut),
         "explanations": null,
     });
-    let findings = Json::array(verdict.findings.iter().map(move |it| finding(it, image)));
+    let findings = Json::array(verdict.findings.iter().map(move |it| finding(it, at)));
     let explanations = ("explanations", Json::array(explanations));
     Json::with(
         short,
@@ -86,7 +92,7 @@ fn time(since: Option<Since>) -> Option<String> {
     since.map(|it| iso_time(it.time))
 }
 
-fn finding<'a>(it: &'a Finding, image: Option<&'a Image>) -> Json<'a> {
+fn finding<'a>(it: &'a Finding, at: Bootstrap<'a>) -> Json<'a> {
     let effects = it.effects.iter().map(
         |it| json!({"state": it.condition.key(), "count": it.partitions.count, "text": it.text}),
     );
@@ -108,20 +114,20 @@ fn finding<'a>(it: &'a Finding, image: Option<&'a Image>) -> Json<'a> {
     Json::with(
         short,
         [
-            ("commands", Json::array(it.commands(image))),
+            ("commands", Json::array(it.commands(at))),
             ("topics", topics),
         ],
     )
 }
 
-fn explanation(it: &Explanation, image: Option<&Image>) -> Value {
+fn explanation(it: &Explanation, at: Bootstrap<'_>) -> Value {
     let replicas = it.replicas.iter();
     let replicas = replicas.map(|(id, text)| json!({"broker": id, "text": text}));
     let remedies = it.remedies.iter();
     let remedies = remedies.map(|it| {
         json!({
             "text": it.sentence(),
-            "command": it.command(image),
+            "command": it.command(at),
             "action": it.action.name(),
             "mayLose": it.may_lose.key(),
         })

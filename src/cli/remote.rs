@@ -8,6 +8,7 @@ use clap::{ArgGroup, Args};
 use super::past::{Past, files_end};
 use super::progress::phase;
 use super::{network, path, report};
+use crate::advice::remedy::Connection;
 use crate::observe::origin::Origin;
 use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
@@ -40,6 +41,30 @@ pub(super) struct RemoteArgs {
 impl RemoteArgs {
     pub(super) const fn is_given(&self) -> bool {
         self.bootstrap_controller.is_some() || self.bootstrap_server.is_some()
+    }
+
+    /// For the commands that an answer prints.
+    pub(super) fn connection(&self) -> Connection {
+        let [controller_login, broker_login] =
+            [&self.command_config, &self.broker_config].map(|it| ClientConfig::login(it.as_ref()?));
+        let options = [
+            ("--bootstrap-controller", self.bootstrap_controller.as_ref()),
+            ("--bootstrap-server", self.bootstrap_server.as_ref()),
+            (
+                "--command-config",
+                controller_login.as_ref().map(|it| &it.file),
+            ),
+            ("--broker-config", broker_login.as_ref().map(|it| &it.file)),
+        ];
+        let given = options
+            .into_iter()
+            .filter_map(|(name, it)| Some([name.into(), it?.clone()]));
+        Connection {
+            options: given.flatten().collect(),
+            brokers: self.bootstrap_server.clone(),
+            broker_login: broker_login.or_else(|| controller_login.clone()),
+            controller_login,
+        }
     }
 
     /// What `--bootstrap-server` tells. The first call prints the notes.
@@ -115,6 +140,15 @@ pub(super) struct FetchArgs {
 }
 
 impl FetchArgs {
+    /// [`RemoteArgs::connection`] with `--cluster-id`.
+    pub(super) fn connection(&self) -> Connection {
+        let mut connection = self.remote.connection();
+        if let Some(id) = self.cluster_id.as_ref().filter(|_| self.remote.is_given()) {
+            connection.options.push(format!("--cluster-id={id}"));
+        }
+        connection
+    }
+
     /// From the flag, or else from the brokers.
     pub(super) fn cluster_id(&self) -> Result<Option<String>, String> {
         let of_brokers = self.remote.brokers()?.map(|it| it.cluster_id.clone());

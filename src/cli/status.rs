@@ -170,15 +170,16 @@ fn print(
     let fine = subject.and_then(|it| status_text::fine(&verdict, it));
     let is_ignored = |it: &Finding| args.ignore.iter().any(|name| name == it.check);
     verdict.findings.retain(|it| !is_ignored(it));
+    let connection = args.source.fetch.connection();
     let text = if args.json {
         let source = json!({
             "clusterId": cluster_id,
             "complete": metadata.is_some_and(|(_, past)| !past.lacks_records),
             "provenance": metadata.map(|(_, it)| Leaf::Provenance(it.provenance).json(false)),
         });
-        advice::json::document(&verdict, subject.map(|it| it.counts), &source).line()
+        advice::json::document(&verdict, subject.map(|it| it.counts), &connection, &source).line()
     } else {
-        status_text::text(&verdict, subject, fine).into()
+        status_text::text(&verdict, subject, fine, &connection).into()
     };
     let code = match verdict.severity {
         Severity::Critical | Severity::Degraded => 2,

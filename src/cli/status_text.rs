@@ -1,9 +1,9 @@
 //! A verdict for a terminal: the answer, the other problems, explanations, then advice.
 
 use crate::advice::explain::Explanation;
+use crate::advice::remedy::{Bootstrap, Connection};
 use crate::advice::stop::survival;
 use crate::advice::{Finding, Scope, Severity, Subject, Verdict};
-use crate::image::Image;
 use crate::observe::text::one_line;
 use crate::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
 
@@ -36,12 +36,14 @@ pub(super) fn text(
     verdict: &Verdict,
     subject: Option<&Subject<'_>>,
     fine: Option<String>,
+    connection: &Connection,
 ) -> String {
+    let bootstrap = Bootstrap::In(subject.map(Subject::image), connection);
     let mut lines = Vec::new();
     for finding in verdict.problems() {
         let title = finding.severity.title();
         lines.push(format!("{title}: {}", headline(finding, subject)));
-        lines.extend(details(finding, subject, "  "));
+        lines.extend(details(finding, subject, bootstrap, "  "));
     }
     match verdict.severity {
         Severity::Healthy => lines.push(format!("Healthy: {}", lowercase(&verdict.summary))),
@@ -58,7 +60,7 @@ pub(super) fn text(
     let shown = subject.map_or(0, Subject::examples_max);
     for explanation in verdict.explanations.iter().take(shown) {
         lines.push(String::new());
-        lines.extend(explained(explanation, subject.map(Subject::image)));
+        lines.extend(explained(explanation, bootstrap));
     }
     if verdict.explanations.len() > shown {
         let first = count(shown, "partition");
@@ -70,7 +72,7 @@ pub(super) fn text(
             lines.extend([String::new(), "Advice".to_owned()]);
         }
         lines.push(format!("  {} [{}]", finding.text, finding.check));
-        lines.extend(details(finding, subject, "    "));
+        lines.extend(details(finding, subject, bootstrap, "    "));
     }
     lines.iter().map(|line| one_line(line) + "\n").collect()
 }
@@ -93,7 +95,12 @@ fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
     }
 }
 
-fn details(finding: &Finding, subject: Option<&Subject<'_>>, indent: &str) -> Vec<String> {
+fn details(
+    finding: &Finding,
+    subject: Option<&Subject<'_>>,
+    at: Bootstrap<'_>,
+    indent: &str,
+) -> Vec<String> {
     let lists_all = subject.is_some_and(|it| it.lists_all);
     let mut lines = Vec::new();
     let is_cut = |names: usize| lists_all && names > EXAMPLES_MAX;
@@ -107,17 +114,17 @@ fn details(finding: &Finding, subject: Option<&Subject<'_>>, indent: &str) -> Ve
         lines.push(format!("Topics: {}", list(&finding.topics)));
     }
     lines.push(finding.advice.clone());
-    let commands = finding.commands(subject.map(Subject::image));
+    let commands = finding.commands(at);
     lines.extend(commands.map(|it| format!("  {it}")));
     lines.iter().map(|it| format!("{indent}{it}")).collect()
 }
 
-fn explained(it: &Explanation, image: Option<&Image>) -> Vec<String> {
+fn explained(it: &Explanation, at: Bootstrap<'_>) -> Vec<String> {
     let mut lines = vec![it.text.clone()];
     lines.extend(it.replicas.iter().map(|(_, text)| format!("  {text}")));
     for (number, remedy) in (1..).zip(&it.remedies) {
         lines.push(format!("  {number}. {}", remedy.sentence()));
-        lines.extend(remedy.command(image).map(|it| format!("       {it}")));
+        lines.extend(remedy.command(at).map(|it| format!("       {it}")));
     }
     lines
 }

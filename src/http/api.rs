@@ -11,6 +11,7 @@ use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
 use super::workers::Workers;
+use crate::advice::remedy::Connection;
 use crate::advice::{self, Scope, Subject, health};
 use crate::node::{Replica, Status};
 use crate::observe::{Leaf, Provenance, iso_time};
@@ -73,7 +74,8 @@ pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Resul
     });
     let (verdict, counts) = (facts.verdict(&subject), Arc::clone(&facts.metadata.counts));
     document::respond(downloads, move |out| {
-        advice::json::document(&verdict, Some(&counts), &source).write_line(out)
+        advice::json::document(&verdict, Some(&counts), Connection::UNKNOWN, &source)
+            .write_line(out)
     })
 }
 

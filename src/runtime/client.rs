@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::peers;
 use super::security::{self, Secured};
+use crate::advice::remedy::Login;
 use crate::config::{self, Config, Finding, HostPort, SecurityProtocol, keys};
 use crate::net::oauth;
 use crate::server::PeerSettings;
@@ -39,6 +40,7 @@ const KEPT: [&str; 18] = [
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const MECHANISM: &str = "sasl.mechanism.controller.protocol";
 const LISTENER_NAMES: &str = "controller.listener.names";
+const ROLES: &str = "process.roles";
 const AUTHORIZER: &str = "authorizer.class.name";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// Further keys that select the controllers and the protocol.
@@ -196,6 +198,16 @@ impl Spelling {
 }
 
 impl ClientConfig {
+    /// How this file connects; `None` if it is invalid.
+    pub fn login(file: &Path) -> Option<Login> {
+        let (texts, _) = config::read_texts(Some(file), &[]).ok()?;
+        Some(Login {
+            file: file.to_string_lossy().into_owned(),
+            protocol: listener(&texts).ok()?.1,
+            is_of_node: texts.contains_key(ROLES),
+        })
+    }
+
     /// # Errors
     /// A line for each invalid key.
     pub fn read(options: &ClientOptions<'_>) -> Result<Self, String> {
@@ -213,7 +225,7 @@ impl ClientConfig {
         let spelling = Spelling::of(options, &texts, &listener, &prefix);
         texts.extend(options.servers.map(|it| (SERVERS.into(), it.into())));
         let servers = servers(&texts)?;
-        let is_node = texts.contains_key("process.roles");
+        let is_node = texts.contains_key(ROLES);
         let extras = match is_node {
             true => Extras::default(),
             false => Extras::read(&texts, &prefix)?,

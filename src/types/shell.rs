@@ -29,9 +29,19 @@ impl CommandLine {
         self.args([name, &value.to_string()])
     }
 
+    /// Appends the option if it has a value.
+    pub fn option_if(self, name: &str, value: Option<&str>) -> Self {
+        self.args(value.into_iter().flat_map(|value| [name, value]))
+    }
+
     /// Appends an option whose value is a variable of the shell.
     pub fn variable(self, option: &'static str, name: &'static str) -> Self {
         Self(format!("{self} {option} \"${name}\""))
+    }
+
+    /// The same, but the shell leaves the option out if the variable is empty.
+    pub fn variable_if_set(self, option: &'static str, name: &'static str) -> Self {
+        Self(format!("{self} ${{{name}:+{option}=\"${name}\"}}"))
     }
 
     /// Gives the command this line on its standard input.
@@ -57,12 +67,17 @@ impl fmt::Display for CommandLine {
 }
 
 /// The commands that replace the voter `old` by the node with its id and another directory id.
-/// `leader` is `HOST:PORT`.
-pub fn replace_voter_commands(leader: &str, old: ReplicaKey) -> [CommandLine; 2] {
+/// `leader` is `HOST:PORT`, and `login` the file of a client.
+pub fn replace_voter_commands(
+    leader: &str,
+    login: Option<&str>,
+    old: ReplicaKey,
+) -> [CommandLine; 2] {
     let tool = CommandLine::new("kafka-metadata-quorum.sh");
     let tool = tool.option("--bootstrap-controller", leader);
     let (id, directory) = (old.id, base64url(old.directory));
-    let remove = tool.clone().args(["remove-controller"]);
+    let remove = tool.clone().option_if("--command-config", login);
+    let remove = remove.args(["remove-controller"]);
     let add = tool.option(
         "--command-config",
         format!("SERVER_PROPERTIES_OF_NODE_{id}"),

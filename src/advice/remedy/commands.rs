@@ -4,13 +4,12 @@ use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
-use super::{Action, Remedy};
+use super::{Action, Bootstrap, Remedy};
 use crate::advice::survey::PartitionName;
 use crate::controller::security::authorize::{
     operation_name, pattern_name, permission_name, resource_name,
 };
-use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
-use crate::node::Replica;
+use crate::image::{Acl, ConfigResource, QuotaEntity, configs};
 use crate::types::OneLine;
 use crate::types::shell::{CommandLine, replace_voter_commands};
 
@@ -21,16 +20,6 @@ const CANCEL_FILE: &str = "kraftd-cancel.json";
 const PLAN_FILE: &str = "kraftd-plan.json";
 const REASSIGN: &str = "kafka-reassign-partitions.sh";
 const ELECT: &str = "kafka-leader-election.sh";
-const CONTROLLER: &str = "--bootstrap-controller";
-
-/// Where commands find the brokers.
-#[derive(Clone, Copy)]
-pub enum Bootstrap<'a> {
-    /// In the shell's variable `BOOTSTRAP`.
-    Variable,
-    /// At an active broker of this metadata.
-    In(Option<&'a Image>),
-}
 
 /// The commands of remedies, for a POSIX shell.
 pub fn commands(remedies: &[Remedy], at: Bootstrap<'_>) -> impl Iterator<Item = String> {
@@ -48,9 +37,9 @@ pub fn is_plain(value: &str) -> bool {
 }
 
 impl Remedy {
-    /// The command of a remedy for one partition, with the address of a broker in `image`.
-    pub fn command(&self, image: Option<&Image>) -> Option<String> {
-        let commands = self.commands(Bootstrap::In(image)).ok()?;
+    /// The command of a remedy for one partition.
+    pub fn command(&self, at: Bootstrap<'_>) -> Option<String> {
+        let commands = self.commands(at).ok()?;
         let commands = Vec::from_iter(commands.iter().map(CommandLine::to_string));
         (!commands.is_empty()).then(|| commands.join(" && "))
     }
@@ -113,16 +102,12 @@ impl Remedy {
             Action::UpgradeFeature(name, level) => at
                 .tool("kafka-features.sh", &["upgrade"])?
                 .option("--feature", format!("{name}={level}")),
-            Action::CompareControllers(address) => {
-                CommandLine::new("kraftd quorum").option(CONTROLLER, address)
-            }
-            Action::UnregisterController(address, id) => {
-                CommandLine::new("kafka-cluster.sh unregister-controller")
-                    .option(CONTROLLER, address)
-                    .option("--id", id)
-            }
+            Action::CompareControllers(address) => at.at_controller("kraftd quorum", address),
+            Action::UnregisterController(address, id) => at
+                .at_controller("kafka-cluster.sh unregister-controller", address)
+                .option("--id", id),
             Action::ReplaceVoter(address, old) => {
-                return Ok(replace_voter_commands(address, *old).into());
+                return Ok(replace_voter_commands(address, at.controller_file(), *old).into());
             }
         }])
     }
@@ -166,26 +151,10 @@ fn of_quota(entity: &QuotaEntity) -> Result<Vec<Entity<'_>>> {
 
 impl Bootstrap<'_> {
     fn tool(self, start: &'static str, arguments: &[&str]) -> Result<CommandLine> {
-        const OPTION: &str = "--bootstrap-server";
         if arguments.iter().any(|it| it.contains('\0')) {
             return Err(UNSUPPORTED);
         }
-        let Self::In(image) = self else {
-            return Ok(CommandLine::new(start)
-                .variable(OPTION, "BOOTSTRAP")
-                .args(arguments));
-        };
-        let brokers = image.into_iter().flat_map(|it| it.brokers().values());
-        let endpoints = brokers
-            .filter(|it| it.is_active())
-            .flat_map(|it| &it.endpoints);
-        // PLAINTEXT is 0, and needs no further options.
-        let best = endpoints.min_by_key(|it| it.security_protocol != 0);
-        let address = best.map(|it| Replica::address(&it.host, it.port));
-        let address = address.as_deref().unwrap_or("HOST:PORT");
-        Ok(CommandLine::new(start)
-            .option(OPTION, address)
-            .args(arguments))
+        Ok(self.at_brokers(start).args(arguments))
     }
 
     /// Without a throttle, for which the tool would wait for a broker that does not run.

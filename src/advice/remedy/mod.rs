@@ -1,12 +1,14 @@
 //! What an operator can do, as data. Its sentence and its shell commands are views.
 
+mod bootstrap;
 mod commands;
 
 use crate::advice::survey::PartitionName;
 use crate::image::{Acl, ConfigResource, QuotaEntity};
 use crate::types::{NodeId, ReplicaKey};
 
-pub use self::commands::{Bootstrap, commands, is_plain};
+pub use self::bootstrap::{Bootstrap, Connection, Login};
+pub use self::commands::{commands, is_plain};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remedy {

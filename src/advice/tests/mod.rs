@@ -1,6 +1,7 @@
 //! The findings for given records. `compat/brokers/failures/status.rs` compares with real brokers.
 
 mod advice;
+mod logins;
 mod plan;
 mod stop;
 mod trouble;
@@ -203,7 +204,9 @@ impl Cluster {
 
     #[track_caller]
     fn commands(&self, check: &str) -> Vec<String> {
-        self.finding(check).commands(Some(&self.image)).collect()
+        self.finding(check)
+            .commands(remedy::Bootstrap::of(&self.image))
+            .collect()
     }
 
     fn summary(&self) -> String {
@@ -218,7 +221,7 @@ impl Cluster {
         let remedies = remedies.flat_map(|it| {
             [it.sentence()]
                 .into_iter()
-                .chain(it.command(Some(&self.image)))
+                .chain(it.command(remedy::Bootstrap::of(&self.image)))
         });
         [it.text]
             .into_iter()

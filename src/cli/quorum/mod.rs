@@ -12,6 +12,7 @@ use super::network::with_client;
 use super::remote::RemoteArgs;
 use super::report;
 use crate::advice::Finding;
+use crate::advice::remedy::Bootstrap;
 use crate::runtime::{Client, ClientOptions};
 use crate::tools::quorum::members::Quorum;
 use crate::tools::quorum::outline::Outline;
@@ -75,6 +76,8 @@ async fn query(client: &Client, known: &[Target]) -> Vec<survey::Answer> {
 
 async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
     let clears = args.watch && !args.json && io::stdout().is_terminal();
+    let connection = args.remote.connection();
+    let at = Bootstrap::In(None, &connection);
     let mut known = Vec::new();
     loop {
         let answers = query(client, &known).await;
@@ -82,8 +85,8 @@ async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
         let findings = findings::find(&quorum);
         let now = jiff::Timestamp::now().as_millisecond();
         let text = match args.json {
-            true => format!("{}\n", print::json(&quorum, &findings, now)),
-            false => print::text(&quorum, &findings, now),
+            true => format!("{}\n", print::json(&quorum, &findings, at, now)),
+            false => print::text(&quorum, &findings, at, now),
         };
         if !args.watch {
             let code = exit_code(&quorum, &findings);

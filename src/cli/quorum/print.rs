@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::advice::Finding;
 use crate::advice::quorum::Member;
+use crate::advice::remedy::Bootstrap;
 use crate::observe::iso_time;
 use crate::observe::text::one_line;
 use crate::runtime::observer::Observer;
@@ -41,7 +42,12 @@ const OBSERVER_COLUMNS: [(&str, &str); 7] = [
 ];
 
 /// `now` is in milliseconds since 1970.
-pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value {
+pub(super) fn json(
+    quorum: &Quorum<'_>,
+    findings: &[Finding],
+    at: Bootstrap<'_>,
+    now: i64,
+) -> Value {
     let controllers = quorum.members.iter().map(|it| controller(quorum, it));
     let findings = findings.iter().map(|it| {
         json!({
@@ -49,7 +55,7 @@ pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value
             "node": it.controller,
             "what": it.text,
             "advice": it.advice,
-            "commands": Vec::from_iter(it.commands(None)),
+            "commands": Vec::from_iter(it.commands(at)),
         })
     });
     json!({
@@ -113,8 +119,13 @@ fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
     Vec::from_iter(BTreeSet::from_iter(all.copied()))
 }
 
-pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> String {
-    let report = json(quorum, findings, now);
+pub(super) fn text(
+    quorum: &Quorum<'_>,
+    findings: &[Finding],
+    at: Bootstrap<'_>,
+    now: i64,
+) -> String {
+    let report = json(quorum, findings, at, now);
     let [cluster, leader, epoch, high_watermark] =
         ["clusterId", "leaderId", "epoch", "highWatermark"].map(|key| cell(&report, key));
     let time = iso_time(Timestamp(now));
@@ -133,7 +144,7 @@ pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Strin
     for finding in findings {
         lines.push(format!("{}: {}", finding.check, finding.text));
         lines.push(format!("  {}", finding.advice));
-        lines.extend(finding.commands(None).map(|it| format!("    {it}")));
+        lines.extend(finding.commands(at).map(|it| format!("    {it}")));
     }
     match (findings.is_empty(), quorum.is_outside) {
         (true, false) => lines.push(

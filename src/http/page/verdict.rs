@@ -4,6 +4,7 @@ use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
 use crate::advice::explain::Explanation;
+use crate::advice::remedy::Bootstrap;
 use crate::advice::stop::{Nodes, Question, Reply};
 use crate::advice::{Finding, Scope, Severity, Subject, Verdict};
 use crate::types::NodeId;
@@ -73,7 +74,7 @@ fn details(page: &Page<'_>, finding: &Finding) -> Markup {
             }
         }
         p.remedy { (prose(&finding.advice)) }
-        @for text in finding.commands(Some(page.image)) { (command(&text)) }
+        @for text in finding.commands(Bootstrap::of(page.image)) { (command(&text)) }
     }
 }
 
@@ -198,7 +199,7 @@ fn explained(page: &Page<'_>, it: &Explanation) -> Markup {
                 @for (_, text) in &it.replicas { p { (text) } }
                 @for (number, remedy) in (1..).zip(&it.remedies) {
                     p.remedy { (format!("{number}. {}", remedy.sentence())) }
-                    @if let Some(text) = &remedy.command(Some(page.image)) { (command(text)) }
+                    @if let Some(text) = &remedy.command(Bootstrap::of(page.image)) { (command(text)) }
                 }
             }
         }

@@ -17,8 +17,8 @@ use crate::types::format::{count, number};
 use crate::types::{NodeId, Uuid, quote};
 
 /// What a user must know before running the commands.
-pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; add \
-                           --command-config if that needs a login.";
+pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; for TLS or \
+                           SASL, set COMMAND_CONFIG to a client's file.";
 const CHANGED: &str = "Not undone: it has changed again since";
 
 /// An action, or why there is none.
@@ -57,6 +57,7 @@ pub fn steps<'e>(
     let passing = net::Passing::of(if topic.is_some() { &[] } else { &events });
     let is_deletion = |it: &Change| matches!(it, Change::Topic(_, it) if it.before.is_some());
     events.retain(|it| !passing.has(&it.change) || is_deletion(&it.change));
+    let at = Bootstrap::of_script(now);
     let step = |event: &'e Event| {
         let (mut remedies, mut notes) = (Vec::new(), Vec::new());
         if passing.has(&event.change) {
@@ -66,11 +67,12 @@ pub fn steps<'e>(
                 event,
                 remedies,
                 notes,
+                at,
             };
         }
         for action in state.undo(&event.change, &mut notes) {
             let remedy = action.map(Remedy::from);
-            match remedy.and_then(|it| it.commands(Bootstrap::Variable).map(|_| it)) {
+            match remedy.and_then(|it| it.commands(at).map(|_| it)) {
                 Ok(remedy) => remedies.push(remedy),
                 Err(why) => notes.push(format!("Cannot be restored: {why}.")),
             }
@@ -79,6 +81,7 @@ pub fn steps<'e>(
             event,
             remedies,
             notes,
+            at,
         }
     };
     let mut steps = net::of(events.into_iter().map(step).collect());

@@ -460,7 +460,7 @@ impl Raft {
             && let Some((_, host, port)) = self.config.endpoints.first()
             && leader.change.wiped.insert(observer.id)
         {
-            let [remove, add] = replace_voter_commands(&format!("{host}:{port}"), voter.key);
+            let [remove, add] = replace_voter_commands(&format!("{host}:{port}"), None, voter.key);
             tracing::warn!(
                 "Node {} fetches with directory id {}, but the voter has directory id {}, so the \
                  node does not vote. If its disk was replaced, run `{remove}`, then `{add}`; \

@@ -83,7 +83,7 @@ impl Survey {
     fn shows(&self, checks: &[&str], part: &str) {
         let quorum = Quorum::new(&self.0);
         let found = findings::find(&quorum);
-        let text = print::text(&quorum, &found, NOW);
+        let text = print::text(&quorum, &found, Bootstrap::Variable, NOW);
         let found: Vec<_> = found.iter().map(|it| it.check).collect();
         assert!(found == checks && text.contains(part), "{text}");
     }
@@ -295,7 +295,7 @@ fn json_keys_are_documented() {
     let mut survey = Survey::healthy();
     survey.stop(2);
     let quorum = Quorum::new(&survey.0);
-    let report = print::json(&quorum, &findings::find(&quorum), NOW);
+    let report = print::json(&quorum, &findings::find(&quorum), Bootstrap::Variable, NOW);
     let rows = ["controllers", "observers", "findings"].map(|key| &report[key][0]);
     let page = include_str!("../../../../docs/quorum.md");
     for object in rows.into_iter().chain([&report]) {

@@ -1,0 +1,164 @@
+//! The address and the login in a printed command.
+
+use crate::image::Image;
+use crate::node::Replica;
+use crate::records::Endpoint;
+use crate::types::SecurityProtocol;
+use crate::types::shell::CommandLine;
+
+/// In place of a file that only the user knows.
+const UNKNOWN_FILE: &str = "CLIENT_PROPERTIES";
+const PLAINTEXT: i16 = SecurityProtocol::Plaintext.id();
+
+/// A file with which kraftd has connected.
+#[derive(Clone, Debug)]
+pub struct Login {
+    pub file: String,
+    pub protocol: SecurityProtocol,
+    /// Kafka's tools cannot log in with a `server.properties`.
+    pub is_of_node: bool,
+}
+
+impl Login {
+    fn file_for_kafka(&self) -> Option<&str> {
+        let file = if self.is_of_node {
+            UNKNOWN_FILE
+        } else {
+            &self.file
+        };
+        (self.protocol != SecurityProtocol::Plaintext).then_some(file)
+    }
+}
+
+/// How the user has reached the cluster. Printed commands connect in the same way.
+#[derive(Debug)]
+pub struct Connection {
+    /// The options and values of kraftd's command line that name the cluster.
+    pub options: Vec<String>,
+    /// The value of `--bootstrap-server`.
+    pub brokers: Option<String>,
+    pub broker_login: Option<Login>,
+    pub controller_login: Option<Login>,
+}
+
+impl Connection {
+    pub const UNKNOWN: &Self = &Self {
+        options: Vec::new(),
+        brokers: None,
+        broker_login: None,
+        controller_login: None,
+    };
+
+    /// An address of the brokers, and the file that the address needs.
+    fn to_brokers(&self, image: Option<&Image>) -> (String, Option<&str>) {
+        let login = self.broker_login.as_ref();
+        let own_file = login.and_then(Login::file_for_kafka);
+        if let Some(address) = &self.brokers {
+            return (address.clone(), own_file);
+        }
+        let own = login.map_or(PLAINTEXT, |it| it.protocol.id());
+        let brokers = image.into_iter().flat_map(|it| it.brokers().values());
+        let endpoints = brokers
+            .filter(|it| it.is_active())
+            .flat_map(|it| &it.endpoints);
+        let best = endpoints.min_by_key(|it| (it.security_protocol != own, is_secure(it)));
+        let Some(best) = best else {
+            return ("HOST:PORT".to_owned(), own_file);
+        };
+        let file = match best.security_protocol == own {
+            true => own_file,
+            false => is_secure(best).then_some(UNKNOWN_FILE),
+        };
+        (Replica::address(&best.host, best.port), file)
+    }
+}
+
+const fn is_secure(endpoint: &Endpoint) -> bool {
+    endpoint.security_protocol != PLAINTEXT
+}
+
+/// Where commands find the cluster.
+#[derive(Clone, Copy, Debug)]
+pub enum Bootstrap<'a> {
+    /// In the shell's variable `BOOTSTRAP`.
+    Variable,
+    /// The same, with the file in `COMMAND_CONFIG` if that variable is set.
+    VariableWithLogin,
+    /// Where the user has, or else at an active broker of this metadata.
+    In(Option<&'a Image>, &'a Connection),
+}
+
+impl<'a> Bootstrap<'a> {
+    /// For a reader of the page or the API.
+    pub const fn of(image: &'a Image) -> Self {
+        Self::In(Some(image), Connection::UNKNOWN)
+    }
+
+    /// For a script that runs later.
+    pub fn of_script(image: &Image) -> Self {
+        match image
+            .brokers()
+            .values()
+            .flat_map(|it| &it.endpoints)
+            .any(is_secure)
+        {
+            true => Self::VariableWithLogin,
+            false => Self::Variable,
+        }
+    }
+
+    const fn connection(self) -> &'a Connection {
+        match self {
+            Self::In(_, connection) => connection,
+            _ => Connection::UNKNOWN,
+        }
+    }
+
+    /// The start of a command that connects to a broker.
+    pub(super) fn at_brokers(self, start: &'static str) -> CommandLine {
+        const OPTION: &str = "--bootstrap-server";
+        let (tool, config) = (CommandLine::new(start), config_option(start));
+        match self {
+            Self::Variable => tool.variable(OPTION, "BOOTSTRAP"),
+            Self::VariableWithLogin => Self::Variable
+                .at_brokers(start)
+                .variable_if_set(config, "COMMAND_CONFIG"),
+            Self::In(_, it) if is_own(start) && !it.options.is_empty() => tool.args(&it.options),
+            Self::In(image, connection) => {
+                let (address, file) = connection.to_brokers(image);
+                tool.option(OPTION, address).option_if(config, file)
+            }
+        }
+    }
+
+    /// The start of a command that connects to a controller.
+    pub(super) fn at_controller(self, start: &'static str, address: &str) -> CommandLine {
+        let file = match &self.connection().controller_login {
+            Some(login) if is_own(start) => Some(&*login.file),
+            _ => self.controller_file(),
+        };
+        let tool = CommandLine::new(start).option("--bootstrap-controller", address);
+        tool.option_if(config_option(start), file)
+    }
+
+    /// The file that Kafka's tools need at a controller.
+    pub(super) fn controller_file(self) -> Option<&'a str> {
+        self.connection()
+            .controller_login
+            .as_ref()?
+            .file_for_kafka()
+    }
+}
+
+fn is_own(start: &str) -> bool {
+    start.starts_with("kraftd ")
+}
+
+/// The name that all releases from 3.9 to 4.4 accept; two tools got `--command-config` later.
+fn config_option(start: &str) -> &'static str {
+    match start {
+        "kafka-leader-election.sh" => "--admin.config",
+        "kafka-cluster.sh unregister" => "-c",
+        _ => "--command-config",
+    }
+}

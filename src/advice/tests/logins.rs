@@ -1,0 +1,56 @@
+//! The listener and the file in printed commands. `compat/secure/advice.rs` runs such commands.
+
+use super::*;
+use crate::advice::remedy::{Action, Bootstrap, Connection, Login, Remedy};
+use crate::types::SecurityProtocol::{self, Plaintext, SaslSsl, Ssl};
+
+/// The port of each listener is the id of its protocol.
+fn command(listeners: &[SecurityProtocol], login: Option<(SecurityProtocol, bool)>) -> String {
+    let mut cluster = Cluster::new("");
+    let endpoints = listeners.iter().map(|it| Endpoint {
+        name: it.name().into(),
+        host: "b".into(),
+        port: it.id().cast_unsigned(),
+        security_protocol: it.id(),
+        ..Default::default()
+    });
+    cluster.add(RegisterBrokerRecord {
+        end_points: endpoints.collect(),
+        fenced: false,
+        ..Default::default()
+    });
+    let connection = Connection {
+        options: Vec::new(),
+        brokers: None,
+        broker_login: login.map(|(protocol, is_of_node)| Login {
+            file: "my file".into(),
+            protocol,
+            is_of_node,
+        }),
+        controller_login: None,
+    };
+    let at = Bootstrap::In(Some(&cluster.image), &connection);
+    let command = Remedy::from(Action::UnregisterBroker(7))
+        .command(at)
+        .unwrap();
+    command
+        .replace("kafka-cluster.sh unregister --bootstrap-server ", "")
+        .replace(" --id 7", "")
+}
+
+#[test]
+fn file_appears_only_with_a_listener_of_its_protocol() {
+    let client = Some((Ssl, false));
+    assert_eq!(command(&[Ssl, Plaintext], None), "b:0");
+    assert_eq!(command(&[Ssl], None), "b:1 -c CLIENT_PROPERTIES");
+    assert_eq!(
+        command(&[Plaintext, SaslSsl, Ssl], client),
+        "b:1 -c 'my file'"
+    );
+    assert_eq!(command(&[SaslSsl, Plaintext], client), "b:0");
+    assert_eq!(command(&[SaslSsl], client), "b:3 -c CLIENT_PROPERTIES");
+    assert_eq!(
+        command(&[Ssl], Some((Ssl, true))),
+        "b:1 -c CLIENT_PROPERTIES"
+    );
+}
