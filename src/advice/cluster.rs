@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::counts::Load;
 use super::finding::Finding;
+use super::layout::INTERNAL;
 use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use super::survey::Scope;
@@ -19,8 +20,8 @@ const SKEW_PERCENT: usize = 10;
 /// So many exits from the ISR within this time are flapping.
 const FLAPS_MIN: usize = 3;
 const FLAPS_MS: u64 = 3_600_000;
-/// For how long an unclean election is reported.
-const UNCLEAN_MS: u64 = 24 * 3_600_000;
+/// For how long a past loss of messages is reported.
+const LOSS_MS: u64 = 24 * 3_600_000;
 
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let replicas = (
@@ -48,6 +49,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let found = found.into_iter().flatten().chain(flapping(subject));
     let found = found
         .chain(restarting(subject))
+        .chain(deleted_internal_topics(subject))
         .chain(super::rules::findings(subject));
     found.chain(super::upgrades::findings(subject)).collect()
 }
@@ -200,7 +202,7 @@ fn migration(subject: &Subject<'_>) -> Option<Finding> {
 /// The partitions work again, so nothing else shows the loss.
 fn unclean_elections(subject: &Subject<'_>) -> Option<Finding> {
     let all = subject.timeline.unclean.iter();
-    let recent = all.filter(|(_, it)| age_ms(it.0, subject.as_of) < UNCLEAN_MS);
+    let recent = all.filter(|(_, it)| age_ms(it.0, subject.as_of) < LOSS_MS);
     let named = recent.filter_map(|(id, it)| Some((subject.image().topic_by_id(*id)?, it)));
     let named =
         named.filter(|it| !matches!(subject.scope, Scope::Topic(only) if only != it.0.name()));
@@ -224,6 +226,37 @@ fn unclean_elections(subject: &Subject<'_>) -> Option<Finding> {
         since: Some(Since::exactly(time)),
         topics: topics.map(|it| it.0.shared_name()).collect(),
         ..Finding::advice("recent-unclean-election", text, &advice)
+    })
+}
+
+/// Brokers create such a topic again, empty, so nothing else shows the loss.
+fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    const RESULTS: [&str; INTERNAL.len()] = [
+        "Groups have lost their offsets, and continue at auto.offset.reset",
+        "Open transactions can hang, and block consumers with read_committed",
+    ];
+    let all = INTERNAL
+        .into_iter()
+        .zip(RESULTS)
+        .zip(subject.timeline.internal.deleted);
+    all.filter_map(|((name, result), since)| {
+        let since = since.filter(|it| age_ms(it.time, subject.as_of) < LOSS_MS)?;
+        let time = clock(since.time, subject.now);
+        let text = match since.is_exact {
+            true => format!("Topic {name} was deleted at {time}. {result}."),
+            false => format!(
+                "Topic {name} may have been deleted: it was created only at {time}, after the \
+                 deletion of some topic. If so: {result}."
+            ),
+        };
+        let advice = format!(
+            "`kraftd history --topic {name}` shows what happened. Tell the owners of the clients."
+        );
+        Some(Finding {
+            since: Some(since),
+            topics: vec![name.into()],
+            ..Finding::advice("internal-topic-deleted", text, &advice)
+        })
     })
 }
 

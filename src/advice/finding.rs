@@ -43,6 +43,7 @@ pub const ADVICE: &[&str] = &[
     "broker-cordoned",
     "migration-unfinished",
     "recent-unclean-election",
+    "internal-topic-deleted",
     "upgrade-available",
     "upgrade-blocked",
     "upgrade-unknown",

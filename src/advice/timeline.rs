@@ -7,6 +7,7 @@ use foldhash::quality::FixedState;
 use indexmap::IndexMap;
 use smallvec::SmallVec;
 
+use super::layout::INTERNAL;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
 use crate::image::configs;
@@ -121,6 +122,34 @@ impl PartitionPast {
     }
 }
 
+/// The past of the topics in [`INTERNAL`], in that order. The record of a deletion has only an id.
+#[derive(Clone, Debug, Default)]
+pub(super) struct InternalPast {
+    ids: [Option<Uuid>; INTERNAL.len()],
+    /// Whether a topic was deleted that may be older than the history.
+    has_unnamed_deletion: bool,
+    /// The last deletion; if not exact, a creation that followed the deletion of some topic.
+    pub(super) deleted: [Option<Since>; INTERNAL.len()],
+}
+
+impl InternalPast {
+    fn create(&mut self, name: &str, id: Uuid, time: Timestamp) {
+        if let Some(at) = INTERNAL.iter().position(|it| *it == name)
+            && self.ids[at].replace(id).is_none()
+            && self.has_unnamed_deletion
+        {
+            self.deleted[at] = Some(Since::at_least(time));
+        }
+    }
+
+    fn delete(&mut self, id: Uuid, time: Timestamp, is_whole: bool) {
+        match self.ids.iter().position(|it| *it == Some(id)) {
+            Some(at) => self.deleted[at] = Some(Since::exactly(time)),
+            None => self.has_unnamed_deletion |= !is_whole,
+        }
+    }
+}
+
 /// A map that forgets the entries that were not written for the longest time.
 #[derive(Clone, Debug, Default)]
 struct Recent<K, V> {
@@ -164,6 +193,7 @@ pub struct Timeline {
     acls: Recent<Uuid, Timestamp>,
     /// The last unclean election of each topic, with its partition.
     pub(super) unclean: BTreeMap<Uuid, (Timestamp, i32)>,
+    pub(super) internal: InternalPast,
     /// The time of a change of a leader, while only changes of partitions have followed it.
     leader_moved: Option<Timestamp>,
     /// The epoch of the quorum's leader, and when it began.
@@ -220,6 +250,8 @@ impl Timeline {
                 let past = self.partitions.entry((it.topic_id, it.partition_id), time);
                 past.set_isr(&it.isr, time, true);
             }
+            Record::Topic(it) => self.internal.create(&it.name, it.topic_id, time),
+            Record::RemoveTopic(it) => self.internal.delete(it.topic_id, time, self.is_whole()),
             Record::RegisterBroker(it) => self.note(it.broker_id, time, BrokerEvent::Registered),
             Record::UnregisterBroker(it) => {
                 self.note(it.broker_id, time, BrokerEvent::Unregistered);
@@ -234,6 +266,10 @@ impl Timeline {
             Record::AccessControlEntry(it) => *self.acls.entry(it.id, time) = time,
             _ => {}
         }
+    }
+
+    fn is_whole(&self) -> bool {
+        self.start.is_some_and(|(first, _)| first == Offset::ZERO)
     }
 
     fn advance(&mut self, first: Offset, end: Offset, time: Timestamp) {
@@ -288,8 +324,7 @@ impl Timeline {
                 self.unclean.pop_first();
             }
         }
-        let from_zero = self.start.is_some_and(|(first, _)| first == Offset::ZERO);
-        let is_known = from_zero && self.partitions.horizon.is_none();
+        let is_known = self.is_whole() && self.partitions.horizon.is_none();
         let past = self.partitions.entry(key, time);
         if it.leader == NO_LEADER {
             past.rare

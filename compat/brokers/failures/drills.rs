@@ -45,6 +45,7 @@ fn each_kind_of_remedy_ends_its_finding() {
         drill.cluster.job("send", &[topic, "first"]);
     }
     drill.advice();
+    drill.deleted_offsets();
     drill.stopped_broker();
     drill.failed_disk();
     drill.lost_disk();
@@ -136,6 +137,14 @@ impl Drill {
         self.follow("broker-throttle", "delete-configs");
         self.follow("weak-min-isr", "set-config");
         self.follow("upgrade-available", "upgrade-feature");
+    }
+
+    fn deleted_offsets(&mut self) {
+        let topic = "--bootstrap-server \"$BOOTSTRAP\" --topic __consumer_offsets";
+        self.cluster.create("__consumer_offsets", "2", &[]);
+        self.sh(&format!("kafka-topics.sh {topic} --delete"));
+        eventually(|| self.find("internal-topic-deleted").map(drop));
+        self.sh(&format!("kraftd history {topic} | grep deleted"));
     }
 
     fn stopped_broker(&mut self) {

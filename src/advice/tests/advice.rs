@@ -212,3 +212,35 @@ fn upgrade_names_the_blocking_node_or_the_command() {
     let text = cluster.finding("upgrade-unknown").text;
     assert!(text.starts_with("All 2 registered nodes "), "{text}");
 }
+
+#[test]
+fn deleted_offsets_are_reported_for_a_day() {
+    const NAME: &str = "__consumer_offsets";
+    let delete = |cluster: &mut Cluster, name| {
+        let topic_id = cluster.image.topic_by_name(name).unwrap().id();
+        cluster.add(RemoveTopicRecord {
+            topic_id,
+            ..Default::default()
+        });
+    };
+    for (has_creation, words) in [(true, "was deleted at"), (false, "may have been deleted")] {
+        let mut cluster = Cluster::new("-");
+        cluster.topic("other", &[&[1]]);
+        delete(&mut cluster, "other");
+        cluster.topic(NAME, &[&[1]]);
+        assert_eq!(cluster.checks(), NOTHING);
+        if !has_creation {
+            cluster.timeline = Timeline::default();
+        }
+        delete(&mut cluster, NAME);
+        cluster.topic(NAME, &[&[1]]);
+        assert!(
+            cluster
+                .finding("internal-topic-deleted")
+                .text
+                .contains(words)
+        );
+        cluster.wait(24 * 3_600);
+        assert_eq!(cluster.checks(), NOTHING);
+    }
+}
