@@ -21,8 +21,9 @@ const IMPORTANT_BYTES_MAX: usize = 2 * PENDING_BYTES_MAX;
 /// Writes up to this size do not mix with those of other processes to the same pipe (`PIPE_BUF`).
 const ATOMIC_BYTES_MAX: usize = 4_096;
 
-/// The pause after a write. Without it, each line of a flood would wake the writer.
-const WRITE_PAUSE: Duration = Duration::from_millis(10);
+/// So many writes take at least this time. Otherwise each line of a flood would wake the writer.
+const BURST_WRITES: usize = 16;
+const BURST: Duration = Duration::from_millis(20);
 
 /// How long to wait for the writer at the end of the process and after a panic.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,11 +38,14 @@ pub fn start() -> io::Result<()> {
     let write = || {
         let mut stderr = io::stderr();
         loop {
-            STDERR.write_pending(&mut stderr, |dropped| {
-                tracing::error!("Dropped {dropped} log lines, because stderr was blocked");
-            });
+            let start = tokio::time::Instant::now();
+            for _ in 0..BURST_WRITES {
+                STDERR.write_pending(&mut stderr, |dropped| {
+                    tracing::error!("Dropped {dropped} log lines, because stderr was blocked");
+                });
+            }
             #[expect(clippy::disallowed_methods, reason = "it limits the rate of writes")]
-            thread::sleep(WRITE_PAUSE);
+            thread::sleep(BURST.saturating_sub(start.elapsed()));
         }
     };
     let name = "kraftd-stderr".to_owned();
