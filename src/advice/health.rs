@@ -13,8 +13,6 @@ const DEAD_MS: u64 = 60_000;
 const ELECTION_MS: u64 = 2_000;
 /// Records that wait this long without any commit mean that the quorum is stalled.
 const STALLED_MS: u64 = 5_000;
-/// An older record is not the newest one, even if two clocks differ.
-const BEHIND_MS: u64 = 60_000;
 /// This node lags if its metadata is that old while that many records wait.
 const LAG_MS: u64 = 10_000;
 const LAG_RECORDS: i64 = 10;
@@ -195,7 +193,8 @@ fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
         (None, Some(ms)) if ms > STALLED_MS => {
             format!("The source has not grown for {}", duration(ms))
         }
-        (None, _) if age_ms(source.newest, now) > BEHIND_MS => {
+        // A record from the future could hide any lag.
+        (None, _) if source.newest.0.abs_diff(now.0) > STALLED_MS => {
             "The source lags, or a clock is wrong".to_owned()
         }
         (None, _) => return None,
@@ -375,6 +374,22 @@ mod tests {
             it.last_progress = Some((Epoch(0), Timestamp(0)));
         });
         assert!(between_leaders.starts_with("No leader for"));
+    }
+
+    #[test]
+    fn source_that_grows_is_stale_unless_its_records_are_new() {
+        let is_stale = |age_ms: i64| {
+            let source = SourceState {
+                idle_ms: Some(0),
+                newest: Timestamp(NOW.0 - age_ms),
+                error: None,
+            };
+            reason(|it| it.source = Some(source)).contains("lags, or a clock is wrong")
+        };
+        assert_eq!(
+            [-6_000, -4_000, 4_000, 6_000].map(is_stale),
+            [true, false, false, true]
+        );
     }
 
     #[test]

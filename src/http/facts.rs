@@ -113,7 +113,11 @@ impl Facts {
         let certificates = self.certificates.iter();
         findings.extend(certificates.filter_map(|(name, it)| certificate(name, it, now)));
         let overview = node::overview(status, &self.metadata.image, now);
-        Verdict::new(Some(subject), findings, overview)
+        let mut verdict = Verdict::new(Some(subject), findings, overview);
+        if status.source.is_some() && verdict.severity == Severity::Healthy {
+            verdict.title = "Partitions healthy";
+        }
+        verdict
     }
 }
 

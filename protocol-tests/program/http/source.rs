@@ -112,6 +112,15 @@ fn growth_truncation_and_restart_show_on_all_views() {
     );
     client.await_text("/api/v1/image/configs", &format!(r#""{KEY}":"3""#));
     observer.server.stop_with_log();
+    let own = dir.path().join("observer");
+    output(&[
+        "observe",
+        &node.config,
+        "--follow",
+        "--dir",
+        own.to_str().unwrap(),
+    ])
+    .assert(1, "may never have been committed: pass --from");
 
     // The same while the observer is down.
     truncate(&log, length);
@@ -123,7 +132,6 @@ fn growth_truncation_and_restart_show_on_all_views() {
         lines,
         [json!(["3", true]), json!(["4", null]), json!(["5", null])]
     );
-    let own = dir.path().join("observer");
     output(&["diff", node.root(), own.to_str().unwrap()]).assert(0, "");
     assert_eq!(batches(&own.join(LOG)).len(), batches(&log).len());
     assert!(before == content(log.parent().unwrap()));

@@ -56,6 +56,11 @@ impl Follow {
         }
     }
 
+    /// Whether the printing would begin where the last run on `dir` ended.
+    pub(super) fn continues(&self, dir: &Path) -> bool {
+        self.after.is_none() && self.after_time.is_none() && dir.join(POSITION_FILE).exists()
+    }
+
     /// See [`Reader::spawn`]. The log in `dir` is committed at least below `committed`.
     pub(super) fn start(
         &self,

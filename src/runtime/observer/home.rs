@@ -9,6 +9,7 @@ use crate::config::HostPort;
 use crate::storage::MetaProperties;
 use crate::storage::directory::{PARTITION_DIR, random_id};
 use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::fs::lock::DirLock;
 use crate::storage::reader::Source;
 use crate::types::{NodeId, Uuid};
@@ -123,6 +124,12 @@ impl<'a> Home<'a> {
     /// Whether there is neither a record nor a snapshot.
     pub(super) fn is_empty(&self) -> bool {
         Source::open(self.0).is_ok_and(|it| !it.has_records())
+    }
+
+    /// Whether `--source` has written the log: it knows no controllers, and is no replica.
+    pub(super) fn is_of_source(&self) -> bool {
+        let state = self.0.join(PARTITION_DIR).join(QUORUM_STATE_FILE);
+        !self.is_deleted() && !state.exists() && self.controllers().is_empty()
     }
 
     /// Replaces the log with the one that `write` puts into an empty directory, unless that fails.

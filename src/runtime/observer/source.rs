@@ -274,7 +274,7 @@ impl Observer {
         };
         let mut until = Some(ALL);
         while let Some(end) = until {
-            home.prepare(&status.cluster_id, node_id, &home.controllers())?;
+            home.prepare(&status.cluster_id, node_id, &[])?;
             let _lock = DirLock::acquire(&self.dir).map_err(|fault| fault.sentence)?;
             let dir = self.dir.join(PARTITION_DIR);
             let live = Live::new(Arc::clone(&self.client.secured.published), dir.clone());
