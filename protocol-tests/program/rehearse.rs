@@ -13,8 +13,6 @@ use crate::harness::fixture::{
 use crate::harness::node::Node;
 use crate::harness::program::output;
 
-const UNKNOWN: &str = "the log does not show the cause";
-
 fn rehearse(dir: &Path, more: &[&str]) -> (Option<i32>, Value) {
     let ended = output(&[&["rehearse", dir.to_str().unwrap(), "--json"], more].concat());
     (
@@ -31,7 +29,7 @@ fn expect(words: &[&str], code: i32, text: &str) {
 
 #[test]
 fn logs_of_all_releases_differ_only_for_known_reasons() {
-    let (mut compared, mut unknown) = (0, 0);
+    let mut compared = 0;
     for dir in metadata_folders(&["lived", "full"]) {
         let (code, report) = rehearse(&dir, &[]);
         let number = |key: &str| report[key].as_u64().unwrap();
@@ -41,12 +39,8 @@ fn logs_of_all_releases_differ_only_for_known_reasons() {
             assert_eq!(number("different"), 0, "{}: {report}", dir.display());
         }
         compared += number("partitionChanges");
-        unknown += report["reasons"][UNKNOWN].as_u64().unwrap_or(0);
     }
-    assert!(
-        compared > 4_000 && unknown * 100 < compared,
-        "{compared} {unknown}"
-    );
+    assert!(compared > 4_000, "{compared}");
     let older = fixtures().join("3.9.2/full/dynamic-killed");
     expect(
         &[older.to_str().unwrap()],
@@ -92,7 +86,11 @@ fn other_leader_is_a_difference() {
         let first = &report["differences"][0];
         if first.is_null() {
             // The other broker was the leader already, so the record has no cause.
-            assert_eq!(report["reasons"][UNKNOWN], 1, "{report}");
+            assert_eq!(
+                (code, &report["unexplained"][0]),
+                (Some(3), &at.0.into()),
+                "{report}"
+            );
             continue;
         }
         assert_eq!(
@@ -128,4 +126,9 @@ fn damage_before_a_snapshot_is_no_success() {
     );
     edit(&node.path(LOG), |bytes| bytes[1_500] ^= 1);
     output(&["rehearse", node.root()]).assert(3, "the log before offset 133 cannot be read");
+    expect(
+        &[node.root()],
+        3,
+        "Unknown: a part of the log cannot be read.\nThe rest has",
+    );
 }

@@ -19,6 +19,7 @@ kraftd rehearse --json: one object
   equal, different       records; known: the part of different with a known reason
   decisions, notCompared decisions; reasons: the number of notCompared for each reason
   partitionChanges       the records of the log with a change of a partition that were compared
+  unexplained            the first 100 offsets of such changes that no request explains
   differences            the first 100 of each kind: offset, cause, partition, known (the reason),
                          log and kraftd (a record or null), and refusal
   complete               whether all files could be read
@@ -65,20 +66,18 @@ pub(super) fn run(args: &RehearseArgs) -> Result<ExitCode, Failure> {
         .for_each(|note| report::note(note));
     let (found, counts) = (&rehearsal.report, rehearsal.report.counts);
     let differs = counts.different > counts.known;
+    let doubt = rehearsal::doubt(found, !past.lacks_records);
     let text = if args.json {
         let mut document = rehearsal::json(found);
         document["complete"] = (!past.lacks_records).into();
         document["config"] = serde_json::from_slice(&checked).unwrap_or_default();
         format!("{document}\n").into_bytes()
     } else {
-        let mut lines = rehearsal::text(found);
+        let mut lines = rehearsal::text(found, doubt.as_deref());
         lines.extend((differs && args.config.is_none()).then(|| HINT.to_owned()));
         [(lines.join("\n") + "\n").into_bytes(), checked].concat()
     };
-    let code = match (
-        differs || !starts,
-        past.lacks_records || counts.decisions == 0,
-    ) {
+    let code = match (differs || !starts, doubt.is_some()) {
         (true, _) => 2,
         (false, true) => 3,
         (false, false) => 0,

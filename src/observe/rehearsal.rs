@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 use super::history;
 use super::past::{self, Past, Target};
 use crate::controller::Settings;
-use crate::controller::rehearsal::{Difference, Rehearsal, Report};
+use crate::controller::rehearsal::{Counts, Difference, Rehearsal, Report};
 use crate::image::Image;
 use crate::records::VersionedRecord;
 use crate::storage::listing::{self, Location};
-use crate::types::format::{age_ms, count, duration};
+use crate::types::format::{age_ms, count, duration, examples};
 use crate::types::{Failure, FailureKind, Offset, OneLine};
 
 /// The rules log what they decide, as if it happened.
@@ -99,6 +99,7 @@ pub fn json(report: &Report) -> Value {
         "notCompared": counts.decisions_not_compared,
         "decisions": counts.decisions,
         "partitionChanges": counts.changes,
+        "unexplained": Value::from_iter(report.unexplained.iter().map(|it| it.0)),
         "reasons": report.not_compared,
         "differences": Value::from_iter(differences),
     })
@@ -131,22 +132,40 @@ pub fn lines(it: &Difference) -> [String; 3] {
     .map(|line| OneLine(&line).to_string())
 }
 
+/// Why a rehearsal without differences is no proof. `is_complete`: all files could be read.
+pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
+    match report.counts {
+        _ if !is_complete => Some("a part of the log cannot be read".to_owned()),
+        Counts {
+            unexplained: number @ 1..,
+            ..
+        } => Some(format!(
+            "no request explains {}, at offset {}",
+            count(number, "partition change"),
+            examples(&report.unexplained, number as usize)
+        )),
+        Counts { decisions: 0, .. } => Some("the log has no decision to compare".to_owned()),
+        _ => None,
+    }
+}
+
 /// The result, what it leaves out, and the first differences without a known reason.
-pub fn text(report: &Report) -> Vec<String> {
+pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     let counts = report.counts;
     let span = duration(report.times.map_or(0, |(first, last)| age_ms(first, last)));
     let scope = format!("({span}, {})", count(counts.decisions, "decision"));
     let equal = count(counts.equal, "record");
-    let mut text = vec![match (counts.decisions, counts.different) {
-        (0, _) => format!("Unknown: the log has no decision to compare {scope}."),
-        (_, 0) => format!(
+    let mut text = Vec::from_iter(doubt.map(|why| format!("Unknown: {why}.")));
+    text.push(match (doubt, counts.different) {
+        (Some(_), 0) => format!("The rest has {equal} without a difference {scope}."),
+        (None, 0) => format!(
             "kraftd would have written the same {equal} as this cluster's controllers {scope}."
         ),
         (_, different) => format!(
             "kraftd would have written {} differently, and {equal} the same {scope}.",
             count(different, "record")
         ),
-    }];
+    });
     for (why, number) in &report.known {
         text.push(format!("  {}, known: {why}.", count(*number, "difference")));
     }

@@ -16,7 +16,7 @@ use crate::types::{NodeId, Uuid};
 
 pub(super) const CUT_SHORT: &str = "the decision ends with its leader or with the log";
 pub(super) const RANDOM: &str = "placements are random";
-const UNKNOWN: &str = "the log does not show the cause";
+pub(super) const UNKNOWN: &str = "the log does not show the cause";
 const NO_CHOICE: &str = "ACLs, quotas, credentials, features and controllers are not rehearsed";
 
 pub(super) type VersionedRequest = (i16, Request);

@@ -179,8 +179,9 @@ impl Rehearsal {
         let length = if is_changes { 1 } else { waiting.len().max(1) };
         for records in waiting.chunks(length) {
             match Cause::of(&self.image, records) {
-                Ok(_) if !is_whole && is_changes => self.report.skip(causes::CUT_SHORT),
+                _ if !is_whole && is_changes => self.report.skip(causes::CUT_SHORT),
                 Ok(cause) => self.compare(&cause, records),
+                Err(Some(causes::UNKNOWN)) => self.report.skip_unexplained(records[0].0),
                 Err(Some(why)) => self.report.skip(why),
                 Err(None) => {}
             }

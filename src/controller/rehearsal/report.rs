@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::causes::{Cause, RANDOM};
+use super::causes::{Cause, RANDOM, UNKNOWN};
 use super::logged::{Key, change_of, key_of, partition_of};
 use crate::controller::levels::metadata_version;
 use crate::image::Image;
@@ -31,6 +31,8 @@ pub struct Counts {
     pub known: u64,
     pub decisions: u64,
     pub decisions_not_compared: u64,
+    /// The part of `decisions_not_compared` that are changes of partitions without a known cause.
+    pub unexplained: u64,
     /// The changes of partitions in the log that were compared.
     pub changes: u64,
 }
@@ -55,6 +57,8 @@ pub struct Report {
     pub counts: Counts,
     /// The first ones.
     pub differences: Vec<Difference>,
+    /// The first ones of [`Counts::unexplained`].
+    pub unexplained: Vec<Offset>,
     /// The number of differences for each known reason.
     pub known: BTreeMap<&'static str, u64>,
     /// The number of decisions for each reason.
@@ -165,6 +169,13 @@ impl Report {
     pub(super) fn skip(&mut self, why: &'static str) {
         self.counts.decisions_not_compared += 1;
         *self.not_compared.entry(why).or_default() += 1;
+    }
+
+    pub(super) fn skip_unexplained(&mut self, offset: Offset) {
+        self.skip(UNKNOWN);
+        self.counts.unexplained += 1;
+        self.unexplained
+            .extend((self.counts.unexplained <= KEPT_MAX).then_some(offset));
     }
 
     pub(super) fn decided(&mut self, cause: &Cause) {

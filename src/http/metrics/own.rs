@@ -35,6 +35,7 @@ fn rehearsal(out: &mut Text, status: &Status) {
             ("equal", it.equal),
             ("known", it.known),
             ("different", it.different - it.known),
+            ("unexplained", it.unexplained),
         ];
         let metric = out.metric(
             "rehearsed_records_total",

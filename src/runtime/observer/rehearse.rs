@@ -49,6 +49,9 @@ pub(super) fn spawn(
                     let lines = rehearsal::lines(&difference).join(";");
                     tracing::warn!("kraftd would have decided differently at {lines}");
                 }
+                for offset in report.unexplained.drain(..) {
+                    tracing::warn!("No request explains the partition change at offset {offset}");
+                }
                 live.set_rehearsed(Some(report.counts));
             }
             let _ = runtime.block_on(async { timeout(PAUSE, stop.changed()).await });
