@@ -185,6 +185,21 @@ impl Cluster {
         self.quorum.start(leader);
     }
 
+    /// Both Java voters are far away, while the clients keep writing.
+    fn hand_over_to_slow_voter(&mut self) {
+        let before = self.quorum.server(OWN).lines_with(HANDOVER).len();
+        for id in [2, 3] {
+            self.quorum
+                .network
+                .slow_down(id, Duration::from_millis(100), Some(200_000));
+        }
+        self.configure(["--delete-config", "kraftd.leadership"]);
+        self.quorum.until_led(&[OWN]);
+        self.until_more_work(1);
+        assert!(self.quorum.server(OWN).lines_with(HANDOVER).len() > before);
+        self.quorum.network.heal();
+    }
+
     /// Ends the leader, waits for another Java leader, and starts the old one again.
     fn lose_java_leader(&mut self, is_killed: bool) {
         let leader = self.quorum.until_led(&[OWN]).leader;
@@ -247,8 +262,7 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
     cluster.leave_records_to_kraftd();
     cluster.configure(["--add-config", "kraftd.leadership=normal"]);
     cluster.until_leads(Kind::Kraftd);
-    cluster.configure(["--delete-config", "kraftd.leadership"]);
-    cluster.quorum.until_led(&[OWN]);
+    cluster.hand_over_to_slow_voter();
     cluster.quorum.stop(OWN);
     cluster.quorum.spawn(OWN, JAVA);
     let committed = cluster.quorum.until_caught_up();
