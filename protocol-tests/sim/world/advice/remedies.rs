@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kraftd::advice::explain::explain;
-use kraftd::advice::remedy::{Action, MayLose, Remedy};
+use kraftd::advice::remedy::{Action, Bootstrap, MayLose, Remedy};
 use kraftd::advice::{Condition, Finding, Subject, Verdict};
 
 use crate::brokers::FIRST;
@@ -205,7 +205,7 @@ impl World {
 
     /// The commands of each piece of advice must end that finding.
     pub(super) fn end_advice(&mut self) {
-        let has_commands = |it: &Finding| it.commands(None).next().is_some();
+        let has_commands = |it: &Finding| it.commands(Bootstrap::Variable).next().is_some();
         for _ in 0..12 {
             let Some(finding) = self.report().findings.into_iter().find(has_commands) else {
                 return;
