@@ -20,7 +20,7 @@ struct Operator {
 }
 
 impl Operator {
-    fn ask(&self, words: &[&str]) -> String {
+    fn kraftd(&self, words: &[&str]) -> String {
         let address = self.quorum.controller_addresses();
         let cluster = [
             "--bootstrap-controller",
@@ -44,7 +44,7 @@ impl Operator {
     /// Runs the commands that `find` takes from the status, and waits until it finds no more.
     #[track_caller]
     fn follow(&self, options: &[&str], find: impl Fn(&Value) -> Option<String>) {
-        let status = || self.ask(&[&["status", "--json"], options].concat());
+        let status = || self.kraftd(&[&["status", "--json"], options].concat());
         let commands = || find(&serde_json::from_str(&status()).expect("a document"));
         until("a remedy", TIMEOUT, || {
             commands().inspect(|it| self.sh(it)).is_some()
@@ -115,10 +115,10 @@ fn printed_commands_log_in() {
     let throttle = "leader.replication.throttled.replicas";
     operator.create(&["orders", &BROKER.to_string(), &format!("{throttle}=*")]);
     operator.follow_check(&[], "topic-throttle");
-    operator.sh(&operator.ask(&["history", "--undo", "--topic=orders", "--type=config"]));
+    operator.sh(&operator.kraftd(&["history", "--undo", "--topic=orders", "--type=config"]));
     assert!(
         operator
-            .ask(&["state", "configs/TOPIC:orders"])
+            .kraftd(&["state", "configs/TOPIC:orders"])
             .contains(throttle)
     );
     if is_full() {

@@ -199,7 +199,9 @@ fn explained(page: &Page<'_>, it: &Explanation) -> Markup {
                 @for (_, text) in &it.replicas { p { (text) } }
                 @for (number, remedy) in (1..).zip(&it.remedies) {
                     p.remedy { (format!("{number}. {}", remedy.sentence())) }
-                    @if let Some(text) = &remedy.command(Bootstrap::of(page.image)) { (command(text)) }
+                    @if let Some(text) = &remedy.command(Bootstrap::of(page.image)) {
+                        (command(text))
+                    }
                 }
             }
         }

@@ -17,8 +17,8 @@ use crate::types::format::{count, number};
 use crate::types::{NodeId, Uuid, quote};
 
 /// What a user must know before running the commands.
-pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; for TLS or \
-                           SASL, set COMMAND_CONFIG to a client's file.";
+pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; for TLS \
+                           or SASL, set COMMAND_CONFIG to a client's file.";
 const CHANGED: &str = "Not undone: it has changed again since";
 
 /// An action, or why there is none.
