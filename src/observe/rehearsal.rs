@@ -157,7 +157,7 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     let equal = count(counts.equal, "record");
     let mut text = Vec::from_iter(doubt.map(|why| format!("Unknown: {why}.")));
     text.push(match (doubt, counts.different) {
-        (Some(_), 0) => format!("The rest has {equal} without a difference {scope}."),
+        (Some(_), 0) => format!("Compared: {equal}, without a difference {scope}."),
         (None, 0) => format!(
             "kraftd would have written the same {equal} as this cluster's controllers {scope}."
         ),

@@ -46,7 +46,7 @@ pub(in crate::controller) fn update_slice<'a>(
 ) -> Option<ScanPosition> {
     let mut updates = Updates::new(view, cause);
     for (count, (position, partition)) in partitions.enumerate() {
-        if records.len() >= view.settings.slice || count >= max {
+        if records.len() >= view.settings.slice || count >= max.max(view.settings.slice) {
             return Some(position);
         }
         records.extend(updates.change(partition));

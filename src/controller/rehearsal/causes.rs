@@ -12,7 +12,7 @@ use crate::records::{
     BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord, Record,
     RegisterBrokerRecord, VersionedRecord,
 };
-use crate::types::{NodeId, Uuid};
+use crate::types::{NodeId, Offset, Uuid};
 
 pub(super) const CUT_SHORT: &str = "the decision ends with its leader or with the log";
 pub(super) const RANDOM: &str = "placements are random";
@@ -39,8 +39,13 @@ pub(super) enum Cause {
     Configure,
 }
 
+/// No rule applies before the log has a `metadata.version`.
+pub(super) fn is_bootstrap(image: &Image) -> bool {
+    image.settled().features().metadata_version().is_none()
+}
+
 /// Whether `next` is of the same decision as `earlier`; for changes of partitions, perhaps.
-pub(super) fn belongs_to(earlier: &[Written], next: &Record) -> bool {
+pub(super) fn belongs_to(earlier: &[Written], next: &Record, batch_start: Offset) -> bool {
     let mut records = earlier.iter().map(|it| &it.1.record);
     let is_last_partition =
         matches!(earlier.last(), Some((_, it)) if matches!(it.record, Record::Partition(_)));
@@ -56,6 +61,7 @@ pub(super) fn belongs_to(earlier: &[Written], next: &Record) -> bool {
         (Some(Record::Partition(first)), Record::Partition(it)) => it.topic_id == first.topic_id,
         (Some(Record::Config(first)), Record::Config(it)) => {
             (first.resource_type, &first.resource_name) == (it.resource_type, &it.resource_name)
+                && earlier[0].0 >= batch_start
                 && !records.any(|old| matches!(old, Record::Config(old) if old.name == it.name))
         }
         _ => false,
@@ -108,9 +114,8 @@ impl Cause {
     /// The error is why the records cannot be compared; `None` if they are no decision.
     pub(super) fn of(image: &Image, records: &[Written]) -> Result<Self, Option<&'static str>> {
         let first = &records[0].1.record;
-        let is_bootstrap = image.settled().features().metadata_version().is_none();
         match first {
-            _ if is_bootstrap || first.is_transaction_mark() => Err(None),
+            _ if is_bootstrap(image) || first.is_transaction_mark() => Err(None),
             Record::ProducerIds(_) | Record::ClearElr(_) => Err(None),
             _ if image.open_transaction().is_some() => Err(Some("they are inside a transaction")),
             Record::PartitionChange(it) => {
@@ -143,7 +148,9 @@ impl Cause {
             let is_election = it.leader >= 0 && (old.leader() < 0 || !loses_leader);
             is_election.then_some(Self::Elect)
         } else {
-            let is_report = it.isr.is_some() || it.leader_recovery_state >= 0;
+            let is_report = it.isr.is_some()
+                || it.eligible_leader_replicas.is_some()
+                || it.leader_recovery_state >= 0;
             (is_report && old.leader() >= 0).then_some(Self::AlterIsr)
         }
     }
@@ -165,6 +172,34 @@ impl Cause {
         }
     }
 
+    /// Whether a change must have a request of its own: it moves a replica to another directory, or
+    /// a leader reports on another follower than the broker of this decision.
+    pub(super) fn excludes(self, image: &Image, change: &PartitionChangeRecord) -> bool {
+        let Some(old) = partition_of(image, key_of(change)) else {
+            return false;
+        };
+        match (Self::of_change(old, change), &change.isr) {
+            (Some(Self::AssignDirectory(..)), _) => true,
+            (Some(Self::AlterIsr), Some(isr)) => {
+                let others = old.isr().iter().filter(|id| Some(**id) != self.leaving());
+                others.ne(isr)
+            }
+            _ => false,
+        }
+    }
+
+    /// The broker that leaves its partitions.
+    const fn leaving(self) -> Option<i32> {
+        match self {
+            Self::Fence(id)
+            | Self::ShutDown(id)
+            | Self::Register(id)
+            | Self::Unregister(id)
+            | Self::LoseDirectories(id) => Some(id),
+            _ => None,
+        }
+    }
+
     /// Whether a change next to the record of the broker is of this decision, whatever kraftd does.
     pub(super) fn concerns(self, old: Partition<'_>, change: &PartitionChangeRecord) -> bool {
         let leaves = |id| {
@@ -180,12 +215,7 @@ impl Cause {
         };
         match self {
             Self::Unfence(id) | Self::Register(id) if change.leader == id => old.leader() < 0,
-            Self::Fence(id)
-            | Self::ShutDown(id)
-            | Self::Register(id)
-            | Self::Unregister(id)
-            | Self::LoseDirectories(id) => leaves(id),
-            _ => false,
+            _ => self.leaving().is_some_and(leaves),
         }
     }
 

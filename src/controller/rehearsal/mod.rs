@@ -11,6 +11,8 @@
 mod causes;
 mod logged;
 mod report;
+#[cfg(test)]
+mod tests;
 
 use std::cmp::Reverse;
 
@@ -57,6 +59,8 @@ pub struct Rehearsal {
     paused_at: usize,
     batch_start: Offset,
     open: Option<Open>,
+    /// A replica in an offline directory leaves the ISR after all assignments of its request.
+    owed: IndexMap<Key, (Cause, Written)>,
     pub report: Report,
 }
 
@@ -76,6 +80,7 @@ impl Rehearsal {
             paused_at: 0,
             batch_start: Offset::ZERO,
             open: None,
+            owed: IndexMap::new(),
             report: Report::default(),
         }
     }
@@ -109,7 +114,16 @@ impl Rehearsal {
             self.report.skip(causes::CUT_SHORT);
         }
         let is_whole = self.waiting.len() < STEP_MIN;
-        self.flush(is_whole)
+        self.flush_all(is_whole)
+    }
+
+    /// No further record of the decisions so far can follow.
+    fn flush_all(&mut self, is_whole: bool) -> Result<(), String> {
+        self.flush(is_whole)?;
+        for (_, (cause, (offset, own))) in self.owed.drain(..) {
+            (self.report).compare(&self.image, &cause, offset, None, Ok(Some(&own)));
+        }
+        Ok(())
     }
 
     fn add(&mut self, next: Written) -> Result<(), String> {
@@ -125,16 +139,21 @@ impl Rehearsal {
             {
                 self.close();
             }
-            return if is_step { Ok(()) } else { self.flush(true) };
+            return if is_step {
+                Ok(())
+            } else {
+                self.flush_all(true)
+            };
         }
         if self.continues_open(&next) {
             return self.replay(&next);
         }
         self.close();
-        if let Some(cause) = Cause::of_broker(record) {
+        if let Some(cause) = Cause::of_broker(record).filter(|_| !causes::is_bootstrap(&self.image))
+        {
             return self.broker_changed(cause, next);
         }
-        if !causes::belongs_to(&self.waiting, record) {
+        if !causes::belongs_to(&self.waiting, record, self.batch_start) {
             self.flush(true)?;
         }
         self.waiting.push(next);
@@ -179,6 +198,7 @@ impl Rehearsal {
         let length = if is_changes { 1 } else { waiting.len().max(1) };
         for records in waiting.chunks(length) {
             match Cause::of(&self.image, records) {
+                _ if self.compare_owed(&records[0]) => {}
                 _ if !is_whole && is_changes => self.report.skip(causes::CUT_SHORT),
                 Ok(cause) => self.compare(&cause, records),
                 Err(Some(causes::UNKNOWN)) => self.report.skip_unexplained(records[0].0),
@@ -188,6 +208,15 @@ impl Rehearsal {
             records.iter().try_for_each(|it| self.replay(it))?;
         }
         Ok(())
+    }
+
+    /// Compares the record if an earlier decision has announced it.
+    fn compare_owed(&mut self, (offset, record): &Written) -> bool {
+        let owed = change_of(record).and_then(|it| self.owed.swap_remove(&key_of(it)));
+        if let Some((cause, (_, own))) = &owed {
+            (self.report).compare(&self.image, cause, *offset, Some(record), Ok(Some(own)));
+        }
+        owed.is_some()
     }
 
     /// The first request of the cause that explains all records counts, or else the first one.
@@ -212,17 +241,42 @@ impl Rehearsal {
             (self.report).compare(&self.image, cause, *offset, Some(record), own);
         }
         for own in decided.iter().flatten().skip(records.len()) {
-            (self.report).compare(&self.image, cause, records[0].0, None, Ok(Some(own)));
+            let offset = records[0].0;
+            match change_of(own) {
+                Some(it) => drop(
+                    self.owed
+                        .insert(key_of(it), (*cause, (offset, own.clone()))),
+                ),
+                None => (self.report).compare(&self.image, cause, offset, None, Ok(Some(own))),
+            }
         }
     }
 
-    fn broker_changed(&mut self, cause: Cause, marker: Written) -> Result<(), String> {
+    /// Returns the waiting changes that can be of this decision, and compares the earlier ones.
+    fn take_changes_of(&mut self, cause: Cause) -> Result<Vec<Written>, String> {
         // The changes of one decision have different partitions, and none keeps the broker in sync.
         let mut seen = IndexSet::new();
         let own = self.waiting.iter().rev().map_while(|it| change_of(&it.1));
         let own = own.take_while(|it| cause.may_precede(it) && seen.insert(key_of(it)));
         let changes = self.waiting.split_off(self.waiting.len() - own.count());
         self.flush(true)?;
+        // Only now does the image have the state before each of these changes.
+        let is_one_batch = changes.len() < STEP_MIN;
+        let last_other = changes.iter().rposition(|(offset, record)| {
+            let is_other =
+                |it| self.owed.contains_key(&key_of(it)) || cause.excludes(&self.image, it);
+            (is_one_batch && *offset < self.batch_start) || change_of(record).is_some_and(is_other)
+        });
+        let Some(last_other) = last_other else {
+            return Ok(changes);
+        };
+        self.waiting = changes;
+        let changes = self.waiting.split_off(last_other + 1);
+        self.flush(true).map(|()| changes)
+    }
+
+    fn broker_changed(&mut self, cause: Cause, marker: Written) -> Result<(), String> {
+        let changes = self.take_changes_of(cause)?;
         let first = changes.first().unwrap_or(&marker).0;
         let mut best: Option<(_, Decided, IndexMap<Key, VersionedRecord>)> = None;
         for request in cause.requests(&self.image, std::slice::from_ref(&marker)) {

@@ -12,10 +12,11 @@ use crate::types::{ErrorCode, NodeId, Offset, Timestamp};
 /// So many differences of each kind keep their records.
 const KEPT_MAX: u64 = 100;
 
-/// The newest metadata.version of Kafka 4.0.
+/// The newest metadata.version of Kafka 4.0, and of 4.2.
 const LEVEL_OF_4_0: i16 = 25;
+const LEVEL_OF_4_2: i16 = 29;
 
-const REASSIGNMENT_END: &str = "Kafka up to 4.2 ends a reassignment only when all its replicas are \
+const REASSIGNMENT_END: &str = "Kafka up to 4.2 ends a reassignment when all target replicas are \
     in sync (KAFKA-19975)";
 const OLD_ELR: &str = "Kafka 4.0 elects a last known leader that is fenced, and forgets eligible \
     replicas when a replica gets its directory";
@@ -124,6 +125,28 @@ fn ends_earlier(
         && replicas.any(|id| !isr.contains(id))
 }
 
+/// Whether the log ends a reassignment that has replaced another one, without a replica that the
+/// first one was adding. The newer rule waits for that replica.
+fn ends_replacement(image: &Image, log: &PartitionChangeRecord) -> bool {
+    let (Some(old), Some(replicas)) = (partition_of(image, key_of(log)), &log.replicas) else {
+        return false;
+    };
+    let isr = log.isr.as_deref().unwrap_or_else(|| old.isr());
+    let cancelled = old
+        .replicas()
+        .iter()
+        .filter(|id| !old.adding().contains(id));
+    metadata_version(image).level() <= LEVEL_OF_4_2
+        && old.adding().iter().any(|id| !replicas.contains(id))
+        && (cancelled.ne(replicas) || isr.iter().any(|id| !old.isr().contains(id)))
+        && replicas.iter().all(|id| isr.contains(id))
+        && replicas.contains(&if log.leader < 0 {
+            old.leader()
+        } else {
+            log.leader
+        })
+}
+
 /// Whether the log has one of the faults of the first release with eligible leader replicas.
 fn has_old_elr(
     image: &Image,
@@ -210,6 +233,7 @@ impl Report {
                 Some(NEW_DISK)
             }
             _ if written.is_some_and(|it| self.with_old_elr.contains(&key_of(it))) => Some(OLD_ELR),
+            _ if written.is_some_and(|it| ends_replacement(image, it)) => Some(REASSIGNMENT_END),
             _ => decided
                 .filter(|it| ends_earlier(image, written, it))
                 .map(|_| REASSIGNMENT_END),

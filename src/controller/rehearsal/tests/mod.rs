@@ -1,0 +1,125 @@
+//! Decisions whose bounds are hard to see, in the order in which Java writes their records.
+
+use super::*;
+use crate::controller::partitions::leaders::CHECKS_MAX;
+use crate::controller::tests::{World, dir, partition};
+use crate::records::batch::BatchBuilder;
+use crate::records::{
+    BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord, PartitionRecord,
+};
+use crate::types::{Epoch, Timestamp, Uuid};
+
+const TOPIC: Uuid = Uuid::from_u128(0x70);
+
+fn world(partitions: Vec<PartitionRecord>) -> World {
+    let mut world = World::at_level(29);
+    (1..=3).for_each(|id| world.broker(id, &[dir(id)]));
+    world.topic("t", TOPIC, partitions);
+    world
+}
+
+fn change(partition_id: i32, edit: impl FnOnce(&mut PartitionChangeRecord)) -> VersionedRecord {
+    let mut record = PartitionChangeRecord {
+        topic_id: TOPIC,
+        partition_id,
+        ..Default::default()
+    };
+    edit(&mut record);
+    Record::from(record).at(2)
+}
+
+fn isr(index: i32, members: &[i32]) -> VersionedRecord {
+    change(index, |it| it.isr = Some(members.to_vec()))
+}
+
+fn fence(world: &World, broker_id: i32, fenced: i8) -> VersionedRecord {
+    let record = BrokerRegistrationChangeRecord {
+        broker_id,
+        broker_epoch: world.epoch(broker_id),
+        fenced,
+        ..Default::default()
+    };
+    Record::from(record).at(0)
+}
+
+/// The records that are equal, different for a known reason, and different without one.
+fn rehearse(world: &World, batches: &[&[VersionedRecord]]) -> [u64; 3] {
+    let mut rehearsal = Rehearsal::new(world.image.clone(), world.settings.clone());
+    let mut end = Offset(world.next_offset());
+    for records in batches {
+        let mut batch = BatchBuilder::data(end, Epoch(1), Timestamp(1));
+        for record in *records {
+            batch.push(None, Some(&record.encode().unwrap()));
+        }
+        let batch = batch.build();
+        rehearsal.apply(&batch).unwrap();
+        end = batch.end_offset();
+    }
+    rehearsal.finish().unwrap();
+    let counts = rehearsal.report.counts;
+    assert_eq!(counts.decisions_not_compared, 0);
+    [counts.equal, counts.known, counts.different - counts.known]
+}
+
+#[test]
+fn shrink_before_a_fencing_is_a_decision_of_its_own() {
+    let world = world(vec![partition(&[1, 2, 3], &[1, 2, 3], 1); 2]);
+    let log = [isr(0, &[1]), isr(1, &[1, 2]), fence(&world, 3, 1)];
+    assert_eq!(rehearse(&world, &[&log]), [3, 0, 0]);
+    assert_eq!(rehearse(&world, &[&log[..1], &log[1..]]), [3, 0, 0]);
+    assert_eq!(rehearse(&world, &[&log[1..]]), [2, 0, 1]);
+}
+
+#[test]
+fn replicas_in_a_lost_directory_leave_after_all_assignments() {
+    let world = world(vec![partition(&[1, 2], &[1, 2], 1); 2]);
+    let lose = |index| change(index, |it| it.directories = Some(vec![dir(1), dir(9)]));
+    let log = [lose(0), lose(1), isr(0, &[1]), isr(1, &[1])];
+    assert_eq!(rehearse(&world, &[&log]), [4, 0, 0]);
+    assert_eq!(rehearse(&world, &[&log[..3]]), [3, 0, 1]);
+}
+
+#[test]
+fn unfencing_elects_more_leaders_than_one_step_checks() {
+    let mut world = world(vec![partition(&[1], &[1], -1); CHECKS_MAX + 1]);
+    world.change(1, |it| it.fenced = 1);
+    let mut log = vec![fence(&world, 1, -1)];
+    log.extend((0..=CHECKS_MAX as i32).map(|index| change(index, |it| it.leader = 1)));
+    assert_eq!(rehearse(&world, &[&log]), [log.len() as u64, 0, 0]);
+}
+
+#[test]
+fn refused_key_does_not_spoil_the_next_batch() {
+    let set = |key: &str| {
+        let record = ConfigRecord {
+            resource_type: 2,
+            resource_name: "t".into(),
+            name: key.into(),
+            value: Some("1".into()),
+            ..Default::default()
+        };
+        [Record::from(record).at(0)]
+    };
+    let world = world(vec![partition(&[1], &[1], 1)]);
+    assert_eq!(
+        rehearse(&world, &[&set("removed.key"), &set("flush.ms")]),
+        [1, 0, 1]
+    );
+}
+
+#[test]
+fn end_of_a_replaced_reassignment_is_known_up_to_4_2() {
+    let mut world = world(vec![PartitionRecord {
+        adding_replicas: vec![2, 3],
+        removing_replicas: vec![1, 2],
+        ..partition(&[3, 1, 2], &[1], 1)
+    }]);
+    let end = [change(0, |it| {
+        (it.leader, it.isr, it.replicas) = (3, Some(vec![3]), Some(vec![3]));
+        (it.adding_replicas, it.removing_replicas) = (Some(Vec::new()), Some(Vec::new()));
+        it.directories = Some(vec![dir(3)]);
+    })];
+    assert_eq!(rehearse(&world, &[&end]), [0, 1, 0]);
+    world.feature(crate::types::features::METADATA_VERSION, 30);
+    assert_eq!(rehearse(&world, &[&end]), [0, 0, 1]);
+}
