@@ -1,6 +1,6 @@
 //! The history that findings need, from the records of the log alone. Its size is limited.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::Hash;
 
 use foldhash::quality::FixedState;
@@ -18,6 +18,8 @@ use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// A map keeps at least this many entries, and at most twice as many.
 const ENTRIES_MIN: usize = 100_000;
+/// The ids of new topics.
+const TOPICS_MAX: usize = 10_000;
 /// Events and ISR exits of one broker.
 const EVENTS_MAX: usize = 16;
 /// A follower that falls behind leaves its partitions one by one within this time.
@@ -126,6 +128,8 @@ impl PartitionPast {
 #[derive(Clone, Debug, Default)]
 pub(super) struct InternalPast {
     ids: [Option<Uuid>; INTERNAL.len()],
+    /// Of other topics that the history has created.
+    other_ids: BTreeSet<Uuid>,
     /// Whether a topic was deleted that may be older than the history.
     has_unnamed_deletion: bool,
     /// The last deletion; if not exact, a creation that followed the deletion of some topic.
@@ -134,10 +138,12 @@ pub(super) struct InternalPast {
 
 impl InternalPast {
     fn create(&mut self, name: &str, id: Uuid, time: Timestamp) {
-        if let Some(at) = INTERNAL.iter().position(|it| *it == name)
-            && self.ids[at].replace(id).is_none()
-            && self.has_unnamed_deletion
-        {
+        let Some(at) = INTERNAL.iter().position(|it| *it == name) else {
+            return self
+                .other_ids
+                .extend((self.other_ids.len() < TOPICS_MAX).then_some(id));
+        };
+        if self.ids[at].replace(id).is_none() && self.has_unnamed_deletion {
             self.deleted[at] = Some(Since::at_least(time));
         }
     }
@@ -145,7 +151,7 @@ impl InternalPast {
     fn delete(&mut self, id: Uuid, time: Timestamp, is_whole: bool) {
         match self.ids.iter().position(|it| *it == Some(id)) {
             Some(at) => self.deleted[at] = Some(Since::exactly(time)),
-            None => self.has_unnamed_deletion |= !is_whole,
+            None => self.has_unnamed_deletion |= !self.other_ids.remove(&id) && !is_whole,
         }
     }
 }

@@ -113,14 +113,8 @@ fn growth_truncation_and_restart_show_on_all_views() {
     client.await_text("/api/v1/image/configs", &format!(r#""{KEY}":"3""#));
     observer.server.stop_with_log();
     let own = dir.path().join("observer");
-    output(&[
-        "observe",
-        &node.config,
-        "--follow",
-        "--dir",
-        own.to_str().unwrap(),
-    ])
-    .assert(1, "may never have been committed: pass --from");
+    output(&["observe", &node.config, "--dir", own.to_str().unwrap()])
+        .assert(1, "may never have been committed: pass --follow and --from");
 
     // The same while the observer is down.
     truncate(&log, length);

@@ -225,6 +225,7 @@ fn deleted_offsets_are_reported_for_a_day() {
     };
     for (has_creation, words) in [(true, "was deleted at"), (false, "may have been deleted")] {
         let mut cluster = Cluster::new("-");
+        cluster.timeline = Timeline::default();
         cluster.topic("other", &[&[1]]);
         delete(&mut cluster, "other");
         cluster.topic(NAME, &[&[1]]);

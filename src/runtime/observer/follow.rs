@@ -36,6 +36,23 @@ struct State {
     error: Option<io::Error>,
 }
 
+/// Before an observer of the quorum takes over `dir` from `--source`. It would replace records that
+/// were never committed, and neither take their lines back nor print the new ones.
+pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> Result<(), String> {
+    let path = dir.join(POSITION_FILE);
+    let shown = path.display();
+    if !path.exists() {
+        return Ok(());
+    }
+    if follow.is_none_or(|it| it.after.is_none() && it.after_time.is_none()) {
+        return Err(format!(
+            "{shown} follows lines of --source that may never have been committed: pass --follow \
+             and --from with an earlier offset, or another --dir"
+        ));
+    }
+    fs::remove_file(&path).map_err(|error| format!("Cannot delete {shown}: {error}"))
+}
+
 impl Follow {
     /// Begins after `after`, else where the last run on the directory ended, else now.
     pub fn new(after: Option<At>, show_secrets: bool) -> Self {
@@ -54,11 +71,6 @@ impl Follow {
             show_secrets,
             state: Arc::new(Mutex::new(state)),
         }
-    }
-
-    /// Whether the printing would begin where the last run on `dir` ended.
-    pub(super) fn continues(&self, dir: &Path) -> bool {
-        self.after.is_none() && self.after_time.is_none() && dir.join(POSITION_FILE).exists()
     }
 
     /// See [`Reader::spawn`]. The log in `dir` is committed at least below `committed`.

@@ -104,10 +104,8 @@ impl Observer {
         }
         let dir = self.dir.clone();
         let mut home = Home::check(&dir, &self.client.foreign_dirs)?;
-        if home.is_of_source() && self.follow.as_ref().is_some_and(|it| it.continues(&dir)) {
-            let why = "were read from a node's files, and may never have been committed";
-            let remedy = "pass --from with an earlier offset, or another --dir";
-            return Err(format!("The last lines of {} {why}: {remedy}", dir.display()).into());
+        if home.is_of_source() {
+            follow::forget_source(&dir, self.follow.as_ref())?;
         }
         let config = &mut self.client.config;
         (config.log_dirs, config.metadata_log_dir) = (vec![dir.clone()], dir.clone());
