@@ -200,6 +200,15 @@ impl Cluster {
         self.quorum.network.heal();
     }
 
+    fn restart_without_the_setting(&mut self) {
+        self.quorum.stop(OWN);
+        // The last line of a key counts, and this value is the default.
+        self.quorum.add_line("kraftd.leadership=normal");
+        self.quorum.spawn(OWN, Kind::Kraftd);
+        self.quorum.until_caught_up();
+        assert_eq!(self.quorum.server(OWN).lines_with("acts with"), [""; 0]);
+    }
+
     /// Ends the leader, waits for another Java leader, and starts the old one again.
     fn lose_java_leader(&mut self, is_killed: bool) {
         let leader = self.quorum.until_led(&[OWN]).leader;
@@ -244,6 +253,10 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
     cluster.quorum.stop(OWN);
     cluster.quorum.add_line("kraftd.leadership=avoid");
     cluster.quorum.spawn(OWN, Kind::Kraftd);
+    cluster
+        .quorum
+        .server(OWN)
+        .until_says("acts with kraftd.leadership=avoid");
     cluster.quorum.until_caught_up();
     let mut rounds = 0;
     while rounds < if seconds > 0 { 30 } else { 1 } || start.elapsed().as_secs() < seconds {
@@ -263,6 +276,7 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
     cluster.configure(["--add-config", "kraftd.leadership=normal"]);
     cluster.until_leads(Kind::Kraftd);
     cluster.hand_over_to_slow_voter();
+    cluster.restart_without_the_setting();
     cluster.quorum.stop(OWN);
     cluster.quorum.spawn(OWN, JAVA);
     let committed = cluster.quorum.until_caught_up();

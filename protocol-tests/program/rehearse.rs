@@ -129,6 +129,6 @@ fn damage_before_a_snapshot_is_no_success() {
     expect(
         &[node.root()],
         3,
-        "Unknown: a part of the log cannot be read.\nCompared: ",
+        "Unknown: a part of the log cannot be read.\nNo difference in",
     );
 }

@@ -377,6 +377,8 @@ impl Node {
         let skips = self.raft.leads_unproven() && !matches!(self.leading, Leading::Active { .. });
         let avoids = !skips && own::avoids_leading(&self.published.image, &self.settings);
         if avoids != self.raft.avoids_leading() {
+            let mode = if avoids { "avoid" } else { "normal" };
+            tracing::info!("This node acts with kraftd.leadership={mode}");
             (self.raft).handle(now, Input::AvoidLeading(avoids), &mut outputs);
         }
         self.raft.handle(now, input, &mut outputs);

@@ -153,11 +153,11 @@ pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
 pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     let counts = report.counts;
     let span = duration(report.times.map_or(0, |(first, last)| age_ms(first, last)));
-    let scope = format!("({span}, {})", count(counts.decisions, "decision"));
+    let scope = format!("({span}, {} compared)", count(counts.decisions, "decision"));
     let equal = count(counts.equal, "record");
     let mut text = Vec::from_iter(doubt.map(|why| format!("Unknown: {why}.")));
     text.push(match (doubt, counts.different) {
-        (Some(_), 0) => format!("Compared: {equal}, without a difference {scope}."),
+        (Some(_), 0) => format!("No difference in {equal} {scope}."),
         (None, 0) => format!(
             "kraftd would have written the same {equal} as this cluster's controllers {scope}."
         ),
