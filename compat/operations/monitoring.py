@@ -143,7 +143,8 @@ def monitoring():
     sh(f'kafka-topics.sh --bootstrap-server {broker} --create --topic orders')
     cluster.kill(1)
     cluster.start_kraftd(1)
-    cluster.expect('node 1 has restarted', 'changes(process_start_time_seconds[5m]) > 0')
+    own = f'{{instance="{cluster.address(1, "http")}"}}'
+    cluster.expect('node 1 has restarted', f'changes(process_start_time_seconds{own}[5m]) > 0')
     check_healthy(cluster, kraftd_leads=False)
 
     cluster.kill(JAVA_VOTER)
