@@ -64,6 +64,10 @@ impl Progress {
     }
 
     pub(super) fn at(&mut self, total: u64, done: u64) {
+        // All records of a batch have one position; reading the clock for each is slow.
+        if done > 0 && done == self.bar.position() {
+            return;
+        }
         if let Some(line) = self.advance(Duration::from_micros(START.microseconds()), total, done) {
             report::note(&line);
         }

@@ -8,6 +8,8 @@ mod spread;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use foldhash::fast::FixedState;
+use indexmap::IndexSet;
 use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};
@@ -85,8 +87,11 @@ impl<'a> Plan<'a> {
             Goal::Drain(ids) => ids,
             Goal::Balance | Goal::Factor(_) => &[],
         };
-        let nodes = nodes(image, leaving, request)?;
-        let rows = partitions.iter().map(|it| row(*it, &nodes, request.goal));
+        let ids = broker_ids(image);
+        let nodes = nodes(image, &ids, leaving, request)?;
+        let rows = partitions
+            .iter()
+            .map(|it| row(*it, &ids, &nodes, request.goal));
         let mut placement = Placement::new(rows.collect(), nodes);
         let before = placement.nodes.clone();
         match request.goal {
@@ -100,7 +105,7 @@ impl<'a> Plan<'a> {
             }),
         }
         let is_balance = matches!(request.goal, Goal::Balance);
-        let homes = |at: usize| row(partitions[at], &before, request.goal).replicas;
+        let homes = |at: usize| row(partitions[at], &ids, &before, request.goal).replicas;
         spread::even_topics(&mut placement, &homes, is_balance);
         placement.even_leaders(is_balance);
         let changed = partitions
@@ -139,12 +144,18 @@ impl<'a> Plan<'a> {
 }
 
 /// A running reassignment counts as done.
-fn row((_, index, partition): FoundPartition<'_>, nodes: &[Node], goal: Goal<'_>) -> Row {
+fn row(
+    (_, index, partition): FoundPartition<'_>,
+    ids: &Ids,
+    nodes: &[Node],
+    goal: Goal<'_>,
+) -> Row {
+    let removing = partition.removing();
     let kept = partition
         .replicas()
         .iter()
-        .filter(|id| !partition.removing().contains(id));
-    let places = kept.filter_map(|id| nodes.binary_search_by_key(id, |it| it.id).ok());
+        .filter(|id| !removing.contains(id));
+    let places = kept.filter_map(|id| ids.get_index_of(id));
     let replicas: SmallVec<_> = places.collect();
     // A lower factor can drop such a replica.
     let has_idle =
@@ -157,15 +168,24 @@ fn row((_, index, partition): FoundPartition<'_>, nodes: &[Node], goal: Goal<'_>
     }
 }
 
-/// The registered brokers and those with replicas, by id.
-fn nodes(image: &Image, leaving: &[i32], request: Request<'_>) -> Result<Vec<Node>, String> {
-    let mut ids = Vec::from_iter(image.brokers().keys().map(|it| it.0));
-    for id in image.partitions().flat_map(|it| it.2.replicas()) {
-        if let Err(at) = ids.binary_search(id) {
-            ids.insert(at, *id);
-        }
-    }
-    if let Some(id) = leaving.iter().find(|id| !ids.contains(id)) {
+/// The position of a broker's id is the index of its [`Node`].
+type Ids = IndexSet<i32, FixedState>;
+
+/// The registered brokers and those with replicas, sorted.
+fn broker_ids(image: &Image) -> Ids {
+    let mut ids = Ids::from_iter(image.brokers().keys().map(|it| it.0));
+    ids.extend(image.partitions().flat_map(|it| it.2.replicas()).copied());
+    ids.sort_unstable();
+    ids
+}
+
+fn nodes(
+    image: &Image,
+    ids: &Ids,
+    leaving: &[i32],
+    request: Request<'_>,
+) -> Result<Vec<Node>, String> {
+    if let Some(id) = leaving.iter().find(|id| !ids.contains(*id)) {
         return Err(format!(
             "Broker {id} is not registered and has no replicas."
         ));

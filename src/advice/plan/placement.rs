@@ -62,6 +62,8 @@ struct Stock {
     rows: Vec<usize>,
     /// Where the next search starts.
     cursor: usize,
+    /// False while each partition has exactly one replica in each rack.
+    may_change_rack: bool,
     /// Racks and brokers to which none of the partitions can move.
     closed_racks: BTreeSet<usize>,
     closed_nodes: BTreeSet<usize>,
@@ -199,10 +201,14 @@ impl Placement {
     /// broker with at least two fewer.
     pub(super) fn balance(&mut self) {
         let mut stocks = vec![Stock::default(); self.nodes.len()];
+        let racks = self.nodes.iter().map(|it| it.rack + 1).max().unwrap_or(0);
         for (at, row) in self.rows.iter().enumerate().filter(|(_, it)| !it.is_fixed) {
-            row.replicas
-                .iter()
-                .for_each(|node| stocks[*node].rows.push(at));
+            let uses = |rack| row.replicas.iter().any(|it| self.nodes[*it].rack == rack);
+            let is_pinned = row.replicas.len() == racks && (0..racks).all(uses);
+            for node in &row.replicas {
+                stocks[*node].rows.push(at);
+                stocks[*node].may_change_rack |= !is_pinned;
+            }
         }
         let mut random = SplitMix::new(1);
         stocks
@@ -226,6 +232,7 @@ impl Placement {
             else {
                 continue;
             };
+            stocks[to].may_change_rack |= stocks[from].may_change_rack;
             stocks[to].rows.push(row);
             let was_giver = givers.remove(&(self.nodes[to].replicas, to));
             self.replace(row, from, to);
@@ -239,7 +246,8 @@ impl Placement {
     /// Removes a partition that can move from the stock, an unchanged one if one is near.
     fn take(&self, stock: &mut Stock, from: usize, to: usize) -> Option<usize> {
         let (rack, size) = (self.nodes[to].rack, stock.rows.len());
-        if stock.closed_racks.contains(&rack) || stock.closed_nodes.contains(&to) {
+        let is_pinned = !stock.may_change_rack && rack != self.nodes[from].rack;
+        if is_pinned || stock.closed_racks.contains(&rack) || stock.closed_nodes.contains(&to) {
             return None;
         }
         let places = (0..size).map(|step| (stock.cursor + step) % size);
@@ -279,6 +287,9 @@ impl Placement {
         let (nodes, mut has_changed) = (&mut self.nodes, false);
         let mut of_topic = vec![0_usize; nodes.len()];
         for rows in self.rows.chunk_by_mut(|_, next| !next.begins_topic) {
+            if !of_all && !rows.iter().any(|it| it.is_changed) {
+                continue;
+            }
             let firsts = rows.iter().filter_map(|it| it.replicas.first());
             firsts.for_each(|at| of_topic[*at] += 1);
             for row in rows
