@@ -41,7 +41,8 @@ struct Open {
     cause: Cause,
     expected: IndexMap<Key, VersionedRecord>,
     offset: Offset,
-    /// A no-op record has followed, so an unexpected change has another cause.
+    /// A no-op record has followed or a small batch has ended, so an unexpected change has another
+    /// cause.
     has_paused: bool,
     /// So has one in an earlier batch than the record of the broker.
     batch_start: Offset,
@@ -90,6 +91,9 @@ impl Rehearsal {
     /// # Errors
     /// A record that cannot be read or applied.
     pub fn apply(&mut self, batch: &Batch) -> Result<(), String> {
+        if let Some(open) = &mut self.open {
+            open.has_paused |= batch.base_offset().0 - self.batch_start.0 < STEP_MIN as i64;
+        }
         self.batch_start = batch.base_offset();
         self.report.saw(batch.max_timestamp());
         if batch.is_control() {

@@ -89,6 +89,18 @@ fn unfencing_elects_more_leaders_than_one_step_checks() {
 }
 
 #[test]
+fn unclean_election_in_the_batch_after_an_unfencing_is_a_decision_of_its_own() {
+    let mut world = world(vec![partition(&[1, 2], &[1], -1)]);
+    (1..=2).for_each(|id| world.change(id, |it| it.fenced = 1));
+    let elect = change(0, |it| {
+        (it.leader, it.isr, it.leader_recovery_state) = (2, Some(vec![2]), 1);
+    });
+    let log = [fence(&world, 2, -1), elect];
+    assert_eq!(rehearse(&world, &[&log[..1], &log[1..]]), [2, 0, 0]);
+    assert_eq!(rehearse(&world, &[&log]), [1, 0, 1]);
+}
+
+#[test]
 fn refused_key_does_not_spoil_the_next_batch() {
     let set = |key: &str| {
         let record = ConfigRecord {
