@@ -92,6 +92,10 @@ sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed
 power: cargo ## storage with a power cut at every call of 30 random lives, and at every call of each recovery
 	POWER=0..30 cargo test --test protocol -- --nocapture any_cut
 
+# The bugs that change the records of an election, and logs of Java with such elections.
+ELECTION_BUGS := 10 11 47 51 52 61
+REHEARSED := $(addprefix fixtures/4.4.0/,full/dynamic-killed answers/elections.log answers/disks.log)
+
 # The patch puts each bug behind a switch, so one build serves all.
 .PHONY: planted
 planted: cargo ## the simulation of make test must find each bug in protocol-tests/sim/planted.patch
@@ -99,6 +103,13 @@ planted: cargo ## the simulation of make test must find each bug in protocol-tes
 	cp -R Cargo.* src protocol-tests packaging target/planted && cp -R compat/{main.rs,bench,kerberos} target/planted/compat
 	patch --quiet -d target/planted -p1 <protocol-tests/sim/planted.patch
 	cd target/planted && cargo test --no-run --test sim
+	@differences() { for log in $(REHEARSED); do \
+	  PLANTED=$$1 target/planted/target/debug/kraftd rehearse --json $$log || (($$? == 2)); \
+	done | grep -oE '"different":[0-9]+' | paste -s; }; \
+	without=$$(differences 0); echo "no bug: $$without"; for bug in $(ELECTION_BUGS); do \
+	  with=$$(differences $$bug); echo "bug $$bug: $$with"; \
+	  [[ $$with != "$$without" ]] || { echo "The rehearsal does not show bug $$bug." >&2; exit 1; }; \
+	done
 	@cd target/planted && for bug in $$(grep -rhoE 'bug\([0-9]+' src | tr -cd '0-9\n' | sort -nu); do \
 	  PLANTED=$$bug cargo test --quiet --test sim -- --first >output 2>&1 || true; \
 	  grep -m1 -oE 'SEED=[0-9]+( SCRIPT=[0-9]+)? fails:( law broken: [a-z_:]+)?' output | sed "s/^/bug $$bug: /" \

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use kraftd::records::Record;
 use kraftd::records::batch::BatchBuilder;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::fixture::{
     LOG, batches, copy, edit, fixtures, metadata_folders, metadata_records,
@@ -47,6 +47,23 @@ fn logs_of_all_releases_differ_only_for_known_reasons() {
         0,
         "1 difference, known: Kafka up to 4.2",
     );
+}
+
+#[test]
+fn failed_disks_differ_only_where_an_empty_replica_would_lead() {
+    let (code, report) = rehearse(&fixtures().join("4.4.0/answers/disks.log"), &[]);
+    let counts = ["equal", "different", "known"].map(|key| &report[key]);
+    assert!(code == Some(0) && counts == [46, 1, 1], "{report}");
+    assert_eq!(report["differences"][0]["partition"], "pair-1");
+}
+
+/// Kafka's clients name a partition once. Two requests of this table repeat one.
+#[test]
+fn elections_and_reassignments_differ_only_in_repeated_records() {
+    let (_, report) = rehearse(&fixtures().join("4.4.0/answers/elections.log"), &[]);
+    assert_eq!(["equal", "different"].map(|key| &report[key]), [54, 1]);
+    assert_eq!(report["differences"][0]["offset"], 79);
+    assert_eq!(report["unexplained"], json!([65, 66]));
 }
 
 /// Each election in turn goes to another broker.

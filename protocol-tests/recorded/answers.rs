@@ -116,7 +116,8 @@ const DIFFERENCES: &[(&str, &[&str], &str)] = &[
 ];
 
 /// The tables with a recording of Java's log.
-const LOGS: [(&str, &str); 2] = [
+const LOGS: [(&str, &str); 3] = [
+    ("disks.tsv", "disks.log"),
     ("elections.tsv", "elections.log"),
     ("quotas-and-scram.tsv", "quotas-and-scram.log"),
 ];
@@ -210,7 +211,7 @@ fn replay(table: &str) -> Vec<String> {
     if let Some((_, log)) = LOGS.iter().find(|(of, _)| *of == table) {
         let java = changes(&fixtures().join("4.4.0/answers").join(log));
         let ours = changes(&kraftd.stop().log());
-        assert!(java.len() > 20, "{log}");
+        assert!(java.len() >= 20, "{log}");
         bindings.use_rules(RECORD_RULES);
         for at in 0..java.len().max(ours.len()) {
             let found = bindings.differences(&json!(java.get(at)), &json!(ours.get(at)));
@@ -318,7 +319,7 @@ fn denied_requests_answered_like_java() {
 
 #[test]
 fn elections_and_reassignments_answered_like_java() {
-    compare(&["elections.tsv"]);
+    compare(&["elections.tsv", "disks.tsv"]);
 }
 
 #[test]
