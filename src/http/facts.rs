@@ -114,8 +114,9 @@ impl Facts {
         findings.extend(certificates.filter_map(|(name, it)| certificate(name, it, now)));
         let overview = node::overview(status, &self.metadata.image, now);
         let mut verdict = Verdict::new(Some(subject), findings, overview);
-        if status.source.is_some() && verdict.severity == Severity::Healthy {
-            verdict.title = "Partitions healthy";
+        let lacks_voters = status.source.is_some() && matches!(subject.scope, Scope::Cluster);
+        if lacks_voters && verdict.severity == Severity::Healthy {
+            (verdict.severity, verdict.title) = (Severity::Unknown, "No problem found");
         }
         verdict
     }

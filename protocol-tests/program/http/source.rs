@@ -11,9 +11,12 @@ use kraftd::types::{Epoch, Offset, Timestamp};
 use serde_json::{Value, json};
 
 use super::client::Client;
+use crate::harness::controller::Kraftd;
 use crate::harness::fixture::{LOG, batches, content, copy, fixtures};
 use crate::harness::node::Node;
+use crate::harness::process::run;
 use crate::harness::program::{kraftd, output};
+use crate::harness::requests::{heartbeat, registration};
 use crate::program::observer::Observer;
 use crate::tidy::root;
 
@@ -113,8 +116,6 @@ fn growth_truncation_and_restart_show_on_all_views() {
     client.await_text("/api/v1/image/configs", &format!(r#""{KEY}":"3""#));
     observer.server.stop_with_log();
     let own = dir.path().join("observer");
-    output(&["observe", &node.config, "--dir", own.to_str().unwrap()])
-        .assert(1, "may never have been committed: pass --follow and --from");
 
     // The same while the observer is down.
     truncate(&log, length);
@@ -136,6 +137,34 @@ fn growth_truncation_and_restart_show_on_all_views() {
     )
     .unwrap();
     client.await_text("/readyz", "is of cluster other");
+}
+
+#[test]
+fn voters_are_unknown_until_the_copy_moves_to_the_quorum() {
+    let (controller, dir) = (
+        Kraftd::start(&["broker.session.timeout.ms=600000"]),
+        tempfile::tempdir().unwrap(),
+    );
+    let (source, (client, http)) = (Path::new(controller.node.root()), Client::new(""));
+    let epoch = controller.call(4, &registration(2)).broker_epoch;
+    controller.call(0, &heartbeat(2, epoch));
+    let observer = Observer::start(&mut observe(source, dir.path(), &http));
+    observer.await_line("Printing the changes");
+    controller.set("1", KEY, 1);
+    let first = observer.next("config");
+    client.await_text("/", "No problem found");
+    client.await_text("/api/v1/status", r#""verdict":"unknown","summary":"1 "#);
+    observer.server.stop_with_log();
+
+    controller.set("1", KEY, 2);
+    let address = format!("--bootstrap-controller=localhost:{}", controller.node.port);
+    let mut command = kraftd(&["observe", &address, "--http=off", "--follow", "--dir"]);
+    run(command.arg(dir.path().join("observer")))
+        .assert(1, "may never have been committed: pass --follow and --from");
+    let earlier = first["offset"].as_i64().unwrap() - 1;
+    let observer = Observer::start(command.arg(format!("--from={earlier}")));
+    assert_eq!(observer.next("config"), first);
+    assert_eq!(value(&observer), json!(["2", null]));
 }
 
 #[test]
