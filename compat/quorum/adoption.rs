@@ -139,20 +139,17 @@ impl Cluster {
         );
     }
 
-    fn configure(&self, change: [&str; 2]) {
+    /// Runs `kafka-configs.sh` for the voter, and returns the output.
+    fn configs(&self, action: &[&str]) -> String {
         let address = format!(
             "--bootstrap-controller={}",
             self.quorum.controller_addresses()
         );
-        let words = [
-            &address,
-            "--alter",
-            "--entity-type=brokers",
-            "--entity-name=1",
-        ];
-        let words = [&words[..], &change].concat();
+        let words = [&address, "--entity-type=brokers", "--entity-name=1"];
+        let words = [&words[..], action].concat();
         let ended = run_java("4.4.0", "org.apache.kafka.tools.ConfigCommand", &words);
         assert_eq!(ended.code, Some(0), "{ended:?}");
+        ended.out
     }
 
     /// Only kraftd has all committed records. Each time that it has won, it has handed over.
@@ -193,7 +190,7 @@ impl Cluster {
                 .network
                 .slow_down(id, Duration::from_millis(100), Some(200_000));
         }
-        self.configure(["--delete-config", "kraftd.leadership"]);
+        self.configs(&["--alter", "--delete-config", "kraftd.leadership"]);
         self.quorum.until_led(&[OWN]);
         self.until_more_work(1);
         assert!(self.quorum.server(OWN).lines_with(HANDOVER).len() > before);
@@ -258,6 +255,11 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
         .server(OWN)
         .until_says("acts with kraftd.leadership=avoid");
     cluster.quorum.until_caught_up();
+    let described = cluster.configs(&["--describe", "--all"]);
+    assert!(
+        described.contains(" kraftd.leadership=avoid "),
+        "{described}"
+    );
     let mut rounds = 0;
     while rounds < if seconds > 0 { 30 } else { 1 } || start.elapsed().as_secs() < seconds {
         cluster.lose_java_leader(rounds % 2 == 1);
@@ -273,7 +275,7 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
 
     eprintln!("{rounds} lost leaders");
     cluster.leave_records_to_kraftd();
-    cluster.configure(["--add-config", "kraftd.leadership=normal"]);
+    cluster.configs(&["--alter", "--add-config", "kraftd.leadership=normal"]);
     cluster.until_leads(Kind::Kraftd);
     cluster.hand_over_to_slow_voter();
     cluster.restart_without_the_setting();

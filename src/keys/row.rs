@@ -292,6 +292,12 @@ impl Key {
         !prefixes.iter().any(|it| self.name.starts_with(it)) && !others.contains(&self.name)
     }
 
+    /// Whether DescribeConfigs knows its type. As in Java, the values of other keys are masked.
+    #[must_use]
+    pub fn is_described(&self) -> bool {
+        self.is_in_java() || self.name.starts_with("kraftd.")
+    }
+
     /// With which prefixes the key has an effect.
     #[must_use]
     pub fn reach(&self) -> Reach {

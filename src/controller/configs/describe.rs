@@ -423,8 +423,8 @@ impl Describer<'_> {
             }
         }
         for key in names {
-            let key_in_java = keys::find(key).filter(|key| key.is_in_java());
-            let default = key_in_java.and_then(|key| key.default);
+            let described = keys::find(key).filter(|key| key.is_described());
+            let default = described.and_then(|key| key.default);
             synonyms.extend(default.map(|value| shown(key, value, Source::Default)));
         }
         let skipped = synonyms
@@ -434,7 +434,7 @@ impl Describer<'_> {
     }
 
     fn server_entry(&self, name: &str, value: Option<String>, synonyms: Vec<Synonym>) -> Entry {
-        match keys::find(name).filter(|key| key.is_in_java()) {
+        match keys::find(name).filter(|key| key.is_described()) {
             Some(key) => self
                 .entry(key, value, synonyms)
                 .with_read_only(key.mode == Mode::ReadOnly),

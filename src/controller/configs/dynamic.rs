@@ -14,7 +14,7 @@ pub(super) enum Level {
 
 /// The type of a key's values; `None` for unknown keys.
 pub(super) fn kind_of(name: &str) -> Option<Kind> {
-    let key = keys::find_prefixed(name).filter(|key| key.is_in_java());
+    let key = keys::find_prefixed(name).filter(|key| key.is_described());
     key.map(|key| key.kind)
 }
 
