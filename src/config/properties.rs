@@ -4,10 +4,13 @@
 //! a line's end continues it, `\uXXXX` escapes, `#` and `!` comments, blanks at the end of a value
 //! kept. Server files are Latin-1, the files of a config provider UTF-8.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::Read as _;
-use std::path::Path;
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use java_properties::{LineContent, PropertiesIter};
 
@@ -160,8 +163,19 @@ pub(crate) fn broken_continuation(bytes: &[u8]) -> Option<usize> {
     text.lines().position(is_broken).map(|at| at + 1)
 }
 
-/// Reads a file of at most [`FILE_BYTES_MAX`].
+/// Reads a file of at most [`FILE_BYTES_MAX`]. A pipe, such as `<(decrypt client.properties)`, has
+/// its text only once, so later calls get the result of the first one.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, String> {
+    static PIPES: Mutex<BTreeMap<PathBuf, Result<Vec<u8>, String>>> = Mutex::new(BTreeMap::new());
+    if !path.metadata().is_ok_and(|it| it.file_type().is_fifo()) {
+        return read_now(path);
+    }
+    let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
+    let first = pipes.entry(path.to_path_buf());
+    first.or_insert_with(|| read_now(path)).clone()
+}
+
+fn read_now(path: &Path) -> Result<Vec<u8>, String> {
     let file = File::open(path).map_err(|error| super::access::describe(path, &error))?;
     let mut bytes = Vec::new();
     let mut limited = file.take(FILE_BYTES_MAX + 1);

@@ -202,7 +202,11 @@ impl ClientConfig {
     pub fn login(file: &Path) -> Option<Login> {
         let (texts, _) = config::read_texts(Some(file), &[]).ok()?;
         Some(Login {
-            file: file.to_string_lossy().into_owned(),
+            // Another command cannot read the same pipe.
+            file: match file.is_file() {
+                true => file.to_string_lossy().into_owned(),
+                false => Login::UNKNOWN_FILE.to_owned(),
+            },
             protocol: listener(&texts).ok()?.1,
             is_of_node: texts.contains_key(ROLES),
         })

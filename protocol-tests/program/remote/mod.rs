@@ -8,6 +8,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
+use crate::harness::controller::Kraftd;
 use crate::harness::node::HOST;
 use crate::harness::ports::free_port;
 use crate::harness::process::{Ended, run};
@@ -48,6 +49,22 @@ fn check(words: &str, ports: &[u16], settings: &str, (code, part): (i32, &str)) 
         "{words}: {found:?}: {text}"
     );
     text
+}
+
+/// These commands need the settings more than once.
+#[test]
+fn settings_may_come_from_a_pipe() {
+    let controller = Kraftd::start(&[]);
+    for words in ["quorum", "status"] {
+        let (mut command, dir) = command(words, &[controller.node.port], "");
+        let (pipe, mode) = (dir.path().join("client"), rustix::fs::Mode::RWXU);
+        fs::remove_file(&pipe).unwrap();
+        rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, mode).unwrap();
+        std::thread::spawn(|| fs::write(pipe, "client.id=me"));
+        let ended = run(&mut command);
+        assert!(ended.err.contains("no effect here: client.id"), "{ended:?}");
+        assert!(matches!(ended.code, Some(0 | 2)), "{ended:?}");
+    }
 }
 
 #[test]

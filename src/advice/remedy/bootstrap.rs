@@ -6,8 +6,6 @@ use crate::records::Endpoint;
 use crate::types::SecurityProtocol;
 use crate::types::shell::CommandLine;
 
-/// In place of a file that only the user knows.
-const UNKNOWN_FILE: &str = "CLIENT_PROPERTIES";
 const PLAINTEXT: i16 = SecurityProtocol::Plaintext.id();
 
 /// A file with which kraftd has connected.
@@ -20,9 +18,12 @@ pub struct Login {
 }
 
 impl Login {
+    /// In place of a file that only the user knows.
+    pub const UNKNOWN_FILE: &str = "CLIENT_PROPERTIES";
+
     fn file_for_kafka(&self) -> Option<&str> {
         let file = if self.is_of_node {
-            UNKNOWN_FILE
+            Self::UNKNOWN_FILE
         } else {
             &self.file
         };
@@ -67,7 +68,7 @@ impl Connection {
         };
         let file = match best.security_protocol == own {
             true => own_file,
-            false => is_secure(best).then_some(UNKNOWN_FILE),
+            false => is_secure(best).then_some(Login::UNKNOWN_FILE),
         };
         (Replica::address(&best.host, best.port), file)
     }
