@@ -129,7 +129,7 @@ secure: cargo java ## secure listeners: every protocol and store, with and witho
 .PHONY: observer
 observer: cargo java ## kraftd observe beside Java quorums, 10 minutes each; the steps of the README, 30 minutes
 	compat/jars.sh 4.4.0 3.9.2
-	KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
+	COMPAT=full KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
 	ADOPTION_SECONDS=1800 cargo test --test compat -- --nocapture quorum::adoption
 
 .PHONY: ladder
