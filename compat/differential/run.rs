@@ -57,6 +57,9 @@ const SETTINGS: [&str; 9] = [
     "metadata.log.max.record.bytes.between.snapshots=1073741824",
 ];
 
+/// Set for all brokers: after a refusal for a replaced disk, all later states would differ.
+const OWN_KEY: &str = "kraftd.trusted.disk.brokers";
+
 /// With an authorizer, in every second run; unauthenticated clients are super users.
 const AUTHORIZER: [&str; 2] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -77,11 +80,23 @@ enum Response {
 impl Response {
     fn value(self) -> Value {
         match self {
-            Self::Value(value) => value,
+            Self::Value(value) => without_own_key(value),
             Self::Closed => Value::from("the connection was closed"),
             Self::Unreadable(why) => json!({ "unreadable": why }),
         }
     }
+}
+
+/// Java masks [`OWN_KEY`] in DescribeConfigs. A row in the list of accepted differences does not
+/// see the name, and would accept any secret that kraftd shows.
+fn without_own_key(mut response: Value) -> Value {
+    let results = response.get_mut("results").and_then(Value::as_array_mut);
+    for result in results.into_iter().flatten() {
+        if let Some(Value::Array(configs)) = result.get_mut("configs") {
+            configs.retain(|it| it["name"] != OWN_KEY);
+        }
+    }
+    response
 }
 
 /// The result of a run.
@@ -124,8 +139,7 @@ impl Run {
             Some(level) => vec!["--release-version", *level],
             None => Vec::new(),
         };
-        // After a refusal for a replaced disk, all later states would differ.
-        lines.push("kraftd.trusted.disk.brokers=*".to_owned());
+        lines.push(format!("{OWN_KEY}=*"));
         let java = Side::start(Kind::Java("4.4.0"), &lines, &format);
         let kraftd = Side::start(Kind::under_test(), &lines, &format);
         let mut bindings = Bindings::default();
