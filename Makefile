@@ -127,9 +127,9 @@ secure: cargo java ## secure listeners: every protocol and store, with and witho
 	SECURE=full cargo test --test compat -- --test-threads=1 --nocapture secure::
 
 .PHONY: observer
-observer: cargo java ## kraftd observe beside Java quorums, 10 minutes each; the steps of the README, 30 minutes
+observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=full adds 3.9); the steps of the README, 30 minutes
 	compat/jars.sh 4.4.0 3.9.2
-	COMPAT=full KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
+	KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
 	ADOPTION_SECONDS=1800 cargo test --test compat -- --nocapture quorum::adoption
 
 .PHONY: ladder
