@@ -113,11 +113,11 @@ fn drain_of_one_of_thirty_moves_exactly_its_replicas() {
 #[test]
 fn balance_after_adding_three_to_thirty_reaches_the_lower_bound() {
     for (racks, spreads) in [("abc".repeat(11), true), ("-".repeat(33), false)] {
-        let image = random(&racks, 30, 33, spreads, 2);
-        // Each broker ends with 300 replicas.
+        let image = random(&racks, 30, 11, spreads, 2);
+        // Each broker ends with 100 replicas.
         let excess = loads(&image, 3)
             .into_values()
-            .map(|it| it.saturating_sub(300));
+            .map(|it| it.saturating_sub(100));
         let (bound, balance) = (excess.sum::<usize>(), plan(&image, Goal::Balance));
         assert_eq!([copies(&balance), balance.lower_bound()], [bound; 2]);
         let after = executed(&image, &balance);
@@ -305,15 +305,17 @@ fn best(
     usable: &[i32],
     (copies, totals): (usize, &[usize]),
 ) -> usize {
-    let Some((topic, list)) = old.get(new.len()) else {
-        let count = |id: &i32| new.iter().filter(|it| it.1.contains(id)).count();
-        let mut own = Vec::from_iter(usable.iter().map(count));
-        own.sort_unstable();
-        return if own == totals {
-            unevenness(new)
-        } else {
-            usize::MAX
-        };
+    let lists = new.iter().chain(&old[new.len()..]);
+    let count = |id: &i32| lists.clone().filter(|it| it.1.contains(id)).count();
+    let mut own = Vec::from_iter(usable.iter().map(count));
+    own.sort_unstable();
+    // Each replica that a broker still lacks costs a copy.
+    let lacking = totals.iter().zip(own).map(|(a, b)| a.saturating_sub(b));
+    let lacking = lacking.sum::<usize>();
+    let (topic, list) = match old.get(new.len()) {
+        None if lacking == 0 => return unevenness(new),
+        Some(next) if lacking <= copies => next,
+        _ => return usize::MAX,
     };
     let pairs = usable.iter().flat_map(|a| {
         usable
@@ -371,7 +373,7 @@ fn topics_end_as_even_as_the_fewest_copies_allow() {
             (copies, &totals),
         );
         misses[usize::from(is_drain)] +=
-            usize::from(unevenness(&lists(&executed(&cluster.image, &plan))) > least);
+            usize::from(unevenness(&lists(&executed(&cluster.image, &plan))) != least);
     }
     assert_eq!(misses, [0, 0]);
 }
