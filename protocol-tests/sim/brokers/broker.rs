@@ -175,7 +175,7 @@ impl Broker {
             let unflushed = (replica.log.len() - replica.flushed) as u64;
             if unflushed > 0 {
                 replica.truncate(replica.flushed + rng.below(unflushed) as usize);
-                law.replica_lost(*key, self.id, self.life);
+                law.tail_lost(*key, self.id, self.life, &replica.log);
                 has_lost = true;
             }
         }

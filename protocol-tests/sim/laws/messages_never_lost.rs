@@ -11,7 +11,8 @@
 //!   broker shows this.
 //! * An unclean election loses messages. It needs the topic's configuration or a request, or it
 //!   elects the last known leader after all members have left. That in turn needs as many unclean
-//!   stops as `min.insync.replicas`, or a change of this setting or of the replicas.
+//!   stops as `min.insync.replicas`, a change of this setting or of the replicas, or an earlier
+//!   unclean election, which has emptied the ELR.
 //!
 //! The law counts such stops and changes over the whole run, and a request for the whole epoch of
 //! its controller. It starts anew after a loss of committed metadata.
@@ -40,6 +41,8 @@ struct Truth {
     /// Members of the ELR that Kafka's rules allow to lack messages.
     doubtful: BTreeSet<i32>,
     blank: BTreeSet<i32>,
+    /// Brokers whose whole log was an unflushed tail when they crashed.
+    unflushed: BTreeSet<i32>,
     /// The ELR may lack replicas that have all messages.
     is_reconfigured: bool,
 }
@@ -83,6 +86,14 @@ impl Law {
     pub(crate) fn replica_lost(&mut self, key: Key, broker: i32, life: u64) {
         let truth = self.partitions.entry(key).or_default();
         truth.lost.insert(broker, life);
+        truth.unflushed.remove(&broker);
+    }
+
+    /// A crash of the machine has left only `kept`.
+    pub(crate) fn tail_lost(&mut self, key: Key, broker: i32, life: u64, kept: &[Message]) {
+        self.replica_lost(key, broker, life);
+        let truth = self.partitions.entry(key).or_default();
+        truth.unflushed.extend(kept.is_empty().then_some(broker));
     }
 
     pub(crate) fn stopped_uncleanly(&mut self, broker: i32) {
@@ -140,7 +151,7 @@ impl Law {
                 continue;
             };
             if !elr_enabled(image) && partition.isr() == [broker] {
-                truth.give_up(logs(broker, *key), partition.leader_epoch());
+                truth.give_up(broker, logs(broker, *key), partition.leader_epoch());
                 event = Some("last replica in sync lost messages");
             }
         }
@@ -169,7 +180,7 @@ impl Law {
         truth.doubtful = new.elr().iter().copied().filter(is_doubtful).collect();
         let &[only] = new.isr() else { return None };
         if was_doubtful.contains(&only) {
-            truth.give_up(logs(only, key), new.leader_epoch());
+            truth.give_up(only, logs(only, key), new.leader_epoch());
             return Some("doubtful replica elected from the ELR");
         }
         if old.elr().contains(&only) {
@@ -179,8 +190,9 @@ impl Law {
         if old.isr().contains(&only) || !(new.recovering() || is_allowed) {
             return None;
         }
-        let has_lost = truth.give_up(logs(only, key), new.leader_epoch());
+        let has_lost = truth.give_up(only, logs(only, key), new.leader_epoch());
         if is_allowed {
+            truth.is_reconfigured = true;
             return Some("unclean election");
         }
         let stops = old.replicas().iter();
@@ -225,9 +237,11 @@ impl Law {
         truth.map_or(0, |truth| truth.acknowledged.len())
     }
 
-    /// The messages that were given up since the last call, and whether an empty log has led.
+    /// The messages that were given up since the last call, and whether an erased log has led.
     pub(crate) fn take_losses(&mut self, key: Key) -> (usize, bool) {
-        std::mem::take(&mut self.partitions.entry(key).or_default().given_up)
+        let truth = self.partitions.entry(key).or_default();
+        truth.unflushed.clear();
+        std::mem::take(&mut truth.given_up)
     }
 
     /// The brokers start without messages.
@@ -278,15 +292,15 @@ impl Truth {
         );
     }
 
-    /// From `epoch` on the partition has only this log. Returns whether messages are lost.
-    fn give_up(&mut self, log: &[Message], epoch: i32) -> bool {
+    /// From `epoch` on the partition has only the log of `broker`. Returns whether messages are lost.
+    fn give_up(&mut self, broker: i32, log: &[Message], epoch: i32) -> bool {
         let shared = log.iter().zip(&self.acknowledged);
         let shared = shared.take_while(|(one, other)| one == other).count();
         self.first_epoch = epoch;
         let lost = self.acknowledged.split_off(shared).len();
         self.given_up = (
             self.given_up.0 + lost,
-            self.given_up.1 || (lost > 0 && log.is_empty()),
+            self.given_up.1 || (lost > 0 && log.is_empty() && !self.unflushed.contains(&broker)),
         );
         lost > 0
     }

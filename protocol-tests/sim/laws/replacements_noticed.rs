@@ -6,6 +6,7 @@
 
 use kraftd::disk::Recovered;
 use kraftd::raft::Loss;
+use kraftd::types::ReplicaKey;
 
 use crate::disk::{Change, Disk, Replaced};
 use crate::journal::Journal;
@@ -29,8 +30,10 @@ pub(crate) fn needs_option(
         disk.state.clone().unwrap_or_default(),
         found.quorum_state.clone().unwrap_or_default(),
     );
-    let has_vote = new.epoch > old.epoch
-        || (new.epoch == old.epoch && (old.voted.is_none() || new.voted.is_some()));
+    // A winner stores its leadership in place of its vote, perhaps in the write that was open.
+    let is_kept = |vote: ReplicaKey| new.voted.is_some() || new.leader == Some(vote.id);
+    let has_vote =
+        new.epoch > old.epoch || (new.epoch == old.epoch && old.voted.is_none_or(is_kept));
     let mut open = disk.open.iter().map(|(_, change)| change);
     let is_cutting = open.any(|it| matches!(it, Change::Truncate(_) | Change::Restart(_)));
     let has_log = log.has(disk.durable.last()) || log.base() > disk.durable.end();

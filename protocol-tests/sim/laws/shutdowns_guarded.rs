@@ -34,8 +34,8 @@ pub(crate) struct Law {
     session_ms: u64,
     /// By the epoch of the controller, the broker, and its epoch.
     contacts: BTreeMap<(Epoch, i32, i64), Contact>,
-    /// The time of the last registration of each broker at each controller.
-    registered: BTreeMap<(Epoch, i32), u64>,
+    /// The time of the last reason of each controller to doubt each broker.
+    doubted: BTreeMap<(Epoch, i32), u64>,
 }
 
 /// A heartbeat: the epoch of the controller, the broker, and its epoch.
@@ -64,9 +64,9 @@ impl Law {
         contact.wants_since = contact.wants_since.or_else(|| wants_to_stop.then_some(now));
     }
 
-    /// A registration arrives: the controller may doubt the registered process.
-    pub(crate) fn registers(&mut self, epoch: Epoch, id: i32, now: u64) {
-        self.registered.insert((epoch, id), now);
+    /// A registration arrives, or a port refuses: the controller may doubt the registered process.
+    pub(crate) fn doubts(&mut self, epoch: Epoch, id: i32, now: u64) {
+        self.doubted.insert((epoch, id), now);
     }
 
     fn contact(&self, image: &Image, epoch: Epoch, id: i32) -> Option<&Contact> {
@@ -93,7 +93,7 @@ impl Law {
         let has_cause = |image: &Image| {
             let is_fine = |it: Partition<'_>, other: i32| {
                 let last = self.contact(image, epoch, other).and_then(|it| it.answered);
-                let last = last.filter(|it| self.registered.get(&(epoch, other)) < Some(&it.0));
+                let last = last.filter(|it| self.doubted.get(&(epoch, other)) < Some(&it.0));
                 let is_recent =
                     |(at, replied)| replied < arrived && now - at < at_least(self.session_ms / 2);
                 other == id || (it.isr().contains(&other) && last.is_some_and(is_recent))

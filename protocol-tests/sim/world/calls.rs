@@ -56,7 +56,7 @@ impl World {
             ..
         } = &call.request
         {
-            self.laws.guard.registers(epoch, it.broker_id.0, self.now);
+            self.laws.guard.doubts(epoch, it.broker_id.0, self.now);
         }
         self.request(call.by, call.to, call.request);
     }

@@ -307,11 +307,7 @@ impl World {
             Event::JobDone(at, life, kind) => self.job_done(at, life, kind),
             Event::Loaded(at, life, id) => self.snapshot_loaded(at, life, id),
             Event::SpaceFreed(at) => self.hosts[at].disk.free_space(),
-            Event::Sign(at, life, sign) => {
-                if self.is_life(at, life) {
-                    self.input(at, kraftd::node::Event::Broker(sign));
-                }
-            }
+            Event::Sign(at, life, sign) => self.sign_arrived(at, life, sign),
             Event::BrokerStart(at) => self.start_broker(at),
             Event::BrokerTick(at, life) => self.broker_tick(at, life),
             Event::Start(at) => self.start(at),

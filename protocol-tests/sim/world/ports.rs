@@ -23,6 +23,16 @@ impl World {
         }
     }
 
+    pub(super) fn sign_arrived(&mut self, at: usize, life: u64, sign: Box<Sign>) {
+        let Some(raft) = self.hosts[at].raft().filter(|_| self.is_life(at, life)) else {
+            return;
+        };
+        if let Sign::Knocked(knock, PortState::Refuses) = &*sign {
+            (self.laws.guard).doubts(raft.epoch(), knock.broker.0, self.now);
+        }
+        self.input(at, kraftd::node::Event::Broker(sign));
+    }
+
     pub(super) fn knock(&mut self, node: usize, knock: Knock) {
         let broker = self.brokers.iter().find(|it| it.id == knock.broker.0);
         let state = match broker {

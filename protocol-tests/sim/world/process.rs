@@ -275,8 +275,14 @@ impl World {
         self.log(at, format_args!("{how}, its log ends at {end}"));
         let host = &mut self.hosts[at];
         let mounted = host.disk.memory.mount();
-        (host.process, host.paused) = (None, None);
+        host.process = None;
         drop(mounted);
+        // The connections that waited for the paused process need a result.
+        for event in host.paused.take().unwrap_or_default() {
+            if matches!(event, Event::Connect(from, ..) if from != at) {
+                self.at(0, event);
+            }
+        }
         self.end_process(at);
         self.fail_requests(at);
         self.laws.answered.process_died(at);

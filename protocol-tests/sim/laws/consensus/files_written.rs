@@ -127,11 +127,15 @@ fn check_start(node: &Node<'_>, start: OffsetAndEpoch, is_replaced: bool) {
 
 fn check_commit(node: &Node<'_>, least: Offset) {
     let text = text(node, "kraftd-commit");
-    let offset = |slot: &str| slot.split(' ').nth(3)?.parse().ok().map(Offset);
-    let stored = text.lines().filter_map(offset).max().unwrap_or_default();
+    // After a restore in place, the slot with the lower sequence number can have any offset.
+    let number = |slot: &str, at| slot.split(' ').nth(at)?.parse::<i64>().ok();
+    let slots = text
+        .lines()
+        .filter_map(|it| number(it, 2).zip(number(it, 3)));
+    let stored = Offset(slots.max().unwrap_or_default().1);
     law!(
         (least..=node.disk.durable.end()).contains(&stored),
-        "node {} has stored the commit offset {stored} after {least}",
+        "node {} has stored the commit offset {stored} after {least}: {text}",
         node.key.id
     );
 }
