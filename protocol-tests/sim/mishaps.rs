@@ -9,10 +9,11 @@ pub(crate) enum Mishap {
     ClockAhead,
     ClockAheadAmongFew,
     FailoverDuringGap,
+    GapOfRemovedLeader,
 }
 
 impl Mishap {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::ZeroPageInJavaLog,
         Self::ZeroPageAfterStart,
         Self::GrownQuorum,
@@ -20,6 +21,7 @@ impl Mishap {
         Self::ClockAhead,
         Self::ClockAheadAmongFew,
         Self::FailoverDuringGap,
+        Self::GapOfRemovedLeader,
     ];
 
     /// One of 50 seeds after the fixed ones runs one of these.
@@ -37,6 +39,7 @@ impl Mishap {
             Self::ClockAhead => "one wrong clock of three does not move a jump",
             Self::ClockAheadAmongFew => "the log limits the jump of a wrong clock",
             Self::FailoverDuringGap => "the next leader ends a gap",
+            Self::GapOfRemovedLeader => "a removed leader begins its gap before it resigns",
         }
     }
 }

@@ -25,14 +25,19 @@ impl Mishap {
         (config.voters, config.observers) = match self {
             Self::GrownQuorum => (1, 2),
             Self::ClockAheadAmongFew => (pick(rng, &[1, 2]), 0),
+            Self::GapOfRemovedLeader => (2, 0),
             _ => (3, 0),
         };
-        config.kraft_version |= u16::from(self == Self::GrownQuorum);
+        config.kraft_version |=
+            u16::from(matches!(self, Self::GrownQuorum | Self::GapOfRemovedLeader));
         (config.listed, config.unknown_name) = (config.nodes(), false);
         config.setups.iter_mut().for_each(|it| it.auto_join = false);
         let has_brokers = matches!(
             self,
-            Self::ClockAhead | Self::ClockAheadAmongFew | Self::FailoverDuringGap
+            Self::ClockAhead
+                | Self::ClockAheadAmongFew
+                | Self::FailoverDuringGap
+                | Self::GapOfRemovedLeader
         );
         config.cluster = Cluster::draw(rng, config.kraft_version > 0, has_brokers);
         if has_brokers {
@@ -58,6 +63,7 @@ impl World {
             Mishap::GrownQuorum => self.damage_first_voter_of_grown_quorum(),
             Mishap::RestoreInPlace => self.restore_in_place_without_option(follower),
             Mishap::ClockAhead | Mishap::ClockAheadAmongFew => self.move_with_clock_ahead(),
+            Mishap::GapOfRemovedLeader => self.move_removed_leader(),
             Mishap::FailoverDuringGap => self.kill_leader_during_gap(),
         }
         self.start_again(follower);
@@ -192,6 +198,19 @@ impl World {
             self.until_progress("after the move", 10);
             self.until_recovered();
         }
+    }
+
+    /// Only the leader has its removal, so it leads again. Its successor has lost nothing, and so
+    /// learns of the gap only from the log.
+    fn move_removed_leader(&mut self) {
+        self.create_partitions();
+        let leader = self.leader_now();
+        self.isolate(leader);
+        self.change_voter(leader, leader);
+        self.wait(50);
+        self.damage(leader, Damage::Moved);
+        self.clear_cuts();
+        self.until_progress("after the move", 10);
     }
 
     /// The followers have recovered by then, so the next leader has a proof.

@@ -61,6 +61,11 @@ impl Raft {
         matches!(&self.role, Role::Leader(leader) if leader.is_unproven)
     }
 
+    /// Whether this node leads without proof, and has committed no record of its gap yet.
+    pub(super) fn owes_gap(&self) -> bool {
+        self.leads_unproven() && !self.has_new_commit()
+    }
+
     /// The voters in this node's answer to a survey. The former ones count while its log ends at a
     /// time when it was the only voter: so it asks them, and no option lets it lead without them.
     pub fn reported_voters(&self) -> &[VoterNode] {

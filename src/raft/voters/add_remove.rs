@@ -418,7 +418,7 @@ impl Raft {
     }
 
     /// The high watermark rose: completes the pending change. A leader that is not in the committed
-    /// voter set resigns.
+    /// voter set resigns, but not before the log shows its gap to the next leader.
     pub(in crate::raft) fn check_change_committed(&mut self, step: &mut Step) {
         let (Role::Leader(leader), Some(committed)) = (&self.role, self.high_watermark) else {
             return;
@@ -430,7 +430,7 @@ impl Raft {
             self.end_change((ErrorCode::None, None), step);
         }
         let is_committed = self.voters.changed_at().is_some_and(|at| at < committed);
-        if is_committed && self.voters.find(self.config.node).is_none() {
+        if is_committed && self.voters.find(self.config.node).is_none() && !self.owes_gap() {
             self.resign(step, "removed from the voters");
         }
     }

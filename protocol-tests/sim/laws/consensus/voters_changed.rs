@@ -7,7 +7,7 @@
 //!   an epoch and an upgrade keep the voters.
 //! * A request that cannot be granted gets its error at once, and a possible removal is appended at
 //!   once. Success needs the record, and its commit unless the request waives that.
-//! * A leader resigns when its removal is committed.
+//! * A leader resigns when its removal is committed. Without proof, it waits for a second batch.
 //!
 //! The leader asks a new voter for its versions, so the law cannot say that an addition is due. A
 //! removal is due only while all other voters fetch.
@@ -188,8 +188,15 @@ impl Law for Changes {
                 "node {own} has the voters {has:?}, but its log {voters:?}"
             );
         }
+        let owes_gap = || {
+            let (commit, mut ends) = (node.facts.commit, node.disk.view.ends());
+            node.raft.leads_unproven() && ends.find(|it| it.epoch == commit.epoch) == Some(commit)
+        };
         law!(
-            !node.leads() || voters.end > node.own_commit() || voters.contains(node.key),
+            !node.leads()
+                || voters.end > node.own_commit()
+                || voters.contains(node.key)
+                || owes_gap(),
             "node {own} still leads after the commit of its removal"
         );
     }
