@@ -82,6 +82,8 @@ pub(super) struct SlowRounds {
     /// When this node last voted, for itself or for another.
     pub(super) voted_at: Option<Instant>,
     pub(super) extra_ms: u64,
+    /// The epoch of the last vote with a slow write, and the end of this write.
+    pub(super) late_vote: Option<(Epoch, Instant)>,
 }
 
 /// The shutdown of the process.

@@ -64,13 +64,14 @@ impl Raft {
         self.note_vote_request(request, step.now.instant);
         let log = (request.last_epoch, request.last_offset);
         let up_to_date = log >= self.log.position();
-        let state = self.vote_state(step.now.instant);
+        let now = step.now.instant;
+        let state = self.vote_state(now);
         // A vote for another node with this node's id would look like a vote for this node after a
         // restart, and this node would lead an epoch without a majority.
         let granted = self.recovery.allows_vote(log, request.pre_vote)
             && request.candidate.id != self.config.node.id
-            && vote::is_granted(state, request.pre_vote, request.candidate, up_to_date);
-        let now = step.now.instant;
+            && vote::is_granted(state, request.pre_vote, request.candidate, up_to_date)
+            && !(request.pre_vote && self.awaits_winner(request.candidate.id, now));
         if !up_to_date && self.voters.find(request.candidate).is_some() {
             self.avoidance.note_shorter_log(request.candidate.id);
         }

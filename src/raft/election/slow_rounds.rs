@@ -7,11 +7,13 @@
 //! after each round that ran out of time. Split votes end sooner, and add nothing.
 //!
 //! A candidate that no voter has rejected gains nothing from a new epoch: a slow voter would only
-//! begin its write again. So the candidate keeps asking.
+//! begin its write again. So the candidate keeps asking. Meanwhile the fast voters run out of time,
+//! and their pre-votes wait for the same write. The slow voter rejects those for one more timeout,
+//! or it would end each round at the moment in which it decides the round.
 
 use crate::raft::machine::{Raft, Step};
 use crate::raft::roles::Role;
-use crate::types::Instant;
+use crate::types::{Instant, NodeId};
 
 /// Each addition is at most so many election timeouts: a candidate may have died.
 const TIMEOUTS_MAX: u64 = 15;
@@ -46,11 +48,23 @@ impl Raft {
         }
     }
 
+    /// Whether this node has just given a late vote, with which a rival of `sender` may still win.
+    pub(super) fn awaits_winner(&self, sender: NodeId, now: Instant) -> bool {
+        let timeout_ms = self.config.election_timeout_ms;
+        let is_recent = |(epoch, at)| epoch == self.epoch && now.since(at) < timeout_ms;
+        self.elections.slow.late_vote.is_some_and(is_recent)
+            && self.leader().is_none()
+            && self.voted().is_some_and(|it| it.id != sender)
+    }
+
     /// The election state is durable, after `took_ms` in which this node did nothing else.
     pub(in crate::raft) fn allow_for_write(&mut self, took_ms: u64, now: Instant) {
         let others_ms = took_ms.min(TIMEOUTS_MAX * self.config.election_timeout_ms);
         // Without its vote, this node knows of no candidate that could still win.
         let winner_ms = self.voted().map_or(0, |_| others_ms);
+        if winner_ms >= self.config.election_timeout_ms {
+            self.elections.slow.late_vote = Some((self.epoch, now));
+        }
         let (deadline, ms) = match &mut self.role {
             Role::Unattached(role) => (&mut role.deadline, took_ms + winner_ms),
             Role::Prospective(role) => (&mut role.deadline, took_ms + winner_ms),

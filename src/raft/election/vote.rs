@@ -22,7 +22,7 @@ pub(in crate::raft) enum VoteState {
 
 /// `up_to_date`: the candidate's log is not behind that of the voter.
 ///
-/// A pre-vote has no consequences, so only nodes that know of a living leader reject it.
+/// A pre-vote has no consequences, so the state forbids it only beside a living leader.
 pub(super) fn is_granted(
     state: VoteState,
     pre_vote: bool,

@@ -143,6 +143,42 @@ fn round_ms(rig: &mut Rig, epoch: i32, write_ms: u64) -> u64 {
 }
 
 #[test]
+fn late_vote_has_one_timeout_to_win_before_a_rival_gets_a_pre_vote() {
+    // The vote goes to node 3 in epoch 6.
+    for (write_ms, pause_ms, sender, epoch, is_granted) in [
+        (1_000, 0, 2, 6, false),
+        (1_000, 999, 2, 6, false),
+        (1_000, 1_000, 2, 6, true),
+        (999, 0, 2, 6, true),
+        (1_000, 0, 3, 6, true),
+        (1_000, 0, 2, 7, true),
+    ] {
+        let mut rig = Node::start(30, &[(1, 0)]).rig;
+        round_ms(&mut rig, 6, write_ms);
+        rig.now += pause_ms;
+        let mut pre_vote = vote(sender, epoch);
+        if let Request::Vote(it) = &mut pre_vote {
+            it.pre_vote = true;
+        }
+        let granted = rig
+            .drive(request(2, pre_vote))
+            .into_iter()
+            .find_map(|it| match it {
+                Output::Reply {
+                    response: Response::Vote(it),
+                    ..
+                } => Some(it.granted),
+                _ => None,
+            });
+        assert_eq!(
+            granted,
+            Some(is_granted),
+            "{write_ms} {pause_ms} {sender} {epoch}"
+        );
+    }
+}
+
+#[test]
 fn node_without_a_vote_starts_an_election_soon_after_its_disk_heals() {
     let mut node = Node::start(30, &[(1, 0)]);
     let mut outdated = vote(3, 6);

@@ -7,11 +7,12 @@
 //!   changes no vote.
 //!
 //! What may be granted must be granted, except by a voter that recovers. A follower that has heard
-//! from its leader, but not just now, may answer a pre-vote either way.
+//! from its leader, but not just now, may answer a pre-vote either way. So may a voter just after
+//! the slow write of its vote for another candidate.
 
 use std::collections::BTreeMap;
 
-use kraftd::disk::Command;
+use kraftd::disk::{Command, Completion};
 use kraftd::node::Event;
 use kraftd::raft::{CallFault, PeerName, RaftError, Request, Response, VoteRequest};
 use kraftd::types::{Epoch, ErrorCode, NodeId, Offset, Ticket};
@@ -20,6 +21,9 @@ use super::{Law, Node, Sent, is_other_cluster, names};
 
 /// No response of a leader is late before this time.
 const RECENT_MS: u64 = 100;
+
+/// The shortest and the longest election timeout, with the drift of the clocks.
+const ELECTION_MS: [u64; 2] = [290, 1_030];
 
 /// The error, whether the vote is granted, and the reason.
 type Verdict = (RaftError, Option<bool>, &'static str);
@@ -37,6 +41,9 @@ pub(super) struct Votes {
     has_response: bool,
     /// When it last appended fetched records, unless a fault has followed.
     served: Option<(Epoch, u64)>,
+    /// The start of the last write of the election state, and the end of the last slow one.
+    saving_since: u64,
+    saved_late: Option<u64>,
 }
 
 impl Votes {
@@ -67,6 +74,10 @@ impl Votes {
         let is_served = self.served.is_some_and(|(epoch, at)| {
             epoch == vote.epoch && node.now - at < RECENT_MS && self.ended != Some(epoch)
         });
+        let awaits_winner = raft.leader().is_none()
+            && self
+                .saved_late
+                .is_some_and(|at| node.now - at <= ELECTION_MS[1]);
         let (granted, why) = match (vote.pre_vote, raft.voted().filter(|_| is_current)) {
             _ if vote.candidate.id == node.key.id => (Some(false), "no vote for the own id"),
             (true, _) if !has_log => (Some(false), "no pre-vote for an older log"),
@@ -75,6 +86,9 @@ impl Votes {
             (true, _) if follows && is_served => (Some(false), "no pre-vote beside a leader"),
             (true, _) if follows && self.fetched_in == Some(vote.epoch) => {
                 (None, "pre-vote of a follower")
+            }
+            (true, Some(voted)) if awaits_winner && voted.id != vote.candidate.id => {
+                (None, "pre-vote after a late vote")
             }
             (true, _) => (Some(true), "pre-vote due"),
             (false, Some(voted)) if !names(voted, vote.candidate) => {
@@ -97,6 +111,11 @@ impl Law for Votes {
     fn event(&mut self, node: &mut Node<'_>, event: &Event) {
         match event {
             Event::PeerLost { .. } => self.served = None,
+            Event::Disk(Completion::QuorumStateSaved(_))
+                if node.now - self.saving_since >= ELECTION_MS[0] =>
+            {
+                self.saved_late = Some(node.now);
+            }
             // A response that still arrives shows that the leader runs.
             Event::Receiving(_) => self.fetched_in = self.fetched_in.max(Some(node.raft.epoch())),
             _ => {}
@@ -159,6 +178,7 @@ impl Law for Votes {
                 self.served = Some((old.epoch, node.now));
             }
             Command::SaveQuorumState { state, .. } => {
+                self.saving_since = node.now;
                 let is_new = state.epoch > old.epoch || old.voted.is_none();
                 if let Some(voted) = state.voted.filter(|it| is_new && it.id != node.key.id) {
                     let offer = self.offers.get(&(state.epoch, voted.id));
