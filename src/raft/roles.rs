@@ -360,6 +360,10 @@ impl Role {
         }
     }
 
+    pub(super) fn follows_resigned_leader(&self) -> bool {
+        matches!(self, Self::Follower(role) if role.leader_state == LeaderState::Resigned)
+    }
+
     /// The endpoints of another node that leads; empty if not known.
     pub(super) fn leader_endpoints(&self) -> &[Endpoint] {
         match self {

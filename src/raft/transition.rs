@@ -175,10 +175,6 @@ impl Raft {
 
     fn prospective(&mut self, now: Instant) -> Prospective {
         let own = self.config.node;
-        let leader_resigned = match &self.role {
-            Role::Follower(role) => role.leader_state == LeaderState::Resigned,
-            _ => false,
-        };
         Prospective {
             leader: self.role.leader(own.id),
             endpoints: self.role.leader_endpoints().to_vec(),
@@ -186,7 +182,7 @@ impl Raft {
             votes: Votes::of(own.id),
             start_at: None,
             tries: 0,
-            leader_resigned,
+            leader_resigned: self.role.follows_resigned_leader(),
             deadline: self.election_deadline(now),
             fast: None,
         }

@@ -126,6 +126,10 @@ impl Raft {
             return;
         }
         self.fetching.sent = None;
+        // With late records, this node would refuse its vote to a successor that has its pre-vote.
+        if !batches.is_empty() && self.role.follows_resigned_leader() {
+            return;
+        }
         let is_plain = response.diverging.is_none() && response.snapshot.is_none();
         let lacks_records =
             is_plain && batches.is_empty() && response.high_watermark > self.log.end.0;

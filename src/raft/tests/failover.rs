@@ -82,17 +82,18 @@ fn resigned_leader_counts_as_failed() {
 
 /// The response and EndQuorumEpoch use different connections.
 #[test]
-fn response_sent_before_resignation_does_not_reset_timeout() {
-    let mut node = Node::start(30, &[(1, 0)]);
-    node.rig.now = 100;
-    node.end_quorum_epoch();
-    assert_eq!(node.deadline(), Instant(100));
-    node.fetched(records(35, &[(30, 35, 5)]));
-    assert_eq!(node.rig.raft.log_end().0, 35, "records are appended");
-    assert_eq!(node.deadline(), Instant(100));
-    node.sync();
-    node.input(Input::WakeUp);
-    assert_eq!(node.role(), "prospective");
+fn response_sent_before_resignation_changes_neither_timeout_nor_log() {
+    for late in [records(30, &[]), records(35, &[(30, 35, 5)])] {
+        let mut node = Node::start(30, &[(1, 0)]);
+        node.rig.now = 100;
+        node.end_quorum_epoch();
+        assert_eq!(node.deadline(), Instant(100));
+        node.fetched(late);
+        assert_eq!(node.rig.raft.log_end().0, 30);
+        assert_eq!(node.deadline(), Instant(100));
+        node.input(Input::WakeUp);
+        assert_eq!(node.role(), "prospective");
+    }
 }
 
 /// Otherwise the response of this voter would start an election with a new epoch.
