@@ -82,9 +82,11 @@ suite-quick: java python test-programs ## a selection of Kafka's own integration
 
 ##@ Parts of make test-all
 
+FAST_SIM := cargo test --config profile.dev.package.kraftd.opt-level=2 --test sim --
+
 .PHONY: sim
 sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed; the trace of SEED=n or SCRIPT=n (0: list)
-	cargo test --config profile.dev.package.kraftd.opt-level=2 --test sim -- $(if $(SEED),--seed "$(SEED)") \
+	$(FAST_SIM) $(if $(SEED),--seed "$(SEED)") \
 	  $(if $(SCRIPT),--script "$(SCRIPT)") $(if $(FROM),--from "$(FROM)") \
 	  $(if $(SEEDS),--seeds "$(SEEDS)",--seconds "$(or $(TIME),60)")
 
@@ -312,8 +314,9 @@ test-programs: cargo
 	cargo test --no-run --lib --test protocol --test sim --test compat
 
 .PHONY: long-sim
-long-sim:
-	$(MAKE) sim SEEDS=50000
+long-sim: cargo
+	$(FAST_SIM) --seeds 50000
+	$(FAST_SIM) --per-script 200
 
 .PHONY: long-compat
 long-compat:

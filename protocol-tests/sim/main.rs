@@ -7,6 +7,7 @@
 //! cargo test --test sim -- --script 3        one script with its full trace (with --seed N)
 //! cargo test --test sim -- --seconds 60      random seeds for a while; --from N: these on from N
 //! cargo test --test sim -- --seeds 5000 --from 1000      from there on; also of a --script
+//! cargo test --test sim -- --per-script 50   the fixed run, with so many seeds of each script
 //! cargo test --test sim -- --first           end at the first failure
 //! ```
 //!
@@ -82,6 +83,7 @@ struct Args {
     seconds: Option<u64>,
     seeds: Option<u64>,
     from: Option<u64>,
+    per_script: Option<u64>,
     ends_at_failure: bool,
     /// A name filter of `cargo test` for another test.
     is_other_test: bool,
@@ -107,6 +109,7 @@ impl Args {
                     args.script = Some(script.ok_or_else(list_of_scripts)?);
                 }
                 "--from" => args.from = Some(number()?),
+                "--per-script" => args.per_script = Some(number()?),
                 "--first" => args.ends_at_failure = true,
                 filter if !filter.starts_with('-') => args.is_other_test = !"sim".contains(filter),
                 // Options of `cargo test` for all test binaries.
@@ -195,8 +198,8 @@ fn cases(args: &Args, began: Instant) -> Box<dyn Iterator<Item = Case> + Send> {
         println!("{count} seeds from {from}");
         return Box::new((from..from.saturating_add(count)).map(random));
     }
-    let scripts = Scenario::all();
-    let scripts = scripts.flat_map(|it| (1..=SEEDS_PER_SCRIPT).map(move |seed| (seed, Some(it))));
+    let (scripts, count) = (Scenario::all(), args.per_script.unwrap_or(SEEDS_PER_SCRIPT));
+    let scripts = scripts.flat_map(move |it| (1..=count).map(move |seed| (seed, Some(it))));
     let audited = (config::FIRST_AUDITED_SEED..).take(AUDITED_SEEDS);
     Box::new((1..=SEEDS).chain(audited).map(random).chain(scripts))
 }

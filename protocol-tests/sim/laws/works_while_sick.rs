@@ -19,9 +19,11 @@ pub(crate) const fn commit_ms(sync_ms: u64) -> u64 {
     HANDOVER_MS + 10 * sync_ms
 }
 
-/// The same after the loss of the leader.
+/// The same after the loss of the leader. A follower needs 11 syncs to replace its log by a
+/// snapshot. After 30 s its disk counts as hung, which costs a second election.
 pub(crate) const fn election_ms(sync_ms: u64) -> u64 {
-    MINORITY_MS + 40 * sync_ms
+    let elections = if 11 * sync_ms < 30_000 { 1 } else { 2 };
+    MINORITY_MS + elections * 40 * sync_ms
 }
 
 /// The same if a majority needs a voter that has to fetch for this time.

@@ -130,6 +130,8 @@ impl World {
 
     fn slow_all_disks(&mut self) {
         let sync_ms = pick(&mut self.sickness.rng, &[150, 450, 450, 800, 1_500, 3_000]);
+        // If only the leader's write of a record were slow, the leader would rightly hand over.
+        self.until_disks_idle();
         for at in 0..self.hosts.len() {
             // No two disks are the same.
             let own_ms = sync_ms - self.sickness.rng.below(sync_ms / 4);

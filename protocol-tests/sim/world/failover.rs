@@ -20,7 +20,10 @@ impl World {
         let voters = self.config.voters;
         let followers: Vec<usize> = (1..voters).map(|step| (leader + step) % voters).collect();
         match failover {
-            Failover::Killed => (0..(voters - 1) / 2).for_each(|_| self.kill_leader(0..=30)),
+            // The followers stand in turns of 25 ms, and a dead one keeps its turn.
+            Failover::Killed => {
+                (0..(voters as u64 - 1) / 2).for_each(|dead| self.kill_leader(0..=30 + 25 * dead))
+            }
             Failover::KilledWithoutPreVote => self.kill_leader(1_000..=10_000),
             Failover::SlowVotes => {
                 let write_ms = pick(&mut self.rng.faults, &[30, 45, 60, 75, 90]);

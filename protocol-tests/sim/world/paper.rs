@@ -113,6 +113,7 @@ impl World {
         self.connect_only(side);
         (0..3).for_each(|_| self.write_to(side[0]));
         self.wait(MOMENT_MS);
+        self.until_disks_idle();
         self.keep_down(side[0]);
         self.last_of(side[0])
     }
@@ -206,6 +207,7 @@ impl World {
     fn change_before_commit(&mut self, [a, b, c, d, e]: [usize; 5]) {
         self.connect_only(&[a, e]);
         law!(self.try_change(a, e) == 5, "the voter is not added");
+        self.until_disks_idle();
         self.keep_down(a);
         self.elect(&[b, c, d]);
         self.connect_only(&[b, c]);

@@ -58,6 +58,13 @@ impl World {
         }
     }
 
+    pub(super) fn until_disks_idle(&mut self) {
+        self.reach("idle disks", |world| {
+            let mut processes = world.hosts.iter().flat_map(|it| &it.process);
+            processes.all(|it| !it.is_writing)
+        });
+    }
+
     pub(super) fn until_all_follow(&mut self) {
         let follows = |world: &Self| {
             let leader = world.hosts[world.leader_now()].key.id;
