@@ -99,7 +99,22 @@ impl World {
         liveness::in_time("the leader stops", has_stopped, String::new);
     }
 
+    /// Runs until no message and no write is on its way.
+    fn until_quiet(&mut self) {
+        let is_busy = |it: &Event| {
+            matches!(
+                it,
+                Event::Request(_) | Event::Response(..) | Event::DiskDone(..)
+            )
+        };
+        self.run_until(self.now + 1_000, |world| {
+            !world.events.values().any(is_busy)
+        });
+    }
+
+    /// A response on its way could cost one more turn.
     fn kill_leader(&mut self, ms: RangeInclusive<u64>) {
+        self.until_quiet();
         let (leader, epoch) = self.active().expect("a leader");
         let is_fast = *ms.start() == 0;
         self.keep_down(leader);
@@ -164,15 +179,7 @@ impl World {
             followers[0].min(followers[1]),
             followers[0].max(followers[1]),
         );
-        let is_busy = |it: &Event| {
-            matches!(
-                it,
-                Event::Request(_) | Event::Response(..) | Event::DiskDone(..)
-            )
-        };
-        self.run_until(self.now + 1_000, |world| {
-            !world.events.values().any(is_busy)
-        });
+        self.until_quiet();
         self.write_to(leader);
         self.events
             .retain(|_, it| !matches!(it, Event::Response(at, ..) if *at == shorter));
