@@ -292,7 +292,7 @@ impl Truth {
         );
     }
 
-    /// From `epoch` on the partition has only the log of `broker`. Returns whether messages are lost.
+    /// From `epoch` on only the log of `broker` counts. Returns whether messages are lost.
     fn give_up(&mut self, broker: i32, log: &[Message], epoch: i32) -> bool {
         let shared = log.iter().zip(&self.acknowledged);
         let shared = shared.take_while(|(one, other)| one == other).count();

@@ -20,9 +20,11 @@ impl World {
         let voters = self.config.voters;
         let followers: Vec<usize> = (1..voters).map(|step| (leader + step) % voters).collect();
         match failover {
-            // The followers stand in turns of 25 ms, and a dead one keeps its turn.
             Failover::Killed => {
-                (0..(voters as u64 - 1) / 2).for_each(|dead| self.kill_leader(0..=30 + 25 * dead))
+                // The followers stand in turns of 25 ms. A dead one keeps its turn, and a kill at
+                // the moment of an UpdateRaftVoter request would cost one more.
+                self.wait(1_500);
+                (0..(voters as u64 - 1) / 2).for_each(|dead| self.kill_leader(0..=30 + 25 * dead));
             }
             Failover::KilledWithoutPreVote => self.kill_leader(1_000..=10_000),
             Failover::SlowVotes => {
@@ -99,22 +101,7 @@ impl World {
         liveness::in_time("the leader stops", has_stopped, String::new);
     }
 
-    /// Runs until no message and no write is on its way.
-    fn until_quiet(&mut self) {
-        let is_busy = |it: &Event| {
-            matches!(
-                it,
-                Event::Request(_) | Event::Response(..) | Event::DiskDone(..)
-            )
-        };
-        self.run_until(self.now + 1_000, |world| {
-            !world.events.values().any(is_busy)
-        });
-    }
-
-    /// A response on its way could cost one more turn.
     fn kill_leader(&mut self, ms: RangeInclusive<u64>) {
-        self.until_quiet();
         let (leader, epoch) = self.active().expect("a leader");
         let is_fast = *ms.start() == 0;
         self.keep_down(leader);
@@ -179,7 +166,15 @@ impl World {
             followers[0].min(followers[1]),
             followers[0].max(followers[1]),
         );
-        self.until_quiet();
+        let is_busy = |it: &Event| {
+            matches!(
+                it,
+                Event::Request(_) | Event::Response(..) | Event::DiskDone(..)
+            )
+        };
+        self.run_until(self.now + 1_000, |world| {
+            !world.events.values().any(is_busy)
+        });
         self.write_to(leader);
         self.events
             .retain(|_, it| !matches!(it, Event::Response(at, ..) if *at == shorter));
