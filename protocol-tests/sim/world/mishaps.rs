@@ -16,6 +16,7 @@ use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::laws::{cuts_admitted, gaps_complete, liveness};
 use crate::mishaps::Mishap;
+use crate::shared::requests::SPARED;
 
 /// Enough for a gap of many pieces.
 const PARTITIONS: i32 = 16;
@@ -171,9 +172,10 @@ impl World {
         });
     }
 
+    /// The model brokers must host the topic: some remedies need a report of the leader.
     fn create_partitions(&mut self) {
         let topic = CreatableTopic::default()
-            .with_name(TopicName("pieces".into()))
+            .with_name(TopicName(format!("{SPARED}pieces").into()))
             .with_num_partitions(PARTITIONS)
             .with_replication_factor(1);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
