@@ -133,6 +133,11 @@ fn replaced_disk_erases_no_other_replica() {
             cluster.until_rows("the other replica is back", "other", Row::is_all_in_sync);
             assert_eq!(cluster.rows("pair").expect("a row")[0].leader, None);
             cluster.tool(super::ELECT, &elect("pair"));
+        } else {
+            // Java elects only in an unfencing that follows the report of the new directory. At the
+            // first start, they come in any order.
+            cluster.stop_broker(3);
+            cluster.start_broker(3);
         }
         cluster.until_rows("both are in sync", "pair", Row::is_all_in_sync);
         let left = cluster.job("read", &["pair"]).len();
