@@ -32,12 +32,12 @@ unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
 
 .PHONY: quick
 quick: cargo ## unit tests, protocol-tests and 30 seeds of the simulation: no Java, no network (T=filter)
-	cargo test --lib --test protocol -- --test-threads=4 $(T)
+	cargo test --lib --test protocol -- --test-threads=4 $(if $(T),$(T),--skip each_sync_is_needed)
 	$(if $(T)$(ALL_SEEDS_FOLLOW),,cargo test --test sim -- --seeds 30)
 
 .PHONY: test
 test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what CI runs (T=filter)
-	@$(MAKE) --no-print-directory -j2 building compat-jars
+	@$(MAKE) --no-print-directory -j2 building $(if $(T),compat-jars,suite-jars)
 	@$(MAKE) --no-print-directory -j2 running $(if $(T),,sim-fixed)
 
 # long-compat includes the tests of quorum, secure and ladder.
@@ -91,7 +91,8 @@ sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed
 	  $(if $(SEEDS),--seeds "$(SEEDS)",--seconds "$(or $(TIME),60)")
 
 .PHONY: power
-power: cargo ## storage with a power cut at every call of 30 random lives, and at every call of each recovery
+power: cargo ## storage with a power cut at every call of 30 random lives, and of each recovery; then without each sync
+	cargo test --test protocol -- each_sync_is_needed
 	POWER=0..30 cargo test --test protocol -- --nocapture any_cut
 
 # The bugs that change the records of an election, and logs of Java with such elections.
@@ -306,6 +307,10 @@ running:
 compat-jars: java
 	compat/jars.sh 4.4.0 3.9.2 shell-4.3.1 strimzi $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
 	compat/classes.sh 4.4.0
+
+.PHONY: suite-jars
+suite-jars: compat-jars python
+	compat/kafka-suite/run-suite --prepare
 
 # All test programs in one build, which keeps every core busy. It includes the debug binary, which
 # `cargo build` would compile again: the dependencies of tests change the features of libraries.
