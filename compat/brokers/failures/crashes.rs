@@ -37,11 +37,16 @@ impl Cluster {
         self.until_calm();
     }
 
-    /// Until all are in sync, and the producer does not wait.
+    /// Until all are in sync, and each message that was sent has an outcome.
     fn until_calm(&mut self) {
         self.until_rows("all are in sync", "load", |it| {
             it.is_all_in_sync() && it.is_led_by_preferred()
         });
+        self.longest_ms();
+    }
+
+    /// Only for measurements: a busy machine never gets there.
+    fn until_producer_is_fast(&mut self) {
         until("a fast producer", Duration::from_secs(60), || {
             hold(Duration::from_millis(400));
             self.longest_ms() < 150
@@ -144,6 +149,7 @@ fn bench_waits_of_a_producer() {
         cluster.start_load();
         let (mut waits, mut fencings) = (Vec::new(), Vec::new());
         for id in BROKERS.into_iter().cycle().take(kills) {
+            cluster.until_producer_is_fast();
             let lines = cluster.broker(id).lines_with("127.0.0.1");
             assert!(
                 !lines.iter().any(|it| it.contains("Failed authentication")),
