@@ -20,8 +20,13 @@ use super::wait::{until, until_connects};
 /// The cluster id of every scenario.
 pub(crate) const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
+/// Java stops if one fetch exceeds its segment size. kraftd's responses span segments, up to the
+/// smallest size that an operator can set, so only a test with smaller segments needs this line.
+pub(crate) const SMALL_FETCHES: &str = "controller.quorum.fetch.max.bytes=8192";
+
 /// Small segments and snapshots and a record every 40 ms, so that the log's start moves in seconds.
-pub(crate) const SMALL_LOG: [&str; 6] = [
+pub(crate) const SMALL_LOG: [&str; 7] = [
+    SMALL_FETCHES,
     "internal.metadata.log.segment.bytes=12288",
     "internal.metadata.delete.delay.millis=1000",
     "metadata.log.max.record.bytes.between.snapshots=6000",

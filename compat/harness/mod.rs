@@ -23,7 +23,9 @@ mod tokens;
 mod wait;
 
 pub(crate) use client::{Login, call, connect, describe_quorum, read_frame};
-pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, SMALL_LOG, Setup, kraftd};
+pub(crate) use cluster::{
+    Broker, CLUSTER_ID, Controller, Kind, Release, SMALL_FETCHES, SMALL_LOG, Setup, kraftd,
+};
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::{SCRIPTS, run_java, shell, tool_script};
 pub(crate) use link::hold;

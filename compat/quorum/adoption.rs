@@ -13,14 +13,16 @@ use serde_json::Value;
 
 use super::{Cluster, JAVA};
 use crate::harness::{
-    BROKER, Kind, Quorum, Server, Voters, free_port, kraftd, now, run, run_java, until,
+    BROKER, Kind, Quorum, SMALL_FETCHES, Server, Voters, free_port, kraftd, now, run, run_java,
+    until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The voter that becomes kraftd.
 const OWN: i32 = 1;
 const HANDOVER: &str = "it avoids leading, and another voter has caught up";
-const SMALL_LOG: [&str; 3] = [
+const SMALL_LOG: [&str; 4] = [
+    SMALL_FETCHES,
     "internal.metadata.delete.delay.millis=1000",
     "metadata.log.max.record.bytes.between.snapshots=6000",
     "metadata.max.retention.bytes=40000",
