@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::client::{call, connect, describe_quorum, until_serves_tools};
 use super::driver::Driver;
 use super::is_full;
-use super::java::{JAVA_OPTIONS, java};
+use super::java::{JAVA_OPTIONS, OLDEST, java, release};
 use super::machine::Machine;
 use super::ports::free_port;
 use super::process::{Server, run};
@@ -50,7 +50,7 @@ impl Kind {
     /// themselves.
     pub(crate) fn under_test() -> Self {
         match std::env::var("COMPAT_CONTROLLER").as_deref() {
-            Ok("java") => Self::Java("4.4.0"),
+            Ok("java") => Self::Java(release()),
             Ok(other) => panic!("COMPAT_CONTROLLER={other}: only `java` is known"),
             Err(_) => Self::Kraftd,
         }
@@ -91,7 +91,10 @@ impl Kind {
         if let Self::Java(release) = self {
             Driver::start_on(release, "").job(&[&["storage"], &args[..]].concat());
         } else {
-            let ended = run(kraftd().args(args));
+            // Brokers do not register at a level above that of their release.
+            let has_level = more.contains(&"-r") || more.contains(&"--release-version");
+            let level = (release() == OLDEST && !has_level).then_some("--release-version=3.9");
+            let ended = run(kraftd().args(args).args(level));
             assert_eq!(ended.code, Some(0), "format of {config}: {ended:?}");
         }
     }

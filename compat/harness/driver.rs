@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
-use super::java::{JAVA_OPTIONS, java};
+use super::java::{JAVA_OPTIONS, java, main_class, release};
 use super::process::STEP_MAX;
 
 /// Helper JVMs that no test uses now.
@@ -71,7 +71,7 @@ impl Jvm {
 
 impl Driver {
     pub(crate) fn start() -> Self {
-        Self::start_on("4.4.0", "")
+        Self::start_on(release(), "")
     }
 
     /// With more options for the JVM. Jobs may use only the APIs of this release.
@@ -143,6 +143,7 @@ impl Driver {
         let stdin = stdin
             .map(|path| path.display().to_string())
             .unwrap_or_default();
+        let main = main_class(self.jvm.as_ref().expect("in use").release, main);
         let words = [&["tool", main, &stdin], args].concat();
         let mut output = ToolOutput {
             out: Vec::new(),

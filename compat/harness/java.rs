@@ -7,21 +7,42 @@ use std::sync::{Mutex, PoisonError};
 
 use kraftd::types::shell::word;
 
+use super::cluster::Release;
 use super::process::{Ended, run};
 
 fn compat() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("compat")
 }
 
-/// The release that starts often enough to repay a class-data archive.
-const ARCHIVED: &str = "4.4.0";
+/// The ends of the range of releases that kraftd supports.
+pub(crate) const OLDEST: Release = "3.9.2";
+const NEWEST: Release = "4.4.0";
+
+/// The release of tools, brokers and Java controllers: `KAFKA`, or else the newest.
+pub(crate) fn release() -> Release {
+    match &*std::env::var("KAFKA").unwrap_or_default() {
+        "" | NEWEST => NEWEST,
+        OLDEST => OLDEST,
+        other => panic!("KAFKA={other} is neither {OLDEST} nor {NEWEST}"),
+    }
+}
+
+/// The name in `release` of a main class of the newest release.
+pub(super) fn main_class<'a>(release: &str, main: &'a str) -> &'a str {
+    match (release, main) {
+        (OLDEST, "org.apache.kafka.tools.AclCommand") => "kafka.admin.AclCommand",
+        (OLDEST, "org.apache.kafka.tools.ConfigCommand") => "kafka.admin.ConfigCommand",
+        _ => main,
+    }
+}
 
 /// Downloads the jars of a release, compiles our helpers and writes the archive, once.
 fn prepare(release: &str) {
     static PREPARED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let mut prepared = PREPARED.lock().unwrap_or_else(PoisonError::into_inner);
     if prepared.insert(release.to_owned()) {
-        let archived = (release == ARCHIVED).then_some(release);
+        // No other release starts often enough to repay a class-data archive.
+        let archived = (release == self::release()).then_some(release);
         for (script, arg) in [("jars.sh", Some(release)), ("classes.sh", archived)] {
             let ended = run(Command::new(compat().join(script)).args(arg));
             assert_eq!(ended.code, Some(0), "{script}:\n{}{}", ended.out, ended.err);
@@ -54,7 +75,7 @@ pub(super) fn java(release: &str, logging: &str, main: &str) -> Command {
     if Path::new(&archive).exists() {
         command.arg(format!("-XX:SharedArchiveFile={archive}"));
     }
-    command.args(["-cp", &path, main]);
+    command.args(["-cp", &path, main_class(release, main)]);
     command
 }
 
@@ -116,9 +137,9 @@ pub(crate) fn shell(dir: &Path, body: impl Fn(&str) -> String) -> Command {
     shell
 }
 
-/// The body of a script that runs a tool in a JVM of its own.
+/// The body of a script that runs a tool of [`release`] in a JVM of its own.
 pub(crate) fn tool_script(main: &str) -> String {
-    let command = java(ARCHIVED, "tools", main);
+    let command = java(release(), "tools", main);
     let words = Vec::from_iter(command.get_args().map(|it| word(&it.to_string_lossy())));
     format!("exec java {} \"$@\"", words.join(" "))
 }

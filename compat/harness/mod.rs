@@ -27,7 +27,7 @@ pub(crate) use cluster::{
     Broker, CLUSTER_ID, Controller, Kind, Release, SMALL_FETCHES, SMALL_LOG, Setup, kraftd,
 };
 pub(crate) use driver::{Driver, ToolOutput};
-pub(crate) use java::{SCRIPTS, run_java, shell, tool_script};
+pub(crate) use java::{OLDEST, SCRIPTS, release, run_java, shell, tool_script};
 pub(crate) use link::hold;
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;

@@ -8,7 +8,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::harness::{
-    Driver, Ended, Kind, Release, Server, Setup, free_port, kraftd, now, run, until, until_connects,
+    Driver, Ended, Kind, Release, Server, Setup, free_port, kraftd, now, release, run, until,
+    until_connects,
 };
 
 /// `broker.session.timeout.ms` of the controller.
@@ -97,7 +98,7 @@ impl Cluster {
         let mut cluster = Self {
             driver: Driver::start(),
             kind,
-            release: "4.4.0",
+            release: release(),
             controller: None,
             brokers: BTreeMap::new(),
             ports: brokers.iter().map(|id| (*id, free_port())).collect(),

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::cluster::{Cluster, Row};
 use super::status::{CONFIGS, eventually, status};
-use crate::harness::{Kind, kraftd, now, run, shell, tool_script, until};
+use crate::harness::{Kind, OLDEST, kraftd, now, release, run, shell, tool_script, until};
 
 /// The kinds that other tests execute.
 const ELSEWHERE: [&str; 7] = [
@@ -33,7 +33,8 @@ struct Drill {
 #[test]
 fn each_kind_of_remedy_ends_its_finding() {
     let mut cluster = Cluster::new(Kind::under_test(), &[2, 3, 4, 5]);
-    cluster.launch(&["--release-version", "4.2"]);
+    let before_newest = if release() == OLDEST { "3.8" } else { "4.2" };
+    cluster.launch(&["--release-version", before_newest]);
     cluster.create("orders", "3,4,5;4,5,3;5,3,4", &[]);
     cluster.create("pair", "3,4", &[]);
     cluster.create("single", "5", &[]);

@@ -5,13 +5,13 @@ import java.io.ByteArrayOutputStream;
 import java.io.InputStream;
 import java.io.PrintStream;
 import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Proxy;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
-import org.apache.kafka.common.utils.internals.Exit;
 
 /** Runs the main class of a Kafka shell script in this JVM and reports its output. */
 final class Tools {
@@ -42,17 +42,17 @@ final class Tools {
             System.setErr(new PrintStream(errBytes, true, StandardCharsets.UTF_8));
             System.setIn(words.get(1).isEmpty() ? new ByteArrayInputStream(new byte[0])
                 : new ByteArrayInputStream(Files.readAllBytes(Path.of(words.get(1)))));
-            Exit.setExitProcedure((code, message) -> {
-                throw new Exited(code);
+            replace("setExitProcedure", "Procedure", args -> {
+                throw new Exited((int) args[0]);
             });
             List<Runnable> hooks = new ArrayList<>();
-            Exit.setShutdownHookAdder((name, hook) -> hooks.add(hook));
+            replace("setShutdownHookAdder", "ShutdownHookAdder", args -> hooks.add((Runnable) args[1]));
             status = call(words.get(0), words.subList(2, words.size()).toArray(String[]::new));
             // Run the tool's shutdown hooks, which close its producer, for example.
             hooks.forEach(Runnable::run);
         } finally {
-            Exit.resetExitProcedure();
-            Exit.resetShutdownHookAdder();
+            exit().getMethod("resetExitProcedure").invoke(null);
+            exit().getMethod("resetShutdownHookAdder").invoke(null);
             System.setOut(out);
             System.setErr(err);
             System.setIn(in);
@@ -60,6 +60,26 @@ final class Tools {
         outBytes.toString(StandardCharsets.UTF_8).lines().forEach(line -> print.accept("out " + line));
         errBytes.toString(StandardCharsets.UTF_8).lines().forEach(line -> print.accept("err " + line));
         print.accept("exit " + status);
+    }
+
+    /** Kafka's class Exit, whose package depends on the release. */
+    private static Class<?> exit() throws ClassNotFoundException {
+        try {
+            return Class.forName("org.apache.kafka.common.utils.internals.Exit");
+        } catch (ClassNotFoundException e) {
+            return Class.forName("org.apache.kafka.common.utils.Exit");
+        }
+    }
+
+    /** Gives a setter of Exit an implementation of its nested interface. */
+    private static void replace(String setter, String nested, Consumer<Object[]> body) throws Exception {
+        Class<?> type = Class.forName(exit().getName() + "$" + nested);
+        Object replacement = Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type},
+            (proxy, method, args) -> {
+                body.accept(args);
+                return null;
+            });
+        exit().getMethod(setter, type).invoke(null, replacement);
     }
 
     private static int call(String tool, String[] args) throws Exception {
