@@ -259,7 +259,7 @@ impl Law {
 impl Truth {
     /// A replica that got a new directory while the partition had no leader does not become the
     /// leader while another one has messages in a registered directory, unless the operator trusts
-    /// it.
+    /// it or the topic allowed unclean elections at that time.
     fn check_blank_replicas(
         &mut self,
         image: &Image,
@@ -281,9 +281,12 @@ impl Truth {
                 && is_registered(new, **id)
                 && !trusted.contains(&id.to_string())
         };
+        let topic = image.topic_by_id(key.0).expect("it has a partition");
         if old.leader() >= 0 {
             self.blank.clear();
-        } else if old.replicas().iter().any(has_messages) {
+        } else if !is_unclean_allowed(image, topic.name())
+            && old.replicas().iter().any(has_messages)
+        {
             self.blank.extend(old.replicas().iter().filter(is_blank));
         }
         law!(
