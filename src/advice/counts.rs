@@ -14,6 +14,7 @@ use crate::controller::configs::min_isr::{Defaults, MinIsr};
 use crate::image::diff::{TopicChange, TopicChangeKind};
 use crate::image::{Broker, Image, Partition, TopicRef, configs};
 use crate::types::Uuid;
+use crate::types::ids::DIR_MIGRATING;
 
 /// The counts of one image.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -48,6 +49,11 @@ pub struct Load {
 impl Load {
     pub fn replicas(&self) -> usize {
         self.by_directory.values().sum()
+    }
+
+    /// The replicas that are older than `metadata.version` 3.7-IV2, until their broker restarts.
+    pub(super) fn has_replicas_without_directory(&self) -> bool {
+        self.by_directory.contains_key(&DIR_MIGRATING.as_u128())
     }
 
     pub fn offline_directories(&self, broker: &Broker) -> usize {

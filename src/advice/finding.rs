@@ -40,6 +40,7 @@ pub const ADVICE: &[&str] = &[
     "protection-unused",
     "ignored-by-java",
     "crash-detection-blind",
+    "disk-hold-blind",
     "broker-cordoned",
     "migration-unfinished",
     "recent-unclean-election",

@@ -5,6 +5,7 @@ use super::finding::{Finding, Severity};
 use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::levels::metadata_version;
 use crate::image::ConfigResource;
 use crate::keys::{
     self, BROKER_PARTITIONS_MAX, CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS,
@@ -38,6 +39,7 @@ impl<'a> Subject<'a> {
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let found = [
         new_disks,
+        unknown_disks,
         trusted_disks,
         demoted,
         unused_patterns,
@@ -81,13 +83,43 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     );
     let advice = format!(
         "Bring the old disk back, or elect another replica; `kraftd status --topic` has the \
-         command. \
+         command. Do not enable unclean elections for the topic: the new disk would lead. Before \
+         the old disk returns beside another one, stop the broker and remove the new, empty \
+         folders of these partitions: a broker with two folders of one partition does not start. \
          Only if you copied all files to the new disk, set {TRUSTED_DISKS}={} for all brokers.",
         list(&brokers).replace(' ', "")
     );
     Some(Finding {
         brokers,
         ..Finding::new("disk-replaced", Severity::Degraded, text, advice)
+    })
+}
+
+/// A replica without a directory id is held only if its broker replaces all registered directories.
+fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
+    let (image, quorum) = (subject.image(), subject.quorum);
+    quorum
+        .leader
+        .filter(|it| !quorum.java_voters.contains(it) && image.brokers().len() > 1)?;
+    let blind = image.brokers().values().filter(|it| {
+        let load = subject.counts.brokers.get(&it.id.0);
+        it.directories.len() != 1 && load.is_some_and(Load::has_replicas_without_directory)
+    });
+    let brokers = Vec::from_iter(blind.map(|it| it.id.0));
+    let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
+    let text = format!(
+        "{who} replicas without a directory id, so an empty disk could lead and erase the other \
+         replicas."
+    );
+    let advice = match metadata_version(image).directory_assignment() {
+        true => {
+            "Restart these brokers, one at a time: a broker reports its directories at a start."
+        }
+        false => "Upgrade metadata.version to 3.7-IV2 or newer.",
+    };
+    Some(Finding {
+        brokers,
+        ..Finding::advice("disk-hold-blind", text, advice)
     })
 }
 

@@ -31,7 +31,6 @@ mod view;
 pub mod works;
 
 pub use self::view::{Context, View};
-use std::collections::BTreeMap;
 use std::hash::Hash;
 
 use indexmap::IndexMap;
@@ -41,7 +40,7 @@ use self::partitions::elections::Round;
 use self::partitions::leaders::ElectionType;
 use crate::image::Image;
 use crate::records::VersionedRecord;
-use crate::types::{ApiError, ErrorCode, Instant, NodeId, Now, SplitMix};
+use crate::types::{ApiError, ErrorCode, Instant, Now, SplitMix};
 
 pub use self::brokers::heartbeat::BrokerRollback;
 pub use self::dispatch::{decide, note_undecided};
@@ -63,8 +62,7 @@ pub struct SoftState {
     pub guard: brokers::guard::Guard,
     /// The signs of crashed brokers.
     pub crashes: brokers::crashes::Crashes,
-    /// When a broker has last wanted to move a replica of a leaderless partition to a new disk.
-    new_disks: BTreeMap<NodeId, Instant>,
+    new_disks: partitions::new_disks::NewDisks,
     demotion: partitions::demotion::Demotion,
     readiness: partitions::readiness::Readiness,
     /// Requests that need more than one step.
@@ -97,7 +95,7 @@ impl SoftState {
             handovers: brokers::handover::Handovers::new(image),
             guard: brokers::guard::Guard::default(),
             crashes: brokers::crashes::Crashes::default(),
-            new_disks: BTreeMap::new(),
+            new_disks: partitions::new_disks::NewDisks::default(),
             demotion: partitions::demotion::Demotion::default(),
             readiness: partitions::readiness::Readiness::default(),
             works: works::WorkQueue::default(),

@@ -17,6 +17,7 @@ pub fn next_due(soft: &SoftState) -> Instant {
     let elections = soft.preferred.due().min(soft.unclean.due());
     let elections = elections.min(soft.demotion.due).min(soft.readiness.due());
     let others = elections.min(soft.tokens.due).min(soft.crashes.due());
+    let others = others.min(soft.new_disks.due());
     soft.noop_due.min(soft.fencing_due).min(others)
 }
 
@@ -48,6 +49,9 @@ pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
         if metadata_version(view.image).supports_no_op() {
             return vec![Record::NoOp(NoOpRecord::default()).at(0)];
         }
+    }
+    if soft.new_disks.due() <= now {
+        return soft.new_disks.step(view);
     }
     if soft.readiness.due() <= now && soft.readiness.check(view) {
         soft.preferred.start(now);

@@ -19,6 +19,7 @@
 //! 7. replaying the records of [`Image::emit`] on an empty image gives an equal image.
 
 mod acls;
+mod blank;
 mod brokers;
 mod check;
 pub mod configs;
@@ -91,6 +92,8 @@ pub struct Image {
     registered_at: Arc<BTreeMap<NodeId, Offset>>,
     controllers: Arc<BTreeMap<NodeId, Controller>>,
     topics: Topics,
+    /// By topic and partition; see [`Self::is_blank`].
+    blank: OrderedMap<(Uuid, i32), Vec<i32>>,
     configs: Configs,
     quotas: OrderedMap<QuotaEntity, QuotaValues>,
     next_producer_id: Option<i64>,

@@ -109,7 +109,9 @@ impl Image {
         let named = [replicas, isr, elr, &[row.leader]];
         // The row exists, so the index is not negative.
         let index = record.partition_id.cast_unsigned();
+        let blank = self.blanked_by(record);
         self.topics.set_row(at, index, row, &named);
+        self.note_blank(record, blank);
         self.topics.sweep_if_due();
         Ok(())
     }

@@ -19,6 +19,7 @@ use super::status::Election;
 use super::status::counters::Counters;
 use super::tail::Tail;
 use crate::controller::audit::Origin;
+use crate::controller::brokers::ports::Ports;
 use crate::controller::brokers::register_controller::Registration;
 use crate::controller::configs::own;
 use crate::controller::{self, Settings};
@@ -51,6 +52,8 @@ pub struct Node {
     /// All records below it are committed.
     pub(super) high_watermark: Offset,
     pub(super) leading: Leading,
+    /// The soft state has them while this node is the active controller.
+    pub(super) ports: Ports,
     pub(super) snapshots: Snapshots,
     /// Decided and replayed records that raft does not have yet.
     pub(super) open_batch: Option<OpenBatch>,
@@ -156,6 +159,7 @@ impl Node {
             reported: None,
             high_watermark: parts.image_end,
             leading: Leading::No,
+            ports: Ports::default(),
             snapshots: Snapshots::new(parts.snapshots, parts.image_end, parts.stored),
             open_batch: None,
             forks: Forks::default(),
@@ -266,6 +270,7 @@ impl Node {
                 (listener, request)
             }
         };
+        self.note_fetch(&request);
         self.was_called |= matches!(
             request,
             raft::Request::Vote(_) | raft::Request::BeginQuorumEpoch(_)
@@ -345,6 +350,7 @@ impl Node {
                 controller::periodic::next_due(soft)
             }
             Leading::Activating { .. } if self.can_run_periodic() => Instant(0),
+            _ if self.stands_by() => self.ports.due(),
             _ => Instant::NEVER,
         };
         self.raft

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::{Incomplete, SnapshotRules, StoredFiles};
-use crate::controller::brokers::crashes::{Knock, Sign};
+use crate::controller::brokers::crashes::Sign;
+use crate::controller::brokers::ports::Knock;
 use crate::controller::brokers::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::disk::{Command, Completion, StoredSnapshot};

@@ -23,6 +23,7 @@ mod elections;
 mod interface;
 mod leader;
 mod load;
+mod ports;
 mod register;
 mod responses;
 mod snapshots;

@@ -82,6 +82,7 @@ impl World {
                 if let Some(at) = self.running_leader() {
                     self.count("active controller resigned");
                     self.resign(at);
+                    self.may_crash_unseen();
                 }
             }
             Fault::Change => self.change_voters(),

@@ -1,10 +1,11 @@
 //! What the sockets show of the brokers: true signs of crashes, and during the faults false ones.
 
-use kraftd::controller::brokers::crashes::{Knock, Sign};
+use kraftd::controller::brokers::crashes::Sign;
+use kraftd::controller::brokers::ports::Knock;
 use kraftd::types::{NodeId, PortState};
 
 use super::{Event, Phase, World};
-use crate::chance::{Chance, pick};
+use crate::chance::{Chance, any, pick};
 
 impl World {
     /// Nothing is closed if the whole machine dies.
@@ -23,6 +24,17 @@ impl World {
         }
     }
 
+    /// A broker's process may end with the leadership, so that no controller sees its connections close.
+    pub(super) fn may_crash_unseen(&mut self) {
+        let running = (0..self.brokers.len()).filter(|at| self.brokers[*at].is_running());
+        if self.config.cluster.broker_fault > 0
+            && Chance(300).hits(&mut self.rng.brokers)
+            && let Some(at) = any(&mut self.rng.brokers, running)
+        {
+            self.stop_broker(at, -1);
+        }
+    }
+
     pub(super) fn sign_arrived(&mut self, at: usize, life: u64, sign: Box<Sign>) {
         let Some(raft) = self.hosts[at].raft().filter(|_| self.is_life(at, life)) else {
             return;
@@ -33,7 +45,7 @@ impl World {
         self.input(at, kraftd::node::Event::Broker(sign));
     }
 
-    pub(super) fn knock(&mut self, node: usize, knock: Knock) {
+    pub(super) fn knock(&mut self, node: usize, mut knock: Knock) {
         let broker = self.brokers.iter().find(|it| it.id == knock.broker.0);
         let state = match broker {
             _ if self.phase == Phase::Faults && Chance(100).hits(&mut self.rng.brokers) => pick(
@@ -46,6 +58,9 @@ impl World {
             Some(_) => PortState::Refuses,
             None => PortState::Unknown,
         };
+        if state == PortState::Accepts {
+            knock.address = Some(std::net::Ipv4Addr::LOCALHOST.into());
+        }
         let delay = self.delay();
         self.at(
             delay,

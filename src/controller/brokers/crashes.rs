@@ -1,36 +1,37 @@
 //! Fences a crashed broker at once. Silence is never evidence, and one sign alone is none either:
 //!
-//! 1. The broker has closed its heartbeat and fetch connections, and this controller has not
-//!    stalled.
-//! 2. A listener refuses a connection, and has accepted one earlier in this broker epoch.
-//! 3. The listener of another broker accepts, and the first one still refuses after that.
-//! 4. At most a third of the brokers, or one, is down by this rule.
+//! 1. The broker has closed its heartbeat and fetch connections, or it has sent nothing to a new
+//!    active controller. The controller has not stalled.
+//! 2. A listener refuses a connection, and has accepted one earlier in this broker epoch. Without
+//!    closed connections, all such listeners must refuse.
+//! 3. In each of the broker's in-sync sets, no member has missed a heartbeat, and the listener of
+//!    one member, the witness, accepts now. Otherwise a host that has died unseen would stay in sync
+//!    longer than the suspect. There is at least one witness, and the suspect still refuses then.
+//! 4. At most a third of the brokers, rounded up, is down by this rule.
 //! 5. The fencing causes no unclean election.
 //!
 //! In any other case the session runs out. A heartbeat ends a case, and undoes a wrong fencing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::ports::{Knock, Ports, is_on};
+use super::sessions::Sessions;
 use crate::controller::View;
-use crate::controller::configs::own;
 use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::partitions::partition_change::Rules;
 use crate::image::{Broker, ScanPosition};
-use crate::keys::CRASH_DETECTION;
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState};
 
-/// A broker opens its ports after its unfencing. The pause before an attempt doubles up to a
-/// minute.
-const FIRST_PAUSE_MS: u64 = 125;
-const DOUBLINGS_MAX: u32 = 9;
-/// The time between the first connections to two brokers.
-const PACE_MS: u64 = 2;
-/// After so many attempts, `status` reports that the rule cannot work.
-const ATTEMPTS_REPORTED: u32 = 8;
-/// A dying process can close its port a moment after its connections.
-const RETRIES_MS: [u64; 4] = [2, 8, 30, 120];
-/// Other brokers that are tried; they may have crashed, too.
-const WITNESSES_MAX: usize = 3;
+/// The pauses before a case starts again. The heartbeat or first fetch of a witness can be late.
+const RETRIES_MS: [u64; 9] = [2, 8, 30, 120, 120, 120, 250, 500, 1_000];
+/// So many of them are for a dying process, which can close its port after its connections.
+const PORT_RETRIES: usize = 4;
+/// So many times, other witnesses are chosen; some may have crashed, too.
+const WITNESS_ROUNDS: usize = 3;
+/// Brokers get this time to find a new active controller, before it knocks.
+const ARRIVAL_MS: u64 = 200;
+/// A heartbeat is missed if it is late by this time.
+const LATE_MS: u64 = 500;
 
 /// An observation of the shell.
 #[derive(Clone, Debug)]
@@ -40,55 +41,109 @@ pub enum Sign {
     Knocked(Knock, PortState),
 }
 
-/// A connection that the shell opens and closes, without sending anything.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Knock {
-    pub broker: NodeId,
-    pub epoch: BrokerEpoch,
-    pub host: String,
-    pub port: u16,
-    /// The suspect and the start of its case; `None` for the first connection.
-    case: Option<(NodeId, Instant)>,
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// With the number of retries.
-    Suspect(usize),
-    /// With the number of earlier witnesses.
-    Witness(usize),
+    Paused(Instant),
+    Suspect,
+    /// With the number of this round.
+    Witnesses(usize),
     Confirmation,
 }
 
 #[derive(Debug)]
-struct Watch {
-    /// The last one, or the one that was accepted.
-    knock: Knock,
-    has_accepted: bool,
-    attempts: u32,
-    case: Option<(Instant, Stage)>,
+struct Case {
+    epoch: BrokerEpoch,
+    stage: Stage,
+    round: u64,
+    /// The knocks of this round without a result.
+    open: usize,
+    retries: usize,
+    /// The name of the listener that has refused.
+    listener: String,
+    /// Whether the listener of each witness has accepted since then.
+    witnesses: BTreeMap<NodeId, bool>,
 }
 
-/// What the active controller knows of the brokers' ports.
+impl Case {
+    fn has_refused(&self) -> bool {
+        !self.listener.is_empty()
+    }
+
+    fn has_failed_witness(&self) -> bool {
+        self.witnesses.values().any(|has_accepted| !has_accepted)
+    }
+}
+
+/// Why a broker keeps its session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Objection {
+    Stall,
+    NoWitness,
+    TooMany,
+    UncleanElection,
+}
+
+impl Objection {
+    const fn words(self) -> &'static str {
+        match self {
+            Self::Stall => "this controller has stalled",
+            Self::NoWitness => "a broker with the same partitions shows no sign of life",
+            Self::TooMany => "too many brokers seem to have crashed",
+            Self::UncleanElection => "a partition would get an unclean election",
+        }
+    }
+}
+
+/// The cases of the active controller against brokers.
 #[derive(Debug, Default)]
 pub struct Crashes {
-    watches: BTreeMap<NodeId, Watch>,
-    /// When to knock for a broker next.
-    timers: BTreeSet<(Instant, NodeId)>,
-    last_first: Instant,
+    pub ports: Ports,
+    cases: BTreeMap<NodeId, Case>,
+    /// The brokers that have sent this controller nothing since it took over.
+    unseen: BTreeSet<NodeId>,
+    /// When those brokers get a case.
+    roll_call: Option<Instant>,
     /// Closed connections mean nothing before this time: brokers give up on a stalled controller.
     doubt_until: Instant,
     /// The brokers that this rule has fenced, until they work or their session would have ended.
     down: BTreeMap<NodeId, Instant>,
-    /// For the shell.
-    pub knocks: Vec<Knock>,
-}
-
-fn is_on(view: &View<'_>) -> bool {
-    own::value(view, CRASH_DETECTION).is_none_or(|it| it.eq_ignore_ascii_case("true"))
 }
 
 impl Crashes {
+    /// Continues with what this node knew as a standby controller.
+    pub fn take_over(&mut self, ports: Ports, now: Instant) {
+        self.unseen = ports.broker_ids().collect();
+        self.roll_call = (!self.unseen.is_empty()).then(|| now.plus_ms(ARRIVAL_MS));
+        self.ports = ports;
+    }
+
+    /// A node has fetched the metadata log.
+    pub fn fetched(&mut self, id: NodeId) {
+        if self.unseen.remove(&id) {
+            self.cases.remove(&id);
+        }
+    }
+
+    /// A heartbeat has arrived, after which the broker is fenced or not.
+    pub(super) fn heard(&mut self, view: &View<'_>, broker: &Broker, is_fenced: bool) {
+        self.unseen.remove(&broker.id);
+        self.cases.remove(&broker.id);
+        if !is_fenced {
+            self.down.remove(&broker.id);
+            self.ports.watch(view, broker);
+        }
+    }
+
+    pub(in crate::controller) fn due(&self) -> Instant {
+        let pauses = self.cases.values().filter_map(|it| match it.stage {
+            Stage::Paused(until) => Some(until),
+            _ => None,
+        });
+        pauses
+            .chain(self.roll_call)
+            .fold(self.ports.due(), Instant::min)
+    }
+
     /// `due` is when the controller's periodic work should have run.
     fn note_stall(&mut self, view: &View<'_>, due: Instant) {
         let (now, interval_ms) = (view.now.instant, view.settings.heartbeat_interval_ms);
@@ -99,26 +154,18 @@ impl Crashes {
 
     /// Part of each round of periodic work, before any other timer is set anew.
     pub(in crate::controller) fn run_timers(&mut self, view: &View<'_>, due: Instant) {
+        let now = view.now.instant;
         self.note_stall(view, due);
-        while self.due() <= view.now.instant
-            && let Some((_, id)) = self.timers.pop_first()
-        {
-            let Some((watch, broker)) = self.watches.get_mut(&id).zip(view.image.broker(id)) else {
-                continue;
-            };
-            match watch.case {
-                Some((_, Stage::Suspect(_))) => self.knock(id, id),
-                None if !watch.has_accepted && !broker.fenced && is_on(view) => {
-                    let at = watch.attempts as usize % broker.endpoints.len().max(1);
-                    if let Some(it) = broker.endpoints.get(at) {
-                        (watch.knock.host, watch.knock.port) = (it.host.to_string(), it.port);
-                        self.knocks.push(watch.knock.clone());
-                    }
-                }
-                // The next heartbeat of an unfenced broker starts anew.
-                None if !watch.has_accepted => drop(self.watches.remove(&id)),
-                _ => {}
+        self.ports.run_timers(view);
+        if self.roll_call.take_if(|it| *it <= now).is_some() {
+            for id in self.unseen.clone() {
+                self.open_case(view, id, 0);
             }
+        }
+        let is_due =
+            |_: &NodeId, it: &mut Case| matches!(it.stage, Stage::Paused(until) if until <= now);
+        for (id, case) in Vec::from_iter(self.cases.extract_if(.., is_due)) {
+            self.open_case(view, id, case.retries + 1);
         }
     }
 
@@ -126,204 +173,242 @@ impl Crashes {
     pub(in crate::controller) fn judge<'a>(
         &mut self,
         view: &View<'a>,
+        sessions: &Sessions,
         sign: Sign,
         due: Instant,
     ) -> Option<&'a Broker> {
         self.note_stall(view, due);
-        let broker = match sign {
-            Sign::Disconnected(id) => {
-                self.open_case(view, id);
-                return None;
+        match sign {
+            Sign::Disconnected(id) => self.open_case(view, id, 0),
+            Sign::Knocked(knock, state) if knock.case.is_none() => {
+                self.ports.knocked(view, knock, state)
             }
-            Sign::Knocked(knock, state) => self.knocked(view, &knock, state)?,
-        };
-        let (id, now) = (broker.id, view.now.instant);
-        self.down
-            .retain(|_, since| now.since(*since) <= view.settings.session_timeout_ms);
-        if let Some(why) = self.objection(view, broker) {
-            tracing::info!("Broker {id} seems to have crashed, but keeps its session: {why}");
-            return None;
+            Sign::Knocked(knock, state) => return self.knocked(view, sessions, knock, state),
         }
-        tracing::info!(
-            "Fencing broker {id}: it has crashed; its connections are closed, and its port refuses"
-        );
-        self.down.insert(id, now);
-        Some(broker)
-    }
-
-    pub(in crate::controller) fn due(&self) -> Instant {
-        self.timers.first().map_or(Instant::NEVER, |it| it.0)
-    }
-
-    /// A heartbeat has arrived, after which the broker is fenced or not.
-    pub(super) fn heard(&mut self, view: &View<'_>, broker: &Broker, is_fenced: bool) {
-        let (id, epoch) = (broker.id, broker.epoch);
-        if !is_fenced {
-            self.down.remove(&id);
-        }
-        match self.watches.get_mut(&id) {
-            Some(watch) if watch.knock.epoch == epoch => watch.case = None,
-            _ if is_fenced || !is_on(view) => {}
-            _ => {
-                self.watches
-                    .retain(|id, _| view.image.broker(*id).is_some());
-                let knock = Knock {
-                    broker: id,
-                    epoch,
-                    host: String::new(),
-                    port: 0,
-                    case: None,
-                };
-                self.watches.insert(
-                    id,
-                    Watch {
-                        knock,
-                        has_accepted: false,
-                        attempts: 0,
-                        case: None,
-                    },
-                );
-                self.last_first = self.last_first.plus_ms(PACE_MS).max(view.now.instant);
-                self.timers.retain(|it| it.1 != id);
-                self.timers
-                    .insert((self.last_first.plus_ms(FIRST_PAUSE_MS), id));
-            }
-        }
-    }
-
-    /// The active brokers of which no listener has accepted a connection, each with the last
-    /// address.
-    pub(super) fn unreachable(&self, view: &View<'_>) -> impl Iterator<Item = (NodeId, String)> {
-        let failed = self
-            .watches
-            .values()
-            .filter(|it| !it.has_accepted && it.attempts >= ATTEMPTS_REPORTED);
-        let current = failed
-            .map(|it| &it.knock)
-            .filter(|it| unfenced(view, it).is_some() && is_on(view));
-        current.map(|it| {
-            (
-                it.broker,
-                format!("{}:{}", crate::types::quote(&it.host), it.port),
-            )
-        })
-    }
-
-    fn open_case(&mut self, view: &View<'_>, id: NodeId) {
-        let watch = self
-            .watches
-            .get_mut(&id)
-            .filter(|it| it.has_accepted && it.case.is_none());
-        if let Some(watch) = watch.filter(|it| unfenced(view, &it.knock).is_some() && is_on(view)) {
-            watch.case = Some((view.now.instant, Stage::Suspect(0)));
-            self.knock(id, id);
-        }
-    }
-
-    /// Knocks at the listener of `target`, for the case of `suspect`.
-    fn knock(&mut self, target: NodeId, suspect: NodeId) {
-        let case = self.watches[&suspect]
-            .case
-            .map(|(since, _)| (suspect, since));
-        self.knocks.push(Knock {
-            case,
-            ..self.watches[&target].knock.clone()
-        });
-    }
-
-    /// Returns the suspect if the conditions 2 and 3 hold now.
-    fn knocked<'a>(
-        &mut self,
-        view: &View<'a>,
-        knock: &Knock,
-        state: PortState,
-    ) -> Option<&'a Broker> {
-        let now = view.now.instant;
-        let Some((id, since)) = knock.case else {
-            let watch = self
-                .watches
-                .get_mut(&knock.broker)
-                .filter(|it| it.knock == *knock && !it.has_accepted)?;
-            (watch.has_accepted, watch.attempts) = (
-                state == PortState::Accepts,
-                watch.attempts.saturating_add(1),
-            );
-            let pause_ms = FIRST_PAUSE_MS << watch.attempts.min(DOUBLINGS_MAX);
-            self.timers
-                .extend((!watch.has_accepted).then_some((now.plus_ms(pause_ms), knock.broker)));
-            return None;
-        };
-        let watch = self.watches.get_mut(&id)?;
-        let (_, stage) = watch.case.take_if(|it| it.0 == since)?;
-        let suspect = unfenced(view, &watch.knock)?;
-        let is_own = knock.broker == id;
-        let (next, target) = match (stage, state) {
-            (Stage::Suspect(_), PortState::Refuses) if is_own => {
-                (Stage::Witness(0), self.witness(view, id, 0)?)
-            }
-            (Stage::Suspect(retries), PortState::Accepts) if is_own => {
-                self.timers
-                    .insert((now.plus_ms(*RETRIES_MS.get(retries)?), id));
-                watch.case = Some((since, Stage::Suspect(retries + 1)));
-                return None;
-            }
-            (Stage::Witness(_), PortState::Accepts) if !is_own => (Stage::Confirmation, id),
-            (Stage::Witness(count), _) => (
-                Stage::Witness(count + 1),
-                self.witness(view, id, count + 1)?,
-            ),
-            (Stage::Confirmation, PortState::Refuses) if is_own => return Some(suspect),
-            _ => return None,
-        };
-        self.watches.get_mut(&id)?.case = Some((since, next));
-        self.knock(target, id);
         None
     }
 
-    fn witness(&self, view: &View<'_>, suspect: NodeId, count: usize) -> Option<NodeId> {
-        let usable = self
-            .watches
-            .values()
-            .filter(|it| it.has_accepted && it.case.is_none());
-        let others = usable
-            .filter_map(|it| unfenced(view, &it.knock))
-            .filter(|it| it.id != suspect);
-        others.take(WITNESSES_MAX).nth(count).map(|it| it.id)
+    fn open_case(&mut self, view: &View<'_>, id: NodeId, retries: usize) {
+        let suspect = view.image.broker(id).filter(|it| !it.fenced && is_on(view));
+        if let Some(suspect) = suspect.filter(|_| !self.cases.contains_key(&id)) {
+            let case = Case {
+                epoch: suspect.epoch,
+                stage: Stage::Suspect,
+                round: 0,
+                open: 0,
+                retries,
+                listener: String::new(),
+                witnesses: BTreeMap::new(),
+            };
+            self.start_round(id, case, self.ports.accepted(suspect).cloned().collect());
+        }
     }
 
-    /// Why a condition does not hold.
-    fn objection(&self, view: &View<'_>, suspect: &Broker) -> Option<&'static str> {
+    /// Without a listener to knock at, the case ends.
+    fn start_round(&mut self, suspect: NodeId, case: Case, knocks: Vec<Knock>) {
+        self.ports.last_round += 1;
+        let (round, open) = (self.ports.last_round, knocks.len());
+        self.cases.extend((open > 0).then_some((
+            suspect,
+            Case {
+                round,
+                open,
+                ..case
+            },
+        )));
+        let case = Some((suspect, round));
+        self.ports
+            .knocks
+            .extend(knocks.into_iter().map(|it| Knock { case, ..it }));
+    }
+
+    fn pause(&mut self, view: &View<'_>, suspect: NodeId, case: Case) {
+        let stage = Stage::Paused(view.now.instant.plus_ms(RETRIES_MS[case.retries]));
+        self.cases.insert(
+            suspect,
+            Case {
+                stage,
+                round: 0,
+                ..case
+            },
+        );
+    }
+
+    /// A case that this function does not put back has ended.
+    fn knocked<'a>(
+        &mut self,
+        view: &View<'a>,
+        sessions: &Sessions,
+        knock: Knock,
+        state: PortState,
+    ) -> Option<&'a Broker> {
+        let (id, round) = knock.case?;
+        self.cases.get(&id).filter(|it| it.round == round)?;
+        let mut case = self.cases.remove(&id)?;
+        let suspect = view
+            .image
+            .broker(id)
+            .filter(|it| it.epoch == case.epoch && !it.fenced)?;
+        let (refuses, is_unseen) = (state == PortState::Refuses, self.unseen.contains(&id));
+        case.open -= 1;
+        if knock.broker != id {
+            case.witnesses
+                .insert(knock.broker, state == PortState::Accepts);
+        }
+        match case.stage {
+            Stage::Suspect if is_unseen && !refuses => {}
+            Stage::Suspect if refuses && (case.open == 0 || !is_unseen) => {
+                case.listener = knock.listener;
+                return self.weigh(view, sessions, suspect, case);
+            }
+            _ if case.open > 0 => drop(self.cases.insert(id, case)),
+            Stage::Suspect if case.retries < PORT_RETRIES => self.pause(view, id, case),
+            Stage::Witnesses(_) if !case.has_failed_witness() => {
+                self.ask(id, case, Stage::Confirmation, &[suspect]);
+            }
+            Stage::Witnesses(_) => return self.weigh(view, sessions, suspect, case),
+            Stage::Confirmation if refuses => return self.weigh(view, sessions, suspect, case),
+            _ => {}
+        }
+        None
+    }
+
+    /// Knocks at one listener of each broker. The listener with the name of the one that has
+    /// refused comes first: a proxy or firewall in front of those would refuse for all brokers.
+    fn ask(&mut self, suspect: NodeId, case: Case, stage: Stage, brokers: &[&Broker]) {
+        let best = |it: &&Broker| {
+            self.ports
+                .accepted(it)
+                .min_by_key(|it| it.listener != case.listener)
+        };
+        let knocks = brokers.iter().filter_map(best).cloned().collect();
+        self.start_round(suspect, Case { stage, ..case }, knocks);
+    }
+
+    /// Takes the next step of a case whose suspect has refused. Returns the suspect after the last.
+    fn weigh<'a>(
+        &mut self,
+        view: &View<'a>,
+        sessions: &Sessions,
+        suspect: &'a Broker,
+        case: Case,
+    ) -> Option<&'a Broker> {
+        let (id, now) = (suspect.id, view.now.instant);
+        self.down
+            .retain(|_, since| now.since(*since) <= view.settings.session_timeout_ms);
+        let objection = match (
+            self.missing_witnesses(view, sessions, id, &case),
+            case.stage,
+        ) {
+            (Ok(missing), Stage::Confirmation) if missing.is_empty() => {
+                tracing::info!(
+                    "Fencing broker {id}: it has crashed; it is not connected, and its port refuses"
+                );
+                self.down.insert(id, now);
+                return Some(suspect);
+            }
+            (Ok(missing), _) if missing.is_empty() => {
+                self.ask(id, case, Stage::Confirmation, &[suspect]);
+                return None;
+            }
+            (Ok(_), Stage::Witnesses(WITNESS_ROUNDS)) => Objection::NoWitness,
+            (Ok(missing), stage) => {
+                let number = if let Stage::Witnesses(last) = stage {
+                    last + 1
+                } else {
+                    1
+                };
+                self.ask(id, case, Stage::Witnesses(number), &missing);
+                return None;
+            }
+            (Err(objection), _) => objection,
+        };
+        // If others refuse or have disconnected too, a proxy may be about to let them in one by one.
+        let is_alone =
+            !case.has_failed_witness() && (self.cases.is_empty() || self.unseen.contains(&id));
+        if objection == Objection::NoWitness && is_alone && case.retries < RETRIES_MS.len() {
+            self.pause(view, id, case);
+        } else {
+            let why = objection.words();
+            tracing::info!("Broker {id} seems to have crashed, but keeps its session: {why}");
+        }
+        None
+    }
+
+    /// The brokers that may have died unseen.
+    fn silent_brokers(&self, view: &View<'_>, sessions: &Sessions) -> BTreeSet<NodeId> {
+        let within_ms = view.settings.heartbeat_interval_ms + LATE_MS;
         let brokers = view.image.brokers().values();
-        let all = brokers
-            .filter(|it| !it.fenced || self.down.contains_key(&it.id))
-            .count();
+        let silent = brokers
+            .filter(|it| !it.fenced && !self.down.contains_key(&it.id))
+            .filter(|it| {
+                !sessions.has_session(it.id, it.epoch, view.now.instant, within_ms)
+                    || (self.unseen.contains(&it.id)
+                        && !self.cases.get(&it.id).is_some_and(Case::has_refused))
+            });
+        silent.map(|it| it.id).collect()
+    }
+
+    /// The brokers whose listeners must still accept, so that all conditions hold.
+    fn missing_witnesses<'a>(
+        &self,
+        view: &View<'a>,
+        sessions: &Sessions,
+        suspect: NodeId,
+        case: &Case,
+    ) -> Result<Vec<&'a Broker>, Objection> {
+        let (now, brokers) = (view.now.instant, view.image.brokers());
+        let counted = brokers
+            .values()
+            .filter(|it| !it.fenced || self.down.contains_key(&it.id));
+        if now < self.doubt_until {
+            return Err(Objection::Stall);
+        } else if self.down.len() >= counted.count().div_ceil(3) {
+            return Err(Objection::TooMany);
+        }
+        let silent = self.silent_brokers(view, sessions);
+        let lively = brokers.values().filter(|it| {
+            let is_suspected = it.id == suspect || self.cases.contains_key(&it.id);
+            !(it.fenced
+                || is_suspected
+                || self.down.contains_key(&it.id)
+                || silent.contains(&it.id))
+                && case.witnesses.get(&it.id) != Some(&false)
+                && self.ports.accepted(it).next().is_some()
+        });
+        let lively = BTreeSet::from_iter(lively.map(|it| it.id));
+        let mut chosen = BTreeSet::from_iter(case.witnesses.keys().copied());
+        chosen.retain(|id| lively.contains(id));
         let (rules, configs) = (Rules::of(view.image), ElectionConfigs::new(view));
         let members = view
             .image
-            .partitions_with_isr_member_around(suspect.id, ScanPosition::default());
-        let mut last_in_sync = members.filter(|(_, (.., it))| {
-            let stays = |id: &i32| {
-                *id != suspect.id.0
-                    && !self.down.contains_key(&NodeId(*id))
-                    && rules.may_lead(*it, *id)
-            };
-            it.replicas().len() > 1 && !it.isr().iter().any(stays)
-        });
-        if view.now.instant < self.doubt_until {
-            Some("this controller has stalled")
-        } else if self.down.len() >= (all / 3).max(1) {
-            Some("too many brokers seem to have crashed")
-        } else if last_in_sync.any(|(_, it)| configs.allows_unclean(it.0)) {
-            Some("a partition would get an unclean election")
-        } else {
-            None
+            .partitions_with_isr_member_around(suspect, ScanPosition::default());
+        for (_, (topic, _, it)) in members.filter(|it| it.1.2.replicas().len() > 1) {
+            let is_last = it.isr().len() == 1;
+            if is_last && configs.allows_unclean(topic) {
+                return Err(Objection::UncleanElection);
+            }
+            let heirs = if is_last { it.elr() } else { it.isr() }.iter();
+            let mut heirs = heirs
+                .map(|id| NodeId(*id))
+                .filter(|id| *id != suspect && rules.may_lead(it, id.0));
+            if !silent.is_empty() && heirs.clone().any(|id| silent.contains(&id)) {
+                return Err(Objection::NoWitness);
+            }
+            // Without an heir, the partition waits for the suspect, as it would after the session.
+            let waits = is_last && heirs.clone().next().is_none();
+            if !waits && !heirs.clone().any(|id| chosen.contains(&id)) {
+                chosen.insert(
+                    heirs
+                        .find(|id| lively.contains(id))
+                        .ok_or(Objection::NoWitness)?,
+                );
+            }
         }
+        if chosen.is_empty() {
+            chosen.insert(*lively.first().ok_or(Objection::NoWitness)?);
+        }
+        let missing = chosen.iter().filter(|id| !case.witnesses.contains_key(id));
+        Ok(missing.map(|id| &*brokers[id]).collect())
     }
-}
-
-/// The broker of a knock, if that registration still works.
-fn unfenced<'a>(view: &View<'a>, knock: &Knock) -> Option<&'a Broker> {
-    view.image
-        .broker(knock.broker)
-        .filter(|it| it.epoch == knock.epoch && !it.fenced)
 }

@@ -5,6 +5,7 @@ pub mod guard;
 pub(super) mod handover;
 pub(super) mod heartbeat;
 mod notes;
+pub mod ports;
 pub(super) mod producer_ids;
 pub(super) mod register_broker;
 pub mod register_controller;

@@ -35,9 +35,10 @@ impl SoftState {
                 || !self.brokers.is_present(view, it)
         });
         let absent = absent.take(IDS_MAX).map(|it| (it.id, String::new()));
-        let unreachable = self.crashes.unreachable(view).take(SENTENCES_MAX);
+        let unreachable = self.crashes.ports.unreachable(view).take(SENTENCES_MAX);
         let disks = self
             .new_disks
+            .refusals
             .iter()
             .filter(|it| view.now.instant.since(*it.1) < RETRY_MS);
         let disks = disks.take(IDS_MAX).map(|it| (*it.0, String::new()));

@@ -7,6 +7,7 @@ use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResp
 use super::registration::{check_endpoints, check_node_id, endpoints_and_features};
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
+use crate::controller::partitions::new_disks::Hold;
 use crate::controller::unfinished::Registering;
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{Broker, ScanPosition};
@@ -90,7 +91,18 @@ fn register(
         let clean = registering.version >= 3
             && existing.is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
         let from = registering.position;
-        if let Some(position) = leaders::remove_incarnation(view, id, clean, from, &mut records) {
+        if let Some(old) = existing {
+            let hold = Hold::new(view);
+            records.extend(
+                hold.pin_replicas(old, &request.log_dirs)
+                    .take(view.settings.slice),
+            );
+        }
+        let next = match records.len() < view.settings.slice {
+            true => leaders::remove_incarnation(view, id, clean, from, &mut records),
+            false => Some(from),
+        };
+        if let Some(position) = next {
             registering.position = position;
             let reply = Reply::BrokerRegistration(BrokerRegistrationResponse::default());
             return Ok(Decision::unfinished(records, reply, registering));

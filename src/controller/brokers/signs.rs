@@ -7,7 +7,7 @@ use crate::records::VersionedRecord;
 /// Returns the first records of a fencing, if the sign completes the evidence.
 pub fn observe(view: &View<'_>, soft: &mut SoftState, sign: Sign) -> Vec<VersionedRecord> {
     let (due, mut records) = (soft.noop_due.min(soft.fencing_due), Vec::new());
-    if let Some(broker) = soft.crashes.judge(view, sign, due) {
+    if let Some(broker) = soft.crashes.judge(view, &soft.brokers, sign, due) {
         // So its next process can register at once.
         soft.brokers.end(broker.id, broker.epoch);
         if soft.handovers.fence(view, broker, &mut records) {

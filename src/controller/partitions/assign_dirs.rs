@@ -1,9 +1,5 @@
 //! AssignReplicasToDirs (KIP-858): a broker with several log directories reports the directory of
-//! its replicas.
-//!
-//! A broker creates the replicas of a lost directory anew, and reports them. Kafka then elects the
-//! empty replica, and the others truncate their logs. So while a partition has no leader and
-//! another replica still has its directory, that report is refused. The broker repeats it.
+//! its replicas. [`super::new_disks`] refuses some reports.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +9,11 @@ use kafka_protocol::messages::{
 };
 
 use super::leaders::{self, Cause, ElectionConfigs};
+use super::new_disks::{Hold, NewDisks};
 use super::partition_change::{Change, Rules, keep_directory};
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::{Decision, Reply, SoftState, View, bounded_items, check_item_limit};
 use crate::image::{Broker, TopicRef};
-use crate::keys::TRUSTED_DISKS;
 use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
@@ -26,7 +21,8 @@ use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 ///
 /// # Errors
 /// UNSUPPORTED_VERSION below 3.7-IV2; STALE_BROKER_EPOCH; POLICY_VIOLATION if there are too many
-/// assignments.
+/// assignments. LEADER_NOT_AVAILABLE if all are held: only an error for the whole request makes a
+/// broker back off, instead of logging each partition ten times a second.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -42,15 +38,16 @@ pub(in crate::controller) fn decide(
     let id = NodeId(request.broker_id.0);
     let broker = check_epoch(view, id, BrokerEpoch(request.broker_epoch))?;
     let topics = || request.directories.iter().flat_map(|it| &it.topics);
-    bounded_items(topics().map(|topic| topic.partitions.len()).sum())?;
+    let count = topics().map(|topic| topic.partitions.len()).sum();
+    bounded_items(count)?;
     check_item_limit(request.directories.len() + topics().count())?;
     let configs = ElectionConfigs::new(view);
     let mut changes = Changes {
         rules,
-        broker: id,
+        broker,
         offline: in_offline_directories(&request, broker),
-        is_trusted: BrokerList(own::value(view, TRUSTED_DISKS)).contains(id.0),
-        has_refused: false,
+        hold: Hold::new(view),
+        held: 0,
         records: Vec::new(),
     };
     let mut directories = Vec::with_capacity(request.directories.len());
@@ -61,7 +58,9 @@ pub(in crate::controller) fn decide(
             let topic = topic.map(|it| (it, configs.of_topic(it).min_isr));
             let partitions = requested.partitions.iter().map(|partition| {
                 let index = PartitionId(partition.partition_index);
-                let code = changes.assign(topic, index, directory.id).err();
+                let code = changes
+                    .assign(&mut soft.new_disks, topic, index, directory.id)
+                    .err();
                 reply::PartitionData::default()
                     .with_partition_index(index.0)
                     .with_error_code(code.map_or(0, ErrorCode::code))
@@ -73,14 +72,11 @@ pub(in crate::controller) fn decide(
         let directory = reply::DirectoryData::default().with_id(directory.id);
         directories.push(directory.with_topics(topics));
     }
-    soft.new_disks
-        .retain(|id, _| view.image.broker(*id).is_some());
-    if changes.has_refused && soft.new_disks.insert(id, view.now.instant).is_none() {
-        tracing::warn!(
-            "Broker {id} has a new log directory for partitions without a leader. These replicas \
-             do \
-             not lead while another one has its data; see `kraftd status`"
-        );
+    if changes.held > 0 {
+        soft.new_disks.note_refusal(view, id);
+        if changes.held == count {
+            return Err(ErrorCode::LeaderNotAvailable.into());
+        }
     }
     let records = changes.finish(view);
     let reply = AssignReplicasToDirsResponse::default().with_directories(directories);
@@ -106,17 +102,18 @@ fn in_offline_directories(request: &AssignReplicasToDirsRequest, broker: &Broker
 /// an offline directory, only the last record may change anything but directories.
 struct Changes<'a> {
     rules: Rules<'a>,
-    broker: NodeId,
+    broker: &'a Broker,
     offline: Offline,
-    /// The operator has copied the files to the new directory.
-    is_trusted: bool,
-    has_refused: bool,
+    hold: Hold<'a>,
+    /// The number of refused assignments.
+    held: usize,
     records: Vec<VersionedRecord>,
 }
 
 impl<'a> Changes<'a> {
     fn assign(
         &mut self,
+        new_disks: &mut NewDisks,
         topic: Option<(TopicRef<'a>, usize)>,
         id: PartitionId,
         directory: Uuid,
@@ -125,26 +122,15 @@ impl<'a> Changes<'a> {
         let old = topic
             .partition(id)
             .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        if !old.replicas().contains(&self.broker.0) {
+        if !old.replicas().contains(&self.broker.id.0) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let has_data = |id: &i32| self.rules.has_online_replica(old, *id);
-        let comes_online = !has_data(&self.broker.0)
-            && self
-                .rules
-                .image
-                .broker(self.broker)
-                .is_some_and(|it| it.directories.contains(&directory));
-        if comes_online
-            && old.leader() < 0
-            && !self.is_trusted
-            && old.replicas().iter().any(has_data)
-        {
-            self.has_refused = true;
+        if new_disks.holds(&self.hold, (topic, id, old), self.broker, directory) {
+            self.held += 1;
             return Err(ErrorCode::LeaderNotAvailable);
         }
         let change = Change::new(self.rules, (topic, id, old), min_isr);
-        let change = change.directory(self.broker.0, directory);
+        let change = change.directory(self.broker.id.0, directory);
         let record = match self.offline.get_mut(&(topic.id(), id)) {
             Some(written) => {
                 let record = change.assignment_record();
@@ -161,17 +147,22 @@ impl<'a> Changes<'a> {
         let offline = self.offline.keys().filter_map(|&(topic, index)| {
             let topic = view.image.topic_by_id(topic)?;
             let partition = topic.partition(index)?;
-            let has_replica = partition.replicas().contains(&self.broker.0);
+            let has_replica = partition.replicas().contains(&self.broker.id.0);
             has_replica.then_some((topic, index, partition))
         });
         let first = self.records.len();
-        leaders::update(view, Cause::Leaves(self.broker), offline, &mut self.records);
+        leaders::update(
+            view,
+            Cause::Leaves(self.broker.id),
+            offline,
+            &mut self.records,
+        );
         for record in &mut self.records[first..] {
             if let Record::PartitionChange(change) = &mut record.record
                 && let key = (change.topic_id, PartitionId(change.partition_id))
                 && let Some(&Some(directory)) = self.offline.get(&key)
             {
-                keep_directory(change, self.broker.0, directory);
+                keep_directory(change, self.broker.id.0, directory);
             }
         }
         self.records

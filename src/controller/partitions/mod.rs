@@ -6,6 +6,7 @@ pub(super) mod demotion;
 pub(super) mod elect_leaders;
 pub(super) mod elections;
 pub(super) mod leaders;
+pub(super) mod new_disks;
 pub mod partition_change;
 pub(super) mod readiness;
 pub(super) mod reassign;

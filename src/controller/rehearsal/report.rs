@@ -232,6 +232,13 @@ impl Report {
             {
                 Some(NEW_DISK)
             }
+            (Cause::Register(_), _)
+                if log.is_none()
+                    && decided
+                        .is_some_and(|it| it.directories.is_some() && it.replicas.is_none()) =>
+            {
+                Some(NEW_DISK)
+            }
             _ if written.is_some_and(|it| self.with_old_elr.contains(&key_of(it))) => Some(OLD_ELR),
             _ if written.is_some_and(|it| ends_replacement(image, it)) => Some(REASSIGNMENT_END),
             _ => decided

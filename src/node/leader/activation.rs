@@ -93,7 +93,8 @@ impl Node {
         // Other random numbers in each epoch, all determined by the seed.
         let mut rng = SplitMix::new(self.seed ^ u64::from(epoch.0.cast_unsigned()));
         let soft = SoftState::new(&self.settings, &self.working.image, now, rng.next_u64());
-        let soft = Box::new(soft);
+        let mut soft = Box::new(soft);
+        self.hand_over_ports(now, &mut soft);
         self.leading = Leading::Active { epoch, soft };
         tracing::info!("This node is the active controller in epoch {epoch}");
         let voters = self.raft.voter_ids();

@@ -165,6 +165,7 @@ impl Node {
         if self.raft.is_leader() {
             self.leader_seen(now);
         }
+        self.watch_ports(now, effects);
         if self.writes.is_empty() {
             self.propose(now, effects);
         }

@@ -29,6 +29,7 @@ impl Node {
         let mut waiting = self.deferred.drain();
         if let Leading::Active { soft, .. } = &mut self.leading {
             waiting.extend(soft.works.drain());
+            self.ports = std::mem::take(&mut soft.crashes.ports);
         }
         if self.leading.writing_epoch().is_some() {
             self.open_batch = None;
@@ -262,6 +263,9 @@ impl Node {
     /// A controller that cannot do periodic work drops the sign, and lets the session run out.
     pub(super) fn observe_broker(&mut self, now: Now, sign: Sign, effects: &mut Vec<Effect>) {
         if !matches!(self.leading, Leading::Active { .. }) {
+            if let Sign::Knocked(knock, state) = sign {
+                self.with_ports(now, |ports, view| ports.knocked(view, knock, state));
+            }
             return;
         }
         let sign = match sign {
@@ -276,7 +280,9 @@ impl Node {
     }
 
     fn knock(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let knocks = self.with_soft(now, |_, soft| std::mem::take(&mut soft.crashes.knocks));
+        let knocks = self.with_soft(now, |_, soft| {
+            std::mem::take(&mut soft.crashes.ports.knocks)
+        });
         effects.extend(knocks.into_iter().map(|it| Effect::Knock(Box::new(it))));
     }
 

@@ -1,38 +1,65 @@
 //! Whether the ports of brokers accept connections. Nothing is sent, so a broker logs nothing.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use super::{dial, resolver};
+use crate::controller::brokers::ports::Knock;
 use crate::image::Image;
 use crate::raft::CallFault;
 use crate::types::{NodeId, PortState};
 
-/// Limits the sockets of all callers.
+/// Limits the sockets of the callers that wait for the result.
 static SLOTS: Semaphore = Semaphore::const_new(8);
+/// The same for first connections, of which many may get no response.
+static FIRST_SLOTS: Semaphore = Semaphore::const_new(8);
 /// A listener in the same network responds in this time.
 const LIMIT: Duration = Duration::from_millis(400);
 
-/// Opens a connection and closes it.
-pub async fn knock(host: String, port: u16) -> PortState {
+/// Opens a connection and closes it. `accepted` becomes the address that accepts, and stands in for
+/// a host that does not resolve.
+async fn connect(host: &str, port: u16, accepted: &mut Option<IpAddr>) -> Option<PortState> {
     let deadline = Instant::now() + LIMIT;
+    let limit = accepted.map_or(LIMIT, |_| LIMIT / 4);
+    let addresses = match resolver::system().addresses((host, port), limit).await {
+        Ok(addresses) => addresses,
+        Err(_) => vec![((*accepted)?, port).into()],
+    };
+    match dial::connect(&addresses, deadline).await {
+        Ok(stream) => {
+            *accepted = Some(stream.peer_addr().ok()?.ip());
+            Some(PortState::Accepts)
+        }
+        Err(error) => (error.fault == CallFault::Closed).then_some(PortState::Refuses),
+    }
+}
+
+/// The same within [`LIMIT`], which includes the wait for a slot.
+async fn knock(host: &str, port: u16, mut accepted: Option<IpAddr>) -> PortState {
     let attempt = async {
         let _slot = SLOTS.acquire().await;
-        let addresses = resolver::system()
-            .addresses((&host, port), LIMIT)
-            .await
-            .ok()?;
-        match dial::connect(&addresses, deadline).await {
-            Ok(_) => Some(PortState::Accepts),
-            Err(error) => (error.fault == CallFault::Closed).then_some(PortState::Refuses),
-        }
+        connect(host, port, &mut accepted).await
     };
-    let state = timeout_at(deadline, attempt).await;
-    state.ok().flatten().unwrap_or(PortState::Unknown)
+    timeout(LIMIT, attempt)
+        .await
+        .ok()
+        .flatten()
+        .unwrap_or(PortState::Unknown)
+}
+
+pub(super) async fn for_controller(it: &mut Knock) -> PortState {
+    if it.address.is_some() {
+        return knock(&it.host, it.port, it.address).await;
+    }
+    let _slot = FIRST_SLOTS.acquire().await;
+    connect(&it.host, it.port, &mut it.address)
+        .await
+        .unwrap_or(PortState::Unknown)
 }
 
 /// The active brokers of which no listener accepts, and one refuses although that of another broker
@@ -43,9 +70,9 @@ pub fn closed_brokers(image: &Image) -> impl Future<Output = BTreeSet<NodeId>> +
         brokers.flat_map(|broker| broker.endpoints.iter().map(|it| (broker.id, it.clone())));
     let endpoints = Vec::from_iter(endpoints);
     async move {
-        let knocks = endpoints.into_iter().map(|(id, it)| async move {
-            (id, knock(it.host.to_string(), it.port).await, it.name)
-        });
+        let knocks = endpoints
+            .into_iter()
+            .map(|(id, it)| async move { (id, knock(&it.host, it.port, None).await, it.name) });
         let all = JoinSet::from_iter(knocks).join_all().await;
         let with = |state| all.iter().filter(move |it| it.1 == state);
         let (open, names): (BTreeSet<_>, BTreeSet<_>) =
@@ -55,5 +82,29 @@ pub fn closed_brokers(image: &Image) -> impl Future<Output = BTreeSet<NodeId>> +
             .map(|it| it.0)
             .filter(|id| !open.contains(id))
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn address_that_accepted_stands_in_for_a_name_that_does_not_resolve() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let (port, mut accepted) = (listener.local_addr().unwrap().port(), None);
+        let vanished = "no\0name";
+        assert_eq!(connect(vanished, port, &mut accepted).await, None);
+        for host in ["127.0.0.1", vanished] {
+            assert_eq!(
+                connect(host, port, &mut accepted).await,
+                Some(PortState::Accepts)
+            );
+        }
+        rustix::net::shutdown(&listener, rustix::net::Shutdown::Both).unwrap();
+        assert_eq!(
+            connect(vanished, port, &mut accepted).await,
+            Some(PortState::Refuses)
+        );
     }
 }

@@ -43,7 +43,8 @@ use tokio::task::AbortHandle;
 use self::connector::Connector;
 use self::resolver::Resolver;
 use self::shared::{Shared, lock};
-use crate::controller::brokers::crashes::{Knock, Sign};
+use crate::controller::brokers::crashes::Sign;
+use crate::controller::brokers::ports::Knock;
 use crate::controller::brokers::register_controller::Registration;
 use crate::node::Event;
 use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
@@ -53,7 +54,7 @@ use crate::types::CallId;
 pub use self::connection::Connection;
 pub use self::describe::{Cluster, Features, Settings};
 pub use self::errors::PeerError;
-pub use self::knock::{closed_brokers, knock};
+pub use self::knock::closed_brokers;
 pub use self::port::{Port, Service, Unusable, visit};
 pub use self::shared::PeerSettings;
 pub use self::status::PeerStatus;
@@ -116,10 +117,10 @@ impl Peers {
     }
 
     /// [`Event::Broker`] has the result.
-    pub fn knock(&self, it: Knock) {
+    pub fn knock(&self, mut it: Knock) {
         let shared = Arc::clone(&self.shared);
         self.runtime.spawn(async move {
-            let state = knock(it.host.clone(), it.port).await;
+            let state = knock::for_controller(&mut it).await;
             (shared.notify)(Event::Broker(Box::new(Sign::Knocked(it, state))));
         });
     }

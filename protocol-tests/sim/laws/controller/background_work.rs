@@ -4,7 +4,7 @@
 //! expired, after a crash, or because of its own heartbeat, its registration or its removal. Any
 //! other change of a partition is an election: a preferred one, or one for a partition without a
 //! leader, which is unclean only if the topic or an open request allows that. Only an expired token
-//! is removed.
+//! is removed. An assignment that was held is written once its hold has ended.
 //!
 //! An idle controller has nothing left to do. No partition lacks a leader that a clean election
 //! would give it, no broker in a shutdown leads, and the next timer is not after the end of a
@@ -54,6 +54,13 @@ fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChange
     let members = model::sorted([&old.replicas[..], &old.isr, &old.elr].concat());
     let leaving = members.iter().filter(|id| leaves(id));
     let mut allowed = Vec::from_iter(leaving.map(|id| found.left_by(*id, false)));
+    if members
+        .iter()
+        .any(|id| found.released(soft, *id).as_ref() == Some(&new))
+        && new != *old
+    {
+        return it.count("replica on a new disk released");
+    }
     let mut elections = vec![Election::Preferred];
     elections.extend((old.leader == NO_LEADER).then(|| found.wish().election));
     for (version, request) in soft.works.values() {
@@ -61,6 +68,7 @@ fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChange
             Request::BrokerRegistration(request) if members.contains(&request.broker_id.0) => {
                 let has_lost = has_lost_records(it.before, (*version, request));
                 allowed.push(found.left_by(request.broker_id.0, has_lost));
+                allowed.extend(found.pinned(request.broker_id.0, &request.log_dirs));
             }
             Request::ElectLeaders(it) if it.election_type == 1 => elections.push(Election::Unclean),
             _ => {}

@@ -34,7 +34,10 @@ pub(super) fn sender(
         (is_early, Code::UnsupportedVersion, "directory too early"),
         (is_stale, Code::StaleBrokerEpoch, "stale broker epoch"),
     ]);
-    it.expect(due, code_of(outcome), request);
+    // `directories_assigned` checks a hold.
+    let is_held = matches!(request, Request::AssignReplicasToDirs(_))
+        && code_of(outcome) == Code::LeaderNotAvailable.code();
+    it.expect(due, if is_held { 0 } else { code_of(outcome) }, request);
     if let Some(Ok(Reply::AllocateProducerIds(block))) = outcome {
         let (start, next) = (it.before.next_producer_id(), it.after.next_producer_id());
         law!(
@@ -121,6 +124,11 @@ pub(super) fn registration(
             |it: Partition<'_>| it.isr().contains(&id) || (has_lost && it.elr().contains(&id));
         for found in Found::all(it.before, is_member) {
             plan.add(&found, found.left_by(id, has_lost));
+        }
+        for found in Found::all(it.before, |it| it.replicas().contains(&id)) {
+            if let Some(new) = found.pinned(id, &request.log_dirs) {
+                plan.add(&found, new);
+            }
         }
     }
     plan.holds(it, record.is_some());

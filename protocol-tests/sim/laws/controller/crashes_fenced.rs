@@ -1,7 +1,10 @@
 //! A broker is fenced before the end of its session only on complete evidence, with no heartbeat
-//! since: its connections have closed, its port has refused after it had accepted in this epoch,
-//! and the port of another broker has accepted. At most a third of the brokers, or one, is down
-//! like that, and no election is unclean. The signs may be false: all other laws must hold anyway.
+//! since: its connections have closed or the controller is new, its port has refused after it had
+//! accepted in this epoch, and then the port of another broker has accepted. Each ISR keeps such a
+//! broker, which has missed no heartbeat. At most a third of the brokers, rounded up, is down like
+//! that, and no election is unclean. The signs may be false: all other laws must hold anyway.
+
+use std::collections::BTreeSet;
 
 use kraftd::controller::brokers::crashes::Sign;
 use kraftd::records::Record;
@@ -14,7 +17,7 @@ use super::{Decision, Soft};
 pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
     let (knock, state) = match sign {
         Sign::Disconnected(id) => {
-            soft.evidence.entry(id.0).or_default();
+            soft.evidence.entry(id.0).or_default().is_disconnected = true;
             law!(
                 it.records.is_empty(),
                 "closed connections alone cause {:?}",
@@ -25,12 +28,11 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
         Sign::Knocked(knock, state) => (knock, *state),
     };
     let (id, now) = (knock.broker.0, it.now.instant.0);
-    if state == PortState::Accepts {
-        soft.accepted.insert((id, knock.epoch.0));
-    }
     for (suspect, evidence) in &mut soft.evidence {
         evidence.has_refused |= *suspect == id && state == PortState::Refuses;
-        evidence.has_witness |= *suspect != id && state == PortState::Accepts;
+        if evidence.has_refused && *suspect != id && state == PortState::Accepts {
+            evidence.witnesses.insert(id);
+        }
     }
     if it.records.is_empty() {
         return;
@@ -39,12 +41,9 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
         .expect("a registered broker")
         .epoch
         .0;
-    let is_complete = soft
-        .evidence
-        .remove(&id)
-        .is_some_and(|it| it.has_refused && it.has_witness);
+    let evidence = soft.evidence.remove(&id).unwrap_or_default();
     law!(
-        is_complete && soft.accepted.contains(&(id, epoch)),
+        !evidence.witnesses.is_empty() && knock.address.is_some(),
         "broker {id} is fenced without evidence at {}",
         it.begin
     );
@@ -56,11 +55,25 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
         .filter(|since| now - since.1 <= it.settings.session_timeout_ms)
         .count();
     law!(
-        down <= (it.before.brokers().len() / 3).max(1),
+        down <= it.before.brokers().len().div_ceil(3),
         "{:?} are down at {}",
         soft.crashed,
         it.begin
     );
+    leave_partitions(it, soft, id, &evidence.witnesses);
+    it.count(match evidence.is_disconnected {
+        true => "crashed broker fenced at once",
+        false => "crashed broker fenced by a new controller",
+    });
+}
+
+fn leave_partitions(it: &mut Decision<'_>, soft: &Soft, id: i32, witnesses: &BTreeSet<i32>) {
+    let is_alive = |id: &i32| {
+        let contact =
+            model::broker(it.before, *id).and_then(|it| soft.contacts.get(&(*id, it.epoch.0)));
+        let is_recent = |at: &u64| it.now.instant.0 - at <= it.settings.heartbeat_interval_ms + 500;
+        witnesses.contains(id) && contact.is_some_and(is_recent)
+    };
     let mut plan = Plan::default();
     for found in Found::all(it.before, |it| it.isr().contains(&id)) {
         let (old, new) = (&found.old, found.left_by(id, false));
@@ -70,11 +83,14 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
             is_clean || !found.allows_unclean(),
             "the crash of {id} turns {old:?} into {new:?}"
         );
+        law!(
+            old.isr == [id] || old.isr.iter().any(is_alive),
+            "the crash of {id} leaves no living member in {old:?}"
+        );
         plan.add(&found, new);
     }
     let is_done = it
         .records()
         .any(|it| matches!(it, Record::BrokerRegistrationChange(_)));
     plan.holds(it, is_done);
-    it.count("crashed broker fenced at once");
 }

@@ -71,11 +71,13 @@ pub(super) fn code_of(outcome: Outcome<'_>) -> i16 {
     error.map_or(0, |it| it.code.code())
 }
 
-/// Since the connections of a broker have closed.
+/// Since the connections of a broker have closed, or since the activation.
 #[derive(Default)]
 pub(super) struct Evidence {
     pub has_refused: bool,
-    pub has_witness: bool,
+    pub is_disconnected: bool,
+    /// The brokers whose ports have accepted since the refusal.
+    pub witnesses: BTreeSet<i32>,
 }
 
 /// What a controller knows beside the image, as the laws derive it from its decisions.
@@ -92,8 +94,8 @@ pub(super) struct Soft {
     pub leaving: BTreeSet<i32>,
     /// The failed directories of each broker that its registration still has.
     pub failed: BTreeMap<i32, Vec<kraftd::types::Uuid>>,
-    /// The brokers and epochs whose ports have accepted.
-    pub accepted: BTreeSet<(i32, i64)>,
+    /// The refused assignments, by broker and partition: the broker epoch and the directory.
+    pub held: BTreeMap<(i32, super::model::Key), (i64, kraftd::types::Uuid)>,
     pub evidence: BTreeMap<i32, Evidence>,
     /// The epoch and the time of each fencing for a crash, until a heartbeat.
     pub crashed: BTreeMap<i32, (i64, u64)>,

@@ -1,20 +1,85 @@
 //! AssignReplicasToDirs (KIP-858). A broker can move only its own replicas. Each gets its new
 //! directory, and one in an offline directory then leaves the ISR and the leadership. A replica
-//! on a new disk waits for a leader while another one has its directory.
+//! on a new disk waits for a leader while another one has kept its directory, unless the topic
+//! allows unclean elections. A request of which all replicas wait fails as a whole.
 
 use std::collections::BTreeMap;
 
 use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
-use kraftd::types::ErrorCode as Code;
+use kraftd::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
+use kraftd::types::{ErrorCode as Code, PartitionId, Uuid};
 
-use super::Decision;
-use super::model::{self, Found};
+use super::model::{self, Found, State};
 use super::partitions_changed::{Election, Plan, Wish};
+use super::{Decision, Soft};
 
+impl Found<'_> {
+    fn is_online(&self, id: i32) -> bool {
+        let place = model::broker(self.image, id).zip(self.old.directory(id));
+        place.is_some_and(|(broker, directory)| model::is_online(broker, directory))
+    }
+
+    fn is_guarded_from(&self, id: i32) -> bool {
+        !self.allows_unclean() && !self.is_listed("kraftd.trusted.disk.brokers", id)
+    }
+
+    /// A controller that has loaded a snapshot may not know which replicas are blank.
+    fn may_hold(&self, id: i32, directory: Uuid) -> bool {
+        let broker = model::broker(self.image, id);
+        let is_new =
+            !self.is_online(id) && broker.is_some_and(|it| it.directories.contains(&directory));
+        let could_erase =
+            self.old.leader < 0 && self.old.replicas.iter().any(|it| self.is_online(*it));
+        is_new && could_erase && self.is_guarded_from(id)
+    }
+
+    /// `messages_never_lost` checks with the brokers' logs that no blank replica has messages.
+    fn must_hold(&self, id: i32, directory: Uuid) -> bool {
+        let index = PartitionId(self.key.1);
+        let found = (
+            self.topic,
+            index,
+            self.topic.partition(index).expect("it exists"),
+        );
+        let has_kept = |it: &i32| self.is_online(*it) && !self.image.is_blank(found, *it);
+        self.may_hold(id, directory) && self.old.replicas.iter().any(has_kept)
+    }
+
+    fn with_directory(&self, id: i32, directory: Uuid) -> State {
+        let mut new = self.old.clone();
+        new.set_directory(id, directory);
+        new
+    }
+
+    /// The state after a refused assignment of this broker, if its hold may have ended.
+    pub(super) fn released(&self, soft: &Soft, id: i32) -> Option<State> {
+        let &(epoch, directory) = soft.held.get(&(id, self.key))?;
+        let is_over =
+            model::broker(self.image, id)?.epoch.0 == epoch && !self.must_hold(id, directory);
+        is_over.then(|| self.with_directory(id, directory))
+    }
+
+    /// A replica without a directory id and without another leader stays in an old directory, if
+    /// its broker registers only new ones.
+    pub(super) fn pinned(&self, id: i32, new: &[Uuid]) -> Option<State> {
+        let old = &model::broker(self.image, id)?.directories;
+        let is_due = [DIR_MIGRATING, DIR_UNASSIGNED].contains(&self.old.directory(id)?)
+            && [model::NO_LEADER, id].contains(&self.old.leader)
+            && self.old.replicas.len() > 1
+            && new.iter().all(|it| !old.contains(it))
+            && self.is_guarded_from(id);
+        old.first()
+            .filter(|_| is_due)
+            .map(|it| self.with_directory(id, *it))
+    }
+}
+
+/// `reply` is `None` for LEADER_NOT_AVAILABLE.
 pub(super) fn holds(
     it: &mut Decision<'_>,
+    soft: &mut Soft,
     request: &AssignReplicasToDirsRequest,
-    reply: &AssignReplicasToDirsResponse,
+    reply: Option<&AssignReplicasToDirsResponse>,
 ) {
     let (id, image) = (request.broker_id.0, it.before);
     let broker = model::broker(image, id).expect("a registered broker");
@@ -29,35 +94,43 @@ pub(super) fn holds(
         let mut own = named.iter().filter(|it| it.0 == key);
         own.any(|it| !model::is_online(broker, it.1))
     };
-    let topics = reply.directories.iter().flat_map(|it| &it.topics);
-    let mut results = topics.flat_map(|it| &it.partitions);
+    let held = Code::LeaderNotAvailable.code();
+    let codes: Vec<i16> = reply.map_or_else(
+        || vec![held; named.len()],
+        |reply| {
+            let topics = reply.directories.iter().flat_map(|it| &it.topics);
+            topics
+                .flat_map(|it| &it.partitions)
+                .map(|it| it.error_code)
+                .collect()
+        },
+    );
+    let are_all_held = !codes.is_empty() && codes.iter().all(|it| *it == held);
+    law!(
+        codes.len() == named.len() && are_all_held == reply.is_none(),
+        "{request:?} gets {reply:?}"
+    );
     let (mut plan, mut offline) = (Plan::default(), BTreeMap::new());
-    for (key, directory) in named.iter().copied() {
+    for (&(key, directory), code) in named.iter().zip(codes) {
         let topic = image.topic_by_id(key.0);
         let found = Found::new(image, topic, key.1);
         let due = match &found {
             None if topic.is_none() => Some((Code::UnknownTopicId, "directory of no topic")),
             None => Some((Code::UnknownTopicOrPartition, "directory of no partition")),
-            Some(found) if found.old.replicas.contains(&id) => {
-                let has_data = |id: &i32| {
-                    let place = model::broker(image, *id).zip(found.old.directory(*id));
-                    place.is_some_and(|(broker, directory)| model::is_online(broker, directory))
-                };
-                let is_new = !has_data(&id) && broker.directories.contains(&directory);
-                let could_erase = found.old.leader < 0 && found.old.replicas.iter().any(has_data);
-                (is_new && could_erase && !found.is_listed("kraftd.trusted.disk.brokers", id))
-                    .then_some((Code::LeaderNotAvailable, "replica on a new disk held back"))
-            }
+            Some(found) if found.old.replicas.contains(&id) => (found.must_hold(id, directory)
+                || (code == held && found.may_hold(id, directory)))
+            .then_some((Code::LeaderNotAvailable, "replica on a new disk held back")),
             Some(_) => Some((Code::NotLeaderOrFollower, "directory of no replica")),
         };
-        let code = results.next().expect("a result for each").error_code;
+        if code == held || (code == 0 && soft.held.contains_key(&(id, key))) {
+            soft.held.insert((id, key), (broker.epoch.0, directory));
+        }
         let is_accepted = it.expect(due, code, &(key, request));
         let Some(found) = found.filter(|_| is_accepted) else {
             continue;
         };
         if is_offline(key) {
-            let mut new = found.old.clone();
-            new.set_directory(id, directory);
+            let new = found.with_directory(id, directory);
             let written = plan.add(&found, new).then_some(directory);
             let last = offline.entry(key).or_insert((found, None));
             last.1 = written.or(last.1);

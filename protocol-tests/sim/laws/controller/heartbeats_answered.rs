@@ -37,6 +37,8 @@ pub(super) fn activated(it: &Decision<'_>, soft: &mut Soft) {
     let unfenced = it.after.brokers().values().filter(|it| !it.fenced);
     let now = it.now.instant.0;
     soft.contacts = unfenced.map(|it| ((it.id.0, it.epoch.0), now)).collect();
+    let brokers = soft.contacts.keys();
+    soft.evidence = brokers.map(|it| (it.0, Default::default())).collect();
     soft.changed_at = now;
 }
 

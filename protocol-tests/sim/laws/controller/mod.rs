@@ -212,7 +212,13 @@ fn check_request(
         }
         (Request::AssignReplicasToDirs(request), Some(Reply::AssignReplicasToDirs(reply))) => {
             soft.moved.insert(request.broker_id.0);
-            directories_assigned::holds(it, request, reply);
+            directories_assigned::holds(it, soft, request, Some(reply));
+        }
+        (Request::AssignReplicasToDirs(request), None)
+            if code_of(outcome) == ErrorCode::LeaderNotAvailable.code() =>
+        {
+            soft.moved.insert(request.broker_id.0);
+            directories_assigned::holds(it, soft, request, None);
         }
         (
             Request::AlterPartitionReassignments(request),

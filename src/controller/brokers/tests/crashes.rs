@@ -1,5 +1,7 @@
 //! The five conditions. `protocol-tests/sim/laws/controller/crashes_fenced.rs` has false signs.
 
+use kafka_protocol::messages::broker_registration_request::Listener;
+
 use super::*;
 use crate::controller::brokers::crashes::Sign;
 use crate::controller::brokers::signs;
@@ -15,11 +17,16 @@ impl World {
         }
     }
 
-    /// Lets time pass, and answers each knock.
+    /// Lets time pass, and answers each knock. The listener `PROXY` always accepts.
     fn knocks(&mut self, ms: u64, mut port: impl FnMut(i32) -> PortState) {
         for _ in 0..ms {
-            while let Some(knock) = self.soft.crashes.knocks.pop() {
-                let state = port(knock.broker.0);
+            while let Some(mut knock) = self.soft.crashes.ports.knocks.pop() {
+                let state = if knock.listener == "PROXY" {
+                    Accepts
+                } else {
+                    port(knock.broker.0)
+                };
+                knock.address = Some([127, 0, 0, 1].into());
                 self.sign(Sign::Knocked(knock, state));
             }
             self.now_ms += 1;
@@ -31,7 +38,24 @@ impl World {
     fn crash(&mut self, id: i32, port: impl FnMut(i32) -> PortState) -> bool {
         self.sign(Sign::Disconnected(NodeId(id)));
         self.knocks(200, port);
+        self.is_down(id)
+    }
+
+    fn is_down(&self, id: i32) -> bool {
         self.image.broker(NodeId(id)).unwrap().fenced
+    }
+
+    /// Registers the broker again, with `PROXY` as its first listener.
+    fn add_proxy(&mut self, id: i32) {
+        let listener = |name: &'static str| {
+            Listener::default()
+                .with_name(name.into())
+                .with_host("host".into())
+                .with_port(1)
+        };
+        let request = self.registration(id, id as u128 + 1, -1);
+        let request = request.with_listeners(vec![listener("PROXY"), listener("DIRECT")]);
+        self.take(4, Request::BrokerRegistration(request)).unwrap();
     }
 }
 
@@ -100,6 +124,63 @@ fn each_missing_condition_keeps_the_session() {
     world.beats(&[2]);
     world.knocks(200, only(2));
     assert_eq!(world.led_by(2), 1, "a heartbeat ends the case");
+}
+
+/// Five brokers and one partition with this ISR. Broker 6 has a listener behind a proxy.
+fn five(isr: &[i32]) -> World {
+    let mut world = World::with_brokers(&[2, 3, 4, 5, 6]);
+    world.add_proxy(6);
+    world.topic("t", TOPIC, vec![partition(isr, isr, isr[0])]);
+    world.reset_soft();
+    world.beats(&[2, 3, 4, 5, 6]);
+    world.knocks(200, |_| Accepts);
+    world
+}
+
+#[test]
+fn each_isr_needs_a_member_with_a_heartbeat_and_an_open_port() {
+    let dead_host = |id| [Refuses, Unknown, Accepts][(id as usize - 2).min(2)];
+    assert!(!five(&[2, 3]).crash(2, dead_host));
+    assert!(five(&[2, 3, 4]).crash(2, dead_host));
+    let mut world = five(&[2, 3, 4]);
+    world.knocks(2_400, |_| Accepts);
+    world.beats(&[2, 4, 5, 6]);
+    assert!(!world.crash(2, only(2)), "3 is frozen");
+    world.beats(&[3]);
+    world.knocks(200, only(2));
+    assert!(world.is_down(2), "3 was only late");
+}
+
+#[test]
+fn two_of_five_are_fenced_also_beside_a_proxy() {
+    let mut world = five(&[6, 5, 4, 3]);
+    world.sign(Sign::Disconnected(NodeId(6)));
+    assert!(world.crash(5, |id| if id >= 5 { Refuses } else { Accepts }));
+    assert!(world.is_down(6) && !world.crash(4, only(4)));
+}
+
+#[test]
+fn new_controller_fences_only_a_broker_without_any_sign_of_life() {
+    for (refusing, fetching, is_fenced) in [
+        (2, &[3][..], true),
+        (2, &[2, 3], false),
+        (2, &[4, 5], false),
+        (6, &[2, 3], false),
+    ] {
+        let mut world = five(&[2, 3]);
+        let ports = std::mem::take(&mut world.soft.crashes.ports);
+        world.reset_soft();
+        world.rule(|view, soft| soft.crashes.take_over(ports, view.now.instant));
+        fetching
+            .iter()
+            .for_each(|id| world.soft.crashes.fetched(NodeId(*id)));
+        world.knocks(400, only(refusing));
+        assert_eq!(
+            world.is_down(refusing),
+            is_fenced,
+            "{refusing}, {fetching:?}"
+        );
+    }
 }
 
 #[test]

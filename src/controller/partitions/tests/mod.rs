@@ -2,5 +2,6 @@
 
 mod alter_partition;
 mod elect_leaders;
+mod new_disks;
 mod partition_change;
 mod reassign;

@@ -1,0 +1,208 @@
+//! The hold on a replaced disk.
+//!
+//! A broker creates the replicas of a lost directory anew, and reports them. Kafka then elects the
+//! empty replica, and the others truncate their logs. So while a partition has no leader, kraftd
+//! refuses that report if another replica has kept its directory since the last leader. A topic
+//! with unclean elections has chosen availability, and gets Kafka's choice.
+//!
+//! A broker repeats a refused report only after up to 10 s. So the controller remembers the report,
+//! writes it when the hold ends, and then elects.
+
+use std::collections::BTreeMap;
+
+use super::leaders::ElectionConfigs;
+use super::partition_change::{Change, Rules};
+use crate::controller::View;
+use crate::controller::configs::own::{self, BrokerList};
+use crate::image::{Broker, FoundPartition, Image, Partition};
+use crate::keys::TRUSTED_DISKS;
+use crate::records::{Record, VersionedRecord};
+use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
+use crate::types::{BrokerEpoch, Instant, NodeId, PartitionId, Uuid};
+
+/// The time between two checks of the remembered reports.
+const PERIOD_MS: u64 = 100;
+
+/// The rule, on one image.
+pub(in crate::controller) struct Hold<'a> {
+    rules: Rules<'a>,
+    configs: ElectionConfigs<'a>,
+    /// The operator has copied the files of these brokers to their new directories.
+    trusted: BrokerList<'a>,
+}
+
+impl<'a> Hold<'a> {
+    pub(in crate::controller) fn new(view: &View<'a>) -> Self {
+        Self {
+            rules: Rules::new(view),
+            configs: ElectionConfigs::new(view),
+            trusted: BrokerList(own::value(view, TRUSTED_DISKS)),
+        }
+    }
+
+    fn concerns(&self, (topic, ..): FoundPartition<'_>, broker: NodeId) -> bool {
+        !self.trusted.contains(broker.0) && !self.configs.allows_unclean(topic)
+    }
+
+    /// Whether the broker's replica, which is in no online directory, must stay offline.
+    fn applies(&self, found: FoundPartition<'_>, broker: NodeId) -> bool {
+        let is_protected = |id: &i32| {
+            self.rules.has_online_replica(found.2, *id)
+                && (!self.rules.image.is_blank(found, *id) || self.trusted.contains(*id))
+        };
+        found.2.leader() < 0
+            && found.2.replicas().iter().any(is_protected)
+            && self.concerns(found, broker)
+    }
+
+    /// For a broker that registers none of its previous directories: the changes that put its
+    /// replicas without a directory id into a previous one. They would count as online otherwise.
+    pub(in crate::controller) fn pin_replicas(
+        &self,
+        old: &'a Broker,
+        new: &[Uuid],
+    ) -> impl Iterator<Item = VersionedRecord> {
+        let is_replaced = !new.iter().any(|it| old.directories.contains(it));
+        let previous = old.directories.first().filter(|_| is_replaced);
+        previous.into_iter().flat_map(move |previous| {
+            let image = self.rules.image;
+            let led = image.partitions_with_leader(old.id);
+            image
+                .partitions_without_leader()
+                .chain(led)
+                .filter_map(move |found| {
+                    let has_no_id = matches!(
+                        found.2.directory_of(old.id.0),
+                        Some(DIR_MIGRATING | DIR_UNASSIGNED)
+                    );
+                    let is_wanted =
+                        has_no_id && found.2.replicas().len() > 1 && self.concerns(found, old.id);
+                    is_wanted.then(|| {
+                        self.change(found)
+                            .directory(old.id.0, *previous)
+                            .assignment_record()
+                    })?
+                })
+        })
+    }
+
+    fn change(&self, found: FoundPartition<'a>) -> Change<'a> {
+        Change::new(self.rules, found, self.configs.of_topic(found.0).min_isr)
+    }
+
+    fn comes_online(&self, partition: Partition<'_>, broker: &Broker, directory: Uuid) -> bool {
+        partition.replicas().contains(&broker.id.0)
+            && !self.rules.has_online_replica(partition, broker.id.0)
+            && broker.directories.contains(&directory)
+    }
+}
+
+type Key = (Uuid, PartitionId, NodeId);
+
+/// The reports of new directories that wait for the end of a hold, or for their election.
+#[derive(Debug, Default)]
+pub(in crate::controller) struct NewDisks {
+    reports: BTreeMap<Key, (BrokerEpoch, Uuid)>,
+    /// When a report of each broker was last refused.
+    pub(in crate::controller) refusals: BTreeMap<NodeId, Instant>,
+    /// When the next step begins, and with which report.
+    next: (Instant, Option<Key>),
+}
+
+impl NewDisks {
+    pub(in crate::controller) fn due(&self) -> Instant {
+        if self.reports.is_empty() {
+            Instant::NEVER
+        } else {
+            self.next.0
+        }
+    }
+
+    /// Notes the reported directory of a replica. Returns whether the report must be refused.
+    pub(super) fn holds(
+        &mut self,
+        hold: &Hold<'_>,
+        found: FoundPartition<'_>,
+        broker: &Broker,
+        directory: Uuid,
+    ) -> bool {
+        let key = (found.0.id(), found.1, broker.id);
+        let is_new = found.2.leader() < 0 && hold.comes_online(found.2, broker, directory);
+        // With `*`, the replica waits for the next unfencing or periodic election, as in Kafka.
+        if (is_new && hold.trusted.0 != Some("*")) || self.reports.contains_key(&key) {
+            self.reports.insert(key, (broker.epoch, directory));
+        }
+        is_new && hold.applies(found, broker.id)
+    }
+
+    pub(super) fn note_refusal(&mut self, view: &View<'_>, id: NodeId) {
+        self.refusals
+            .retain(|id, _| view.image.broker(*id).is_some());
+        if self.refusals.insert(id, view.now.instant).is_none() {
+            tracing::warn!(
+                "Broker {id} has a new log directory for partitions without a leader. These \
+                 replicas do not lead while another one has its data; see `kraftd status`"
+            );
+        }
+    }
+
+    /// Checks a slice of the reports. One whose hold has ended is written, and the next pass elects.
+    pub(in crate::controller) fn step(&mut self, view: &View<'_>) -> Vec<VersionedRecord> {
+        let (hold, now) = (Hold::new(view), view.now.instant);
+        let (mut records, mut done, mut changed) = (Vec::new(), Vec::new(), None);
+        let mut reports = match self.next.1 {
+            Some(from) => self.reports.range(from..),
+            None => self.reports.range(..),
+        };
+        for (&key, &(epoch, directory)) in reports.by_ref().take(view.settings.slice) {
+            let record = match find(view.image, key, epoch) {
+                // Each record starts from the state before this step.
+                _ if changed == Some((key.0, key.1)) => None,
+                Some((found, broker)) if hold.comes_online(found.2, broker, directory) => {
+                    let write = || {
+                        hold.change(found)
+                            .directory(broker.id.0, directory)
+                            .assignment_record()
+                    };
+                    (!hold.applies(found, broker.id)).then(write).flatten()
+                }
+                other => {
+                    done.push(key);
+                    let leaderless = other.map(|it| it.0).filter(|it| it.2.leader() < 0);
+                    leaderless
+                        .and_then(|it| hold.change(it).record())
+                        .filter(elects)
+                }
+            };
+            if let Some(record) = record {
+                records.push(record);
+                changed = Some((key.0, key.1));
+            }
+        }
+        let rest = reports.next().map(|it| *it.0);
+        let pause_ms = if records.is_empty() && done.is_empty() {
+            PERIOD_MS
+        } else {
+            0
+        };
+        self.next = (now.plus_ms(pause_ms), rest);
+        for key in done {
+            self.reports.remove(&key);
+        }
+        records
+    }
+}
+
+/// `None` if the partition or this incarnation of the broker no longer exists.
+fn find(
+    image: &Image,
+    (topic, index, id): Key,
+    epoch: BrokerEpoch,
+) -> Option<(FoundPartition<'_>, &Broker)> {
+    let (topic, broker) = (image.topic_by_id(topic)?, image.broker(id)?);
+    (broker.epoch == epoch).then_some(((topic, index, topic.partition(index)?), broker))
+}
+
+fn elects(change: &VersionedRecord) -> bool {
+    matches!(&change.record, Record::PartitionChange(it) if it.leader >= 0)
+}

@@ -1,0 +1,125 @@
+//! The hold on a replaced disk. `protocol-tests/twins` compares its outcomes with Java's.
+
+use kafka_protocol::messages::{
+    AssignReplicasToDirsRequest, assign_replicas_to_dirs_request as requested,
+};
+
+use crate::controller::partitions::stop::UNCLEAN;
+use crate::controller::tests::{World, dir, partition, reply};
+use crate::controller::{Request, periodic};
+use crate::keys::{BROKER, TRUSTED_DISKS};
+use crate::types::{ErrorCode, Uuid};
+
+const TOPIC: Uuid = Uuid::from_u128(0x70);
+const HELD: ErrorCode = ErrorCode::LeaderNotAvailable;
+
+impl World {
+    fn start_on(&mut self, id: i32, directory: Uuid) {
+        let request = self.registration(id, self.next_offset() as u128 + 100, -1);
+        let request = Request::BrokerRegistration(request.with_log_dirs(vec![directory]));
+        self.steps_of(4, request).1.unwrap();
+        self.change(id, |it| it.fenced = -1);
+    }
+
+    /// Reports the first `count` replicas in the new directory of the broker.
+    fn report_disk(&mut self, id: i32, count: i32) -> Result<Vec<i16>, ErrorCode> {
+        let partitions =
+            (0..count).map(|it| requested::PartitionData::default().with_partition_index(it));
+        let topic = requested::TopicData::default().with_topic_id(TOPIC);
+        let directory = requested::DirectoryData::default()
+            .with_id(dir(10 + id))
+            .with_topics(vec![topic.with_partitions(partitions.collect())]);
+        let request = AssignReplicasToDirsRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(self.epoch(id))
+            .with_directories(vec![directory]);
+        let decision = self.take(0, Request::AssignReplicasToDirs(request));
+        let reply = reply!(decision.map_err(|it| it.code)?.reply, AssignReplicasToDirs);
+        let results = reply.directories[0].topics[0].partitions.iter();
+        Ok(results.map(|it| it.error_code).collect())
+    }
+
+    fn work_for_a_moment(&mut self) {
+        for _ in 0..200 {
+            self.now_ms += 1;
+            self.rule(periodic::run)
+                .iter()
+                .for_each(|it| self.replay(it));
+        }
+    }
+}
+
+/// Broker 1 was the last in sync of three partitions, and runs on a new disk. Broker 2 leads a
+/// fourth partition.
+fn replaced(has_directory_ids: bool) -> World {
+    let mut world = World::at_level(21);
+    world.settings.slice = 2;
+    world.broker(1, &[dir(1)]);
+    world.broker(2, &[dir(2)]);
+    let mut all = vec![partition(&[1, 2], &[1], -1); 3];
+    all.push(partition(&[1, 2], &[2], 2));
+    all.iter_mut()
+        .filter(|_| !has_directory_ids)
+        .for_each(|it| it.directories.clear());
+    world.topic("t", TOPIC, all);
+    world.start_on(1, dir(11));
+    world
+}
+
+#[test]
+fn whole_request_fails_only_if_all_replicas_are_held() {
+    for mut world in [true, false].map(replaced) {
+        assert_eq!(world.report_disk(1, 4), Ok(vec![5, 5, 5, 0]));
+        assert_eq!(world.report_disk(1, 3), Err(HELD));
+        world.work_for_a_moment();
+        assert_eq!(world.led_by(-1), 3);
+    }
+}
+
+#[test]
+fn each_end_of_a_hold_elects_without_another_report() {
+    let ends: [fn(&mut World); 4] = [
+        |it| it.config(BROKER, "", TRUSTED_DISKS, "1"),
+        |it| it.config(BROKER, "", TRUSTED_DISKS, "*"),
+        |it| it.config(2, "t", UNCLEAN, "true"),
+        |it| it.start_on(2, dir(12)),
+    ];
+    for end in ends {
+        for mut world in [true, false].map(replaced) {
+            assert_eq!(world.report_disk(1, 3), Err(HELD));
+            world.work_for_a_moment();
+            end(&mut world);
+            world.work_for_a_moment();
+            assert_eq!(world.led_by(1), 3);
+        }
+    }
+}
+
+#[test]
+fn blank_replica_is_not_protected_after_a_failover() {
+    let mut world = replaced(true);
+    world.start_on(2, dir(12));
+    assert_eq!(world.report_disk(2, 3), Ok(vec![0; 3]));
+    world.reset_soft();
+    world.work_for_a_moment();
+    assert_eq!(world.report_disk(1, 3), Ok(vec![0; 3]));
+    world.work_for_a_moment();
+    assert_eq!(world.led_by(1), 3);
+    assert!(
+        !world
+            .image
+            .partitions()
+            .any(|it| world.image.is_blank(it, 2))
+    );
+}
+
+#[test]
+fn report_of_an_earlier_process_is_never_written() {
+    let mut world = replaced(false);
+    assert_eq!(world.report_disk(1, 3), Err(HELD));
+    world.start_on(1, dir(1));
+    world.config(BROKER, "", TRUSTED_DISKS, "1");
+    world.work_for_a_moment();
+    let mut held = world.image.partitions().take(3);
+    assert!(held.all(|it| it.2.directory_of(1) == Some(dir(1))));
+}
