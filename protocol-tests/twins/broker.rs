@@ -1,0 +1,211 @@
+//! A model broker with one disk. It knows the newest metadata, and acts once in each heartbeat
+//! interval. The simulation's brokers have delays; this one is cheap enough for millions of scenes.
+
+use std::collections::VecDeque;
+
+use kafka_protocol::messages::{
+    self as km, assign_replicas_to_dirs_request as assigned,
+    broker_registration_request as registered,
+};
+use kraftd::controller::brokers::crashes::Sign;
+use kraftd::controller::{Reply, Request};
+use kraftd::records::rpc::BrokerHeartbeatRequest;
+use kraftd::types::{NodeId, PortState, Uuid};
+
+use crate::controller::Controller;
+use crate::scene::Action;
+
+pub(crate) const TOPIC: Uuid = Uuid::from_u128(0x70);
+/// After an error for the whole request, a Java broker repeats its assignments within 10 s.
+const BACKOFF_TICKS: u32 = 5;
+
+/// A bit for each message.
+pub(crate) type Messages = u32;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Process {
+    /// It is not registered yet.
+    #[default]
+    Starting,
+    Running,
+    Stopping,
+    Down,
+    Silent,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Broker {
+    pub id: i32,
+    pub process: Process,
+    pub epoch: i64,
+    /// For each partition.
+    pub logs: [Messages; 3],
+    pub flushed: [Messages; 3],
+    /// The operator waits for the end of a clean stop before the next action.
+    pub planned: VecDeque<Action>,
+    /// The controller has refused so many single assignments; a Java broker logs each.
+    pub logged_lines: usize,
+    /// The partitions whose directory the controller has yet to accept.
+    pub unassigned: Vec<i32>,
+    backoff: u32,
+    has_stopped_cleanly: bool,
+    lives: u64,
+    disks: u64,
+}
+
+impl Broker {
+    pub(crate) fn new(id: i32) -> Self {
+        Self {
+            id,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) const fn directory(&self) -> Uuid {
+        Uuid::from_u64_pair(self.id as u64, self.disks)
+    }
+
+    pub(crate) const fn serves(&self) -> bool {
+        matches!(self.process, Process::Running | Process::Stopping)
+    }
+
+    pub(crate) const fn port(&self) -> PortState {
+        match self.process {
+            Process::Starting | Process::Down => PortState::Refuses,
+            _ => PortState::Accepts,
+        }
+    }
+
+    pub(crate) fn follow_plan(&mut self, controller: &mut Controller<'_>) {
+        while self.process != Process::Stopping
+            && let Some(action) = self.planned.pop_front()
+        {
+            if action == Action::Crash && self.serves() {
+                controller.observe(Sign::Disconnected(NodeId(self.id)));
+            }
+            self.process = match action {
+                Action::Stop if self.serves() => Process::Stopping,
+                Action::Stop | Action::Crash => Process::Down,
+                Action::Silence => Process::Silent,
+                _ if self.process == Process::Down => self.start(action),
+                _ => self.process,
+            };
+            if self.process == Process::Stopping {
+                self.heartbeat(controller);
+            }
+        }
+    }
+
+    fn start(&mut self, how: Action) -> Process {
+        self.lives += 1;
+        match how {
+            Action::StartWithoutTail => (0..3).for_each(|at| self.logs[at] &= self.flushed[at]),
+            Action::StartOnEmptyDisk => {
+                (self.logs, self.has_stopped_cleanly) = Default::default();
+                self.disks += 1;
+            }
+            Action::StartOnCopiedDisk => self.disks += 1,
+            _ => {}
+        }
+        self.flushed = self.logs;
+        Process::Starting
+    }
+
+    /// As in Java, the first report of the directories precedes the unfencing.
+    pub(crate) fn tick(&mut self, controller: &mut Controller<'_>) {
+        if self.process == Process::Starting {
+            self.register(controller);
+        }
+        if self.serves() {
+            self.assign(controller);
+            self.heartbeat(controller);
+        }
+    }
+
+    fn register(&mut self, controller: &mut Controller<'_>) {
+        let features = controller.image.features().iter().map(|(name, level)| {
+            registered::Feature::default()
+                .with_name(name.to_owned().into())
+                .with_max_supported_version(level)
+        });
+        let listener = registered::Listener::default()
+            .with_name("PLAINTEXT".into())
+            .with_host("broker".into())
+            .with_port(9_092);
+        let request = km::BrokerRegistrationRequest::default()
+            .with_broker_id(self.id.into())
+            .with_incarnation_id(Uuid::from_u64_pair(self.id as u64, self.lives))
+            .with_listeners(vec![listener])
+            .with_features(features.collect())
+            .with_log_dirs(vec![self.directory()])
+            .with_previous_broker_epoch(if self.has_stopped_cleanly {
+                self.epoch
+            } else {
+                -1
+            });
+        let Ok(Reply::BrokerRegistration(reply)) =
+            controller.call(4, Request::BrokerRegistration(request))
+        else {
+            return;
+        };
+        (self.process, self.epoch) = (Process::Running, reply.broker_epoch);
+        (self.has_stopped_cleanly, self.backoff) = (false, 0);
+        let partitions = controller.image.partitions();
+        let moved = partitions.filter(|it| {
+            it.2.directory_of(self.id)
+                .is_some_and(|it| it != self.directory())
+        });
+        self.unassigned = moved.map(|it| it.1.0).collect();
+    }
+
+    fn assign(&mut self, controller: &mut Controller<'_>) {
+        self.backoff = self.backoff.saturating_sub(1);
+        if self.unassigned.is_empty() || self.backoff > 0 {
+            return;
+        }
+        let partition =
+            |index: &i32| assigned::PartitionData::default().with_partition_index(*index);
+        let topic = assigned::TopicData::default()
+            .with_topic_id(TOPIC)
+            .with_partitions(self.unassigned.iter().map(partition).collect());
+        let directory = assigned::DirectoryData::default().with_id(self.directory());
+        let request = km::AssignReplicasToDirsRequest::default()
+            .with_broker_id(self.id.into())
+            .with_broker_epoch(self.epoch)
+            .with_directories(vec![directory.with_topics(vec![topic])]);
+        let Ok(Reply::AssignReplicasToDirs(reply)) =
+            controller.call(0, Request::AssignReplicasToDirs(request))
+        else {
+            self.backoff = BACKOFF_TICKS;
+            return;
+        };
+        let results = reply.directories[0].topics[0].partitions.iter();
+        let refused = Vec::from_iter(
+            results
+                .filter(|it| it.error_code != 0)
+                .map(|it| it.partition_index),
+        );
+        // Without any progress, the broker repeats the same lines ten times a second.
+        if refused == self.unassigned {
+            self.logged_lines += refused.len();
+        }
+        self.unassigned = refused;
+    }
+
+    fn heartbeat(&mut self, controller: &mut Controller<'_>) {
+        let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
+            broker_id: self.id,
+            broker_epoch: self.epoch,
+            current_metadata_offset: controller.end - 1,
+            want_shut_down: self.process == Process::Stopping,
+            ..BrokerHeartbeatRequest::default()
+        });
+        match controller.call(2, request) {
+            Ok(Reply::BrokerHeartbeat(reply)) if reply.should_shut_down => {
+                (self.process, self.has_stopped_cleanly) = (Process::Down, true);
+                self.flushed = self.logs;
+            }
+            reply => drop(reply.expect("a registered broker")),
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The real rules of the active controller, with a log that commits at once.
+
+use std::net::Ipv4Addr;
+
+use kraftd::controller::brokers::crashes::Sign;
+use kraftd::controller::brokers::signs;
+use kraftd::controller::{
+    self, Context, Reply, Request, Settings, SoftState, View, periodic, works,
+};
+use kraftd::image::Image;
+use kraftd::keys::{CRASH_DETECTION, TRUSTED_DISKS};
+use kraftd::records::{Record, VersionedRecord};
+use kraftd::types::{ApiError, Instant, Now, Offset, PortState, Ticket, Timestamp};
+
+/// With these lines, `make diff-java` shows that kraftd decides as Java's controller does.
+pub(crate) const AS_JAVA: [(&str, &str); 2] = [(CRASH_DETECTION, "false"), (TRUSTED_DISKS, "*")];
+
+pub(crate) fn settings(lines: &[(&str, &str)]) -> Settings {
+    let lines = lines
+        .iter()
+        .chain(&[("metadata.max.idle.interval.ms", "0")]);
+    Settings::read(lines.map(|it| (it.0.into(), it.1.into())).collect())
+}
+
+pub(crate) struct Controller<'a> {
+    pub image: Image,
+    pub end: i64,
+    pub soft: SoftState,
+    pub settings: &'a Settings,
+    now: Now,
+}
+
+impl<'a> Controller<'a> {
+    pub(crate) fn new(settings: &'a Settings, image: Image, end: i64) -> Self {
+        let now = Now::default();
+        let soft = SoftState::new(settings, &image, now, 1);
+        Self {
+            image,
+            end,
+            soft,
+            settings,
+            now,
+        }
+    }
+
+    /// The standby controller knows the ports, and nothing else.
+    pub(crate) fn fail_over(&mut self) {
+        let ports = std::mem::take(&mut self.soft.crashes.ports);
+        self.soft = SoftState::new(self.settings, &self.image, self.now, 1);
+        self.soft.crashes.take_over(ports, self.now.instant);
+    }
+
+    fn rule<T>(&mut self, rule: impl FnOnce(&View<'_>, &mut SoftState) -> T) -> T {
+        let view = View {
+            image: &self.image,
+            committed: &self.image,
+            settings: self.settings,
+            now: self.now,
+            next_offset: Offset(self.end),
+            kraft_version: 0,
+            voters: &[],
+        };
+        rule(&view, &mut self.soft)
+    }
+
+    pub(crate) fn append(&mut self, record: &Record) {
+        let replayed = self.image.replay(record, Offset(self.end));
+        replayed.expect("a valid record");
+        self.end += 1;
+    }
+
+    fn append_all(&mut self, records: &[VersionedRecord]) {
+        records.iter().for_each(|it| self.append(&it.record));
+    }
+
+    pub(crate) fn call(&mut self, version: i16, request: Request) -> Result<Reply, ApiError> {
+        let context = Context::default();
+        let decision =
+            self.rule(|view, soft| controller::decide(view, soft, version, &context, request))?;
+        self.append_all(&decision.records);
+        let Some(work) = decision.unfinished else {
+            return Ok(decision.reply);
+        };
+        self.soft.works.add(Ticket(1), work);
+        loop {
+            let step = self.rule(works::step).expect("no other work is left");
+            self.append_all(&step.records);
+            if let Some(answer) = step.answer {
+                return answer;
+            }
+        }
+    }
+
+    pub(crate) fn observe(&mut self, sign: Sign) {
+        let records = self.rule(|view, soft| signs::observe(view, soft, sign));
+        self.append_all(&records);
+    }
+
+    /// Lets time pass, and answers each knock with the state of that broker's port.
+    pub(crate) fn wait(&mut self, ms: u64, port: impl Fn(i32) -> PortState) {
+        let end = self.now.instant.plus_ms(ms);
+        loop {
+            while let Some(mut knock) = self.soft.crashes.ports.knocks.pop() {
+                let state = port(knock.broker.0);
+                knock.address = Some(Ipv4Addr::LOCALHOST.into());
+                self.observe(Sign::Knocked(knock, state));
+            }
+            let due = periodic::next_due(&self.soft);
+            let instant: Instant = due.clamp(self.now.instant, end);
+            let wall = Timestamp(instant.0.cast_signed());
+            self.now = Now { instant, wall };
+            if due > end {
+                return;
+            }
+            let records = self.rule(periodic::run);
+            self.append_all(&records);
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Compares the outcomes of a scene, and finds the listed exception for a worse one.
+
+use kraftd::controller::Settings;
+
+use crate::controller::{AS_JAVA, settings};
+use crate::play::{Fate, Stage};
+use crate::scene::{Action, Step};
+
+/// An outage that is longer by more heartbeat intervals is noticeable.
+const TOLERATED_TICKS: usize = 1;
+
+/// The worst comes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Harm {
+    FloodedLog,
+    LaterLeader,
+    StoppedBroker,
+    NoLeader,
+    LostMessages,
+}
+
+/// A row of the table of exceptions in `docs/differences.md`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Exception {
+    HeldDisk,
+    EarlierFencing,
+}
+
+impl Exception {
+    pub(crate) const ALL: [Self; 2] = [Self::HeldDisk, Self::EarlierFencing];
+
+    pub(crate) const fn row(self) -> &'static str {
+        match self {
+            Self::HeldDisk => "| a replica that could lead returns on a new disk",
+            Self::EarlierFencing => "| a second failure follows a crash",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Verdict {
+    Equal,
+    /// Java does this harm, and kraftd none.
+    Better(Harm),
+    Excepted(Harm, Exception),
+    Worse(Harm),
+}
+
+impl Fate {
+    /// The messages that both have acknowledged, and that only `other` has kept.
+    const fn lost(&self, other: &Self) -> u32 {
+        self.acknowledged & other.acknowledged & other.kept & !self.kept
+    }
+
+    fn harm(&self, other: &Self) -> Option<Harm> {
+        if self.lost(other) != 0 {
+            Some(Harm::LostMessages)
+        } else if other.has_leader && !self.has_leader {
+            Some(Harm::NoLeader)
+        } else {
+            (other.has_leader && self.outage > other.outage + TOLERATED_TICKS)
+                .then_some(Harm::LaterLeader)
+        }
+    }
+
+    /// A hold costs a message only if the held copy had it, and a later step destroyed that copy.
+    fn is_due_to_hold(&self, java: &Self) -> bool {
+        !self.is_held_in_vain && self.held.is_some_and(|held| self.lost(java) & !held == 0)
+    }
+}
+
+pub(crate) struct Judge {
+    pub kraftd: Settings,
+    pub java: Settings,
+}
+
+impl Judge {
+    pub(crate) fn new() -> Self {
+        Self {
+            kraftd: settings(&[]),
+            java: settings(&AS_JAVA),
+        }
+    }
+
+    /// A scene is worse if one partition is worse in one respect.
+    pub(crate) fn verdict(&self, stage: &Stage, steps: &[Step]) -> Verdict {
+        let (ours, java) = (
+            stage.play(&self.kraftd, steps),
+            stage.play(&self.java, steps),
+        );
+        let pairs = ours.partitions.iter().zip(&java.partitions).enumerate();
+        let of_partitions = pairs.map(|(at, (ours, java))| match ours.harm(java) {
+            None => java.harm(ours).map_or(Verdict::Equal, Verdict::Better),
+            Some(harm) if ours.is_due_to_hold(java) => Verdict::Excepted(harm, Exception::HeldDisk),
+            Some(harm) if self.is_due_to_timing(stage, steps, at, ours, java) => {
+                Verdict::Excepted(harm, Exception::EarlierFencing)
+            }
+            Some(harm) => Verdict::Worse(harm),
+        });
+        let of_brokers = [
+            (ours.running_brokers < java.running_brokers).then_some(Harm::StoppedBroker),
+            (ours.logged_lines > java.logged_lines).then_some(Harm::FloodedLog),
+        ];
+        let of_brokers = of_brokers.into_iter().flatten().map(Verdict::Worse);
+        of_partitions
+            .chain(of_brokers)
+            .fold(Verdict::Equal, Verdict::max)
+    }
+
+    /// Whether Java does no better once it has the time to fence: in the same scene, but with a
+    /// session between some of the crashes and their next steps.
+    fn is_due_to_timing(
+        &self,
+        stage: &Stage,
+        steps: &[Step],
+        at: usize,
+        ours: &Fate,
+        java: &Fate,
+    ) -> bool {
+        let is_hasty = |at: &usize| steps[at - 1].action == Action::Crash && !steps[*at].is_late;
+        let hasty = Vec::from_iter((1..steps.len()).filter(is_hasty));
+        (1..1 << hasty.len()).any(|chosen| {
+            let mut steps = steps.to_vec();
+            for (bit, at) in hasty.iter().enumerate() {
+                steps[*at].is_late = chosen >> bit & 1 == 1;
+            }
+            let slower = stage.play(&self.java, &steps).partitions[at];
+            let loses_the_same = ours.lost(java) & slower.kept == 0;
+            (loses_the_same && ours.harm(&slower).is_none()) || ours.is_due_to_hold(&slower)
+        })
+    }
+}

@@ -1,0 +1,278 @@
+//! Plays one scene under one controller: replication, writes, and what the users got.
+
+use kafka_protocol::messages::{self as km, alter_partition_request as altered};
+use kraftd::controller::{Request, Settings};
+use kraftd::image::{Image, Partition, configs};
+use kraftd::records::{ConfigRecord, FeatureLevelRecord, PartitionRecord, Record, TopicRecord};
+use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
+use kraftd::types::{NodeId, Uuid};
+
+use crate::broker::{Broker, Messages, Process, TOPIC};
+use crate::controller::Controller;
+use crate::scene::{Action, Step, Variant};
+
+/// So many heartbeat intervals are longer than a session.
+const SESSION_TICKS: usize = 6;
+/// The first message is flushed everywhere, the second nowhere.
+const FIRST_MESSAGES: (Messages, Messages) = (0b01, 0b11);
+
+/// What has become of a partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Fate {
+    pub acknowledged: Messages,
+    /// Those of the leader; without a leader, those on any disk.
+    pub kept: Messages,
+    pub has_leader: bool,
+    /// The heartbeat intervals without a leader that runs.
+    pub outage: usize,
+    /// The messages of the replicas that were held for a reason, if there were such replicas.
+    pub held: Option<Messages>,
+    /// A replica was held, although no other one had kept its disk or the topic allows unclean
+    /// elections.
+    pub is_held_in_vain: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Outcome {
+    pub partitions: [Fate; 3],
+    pub running_brokers: usize,
+    pub logged_lines: usize,
+}
+
+/// The cluster before the first step.
+pub(crate) struct Stage {
+    pub variant: Variant,
+    image: Image,
+    end: i64,
+    brokers: [Broker; 3],
+}
+
+impl Stage {
+    pub(crate) fn new(variant: Variant, settings: &Settings) -> Self {
+        let mut controller = Controller::new(settings, Image::empty(), 0);
+        for (name, feature_level) in [
+            (METADATA_VERSION, 33),
+            (ELR_VERSION, variant.has_elr.into()),
+        ] {
+            let name = name.into();
+            controller.append(&Record::FeatureLevel(FeatureLevelRecord {
+                name,
+                feature_level,
+                ..Default::default()
+            }));
+        }
+        let mut brokers = [1, 2, 3].map(Broker::new);
+        brokers.iter_mut().for_each(|it| it.tick(&mut controller));
+        controller.append(&Record::Topic(TopicRecord {
+            name: "t".into(),
+            topic_id: TOPIC,
+            ..Default::default()
+        }));
+        for (key, value) in [
+            ("min.insync.replicas", variant.min_isr.to_string()),
+            (
+                "unclean.leader.election.enable",
+                variant.allows_unclean.to_string(),
+            ),
+        ] {
+            controller.append(&Record::Config(ConfigRecord {
+                resource_type: configs::TOPIC,
+                resource_name: "t".into(),
+                name: key.into(),
+                value: Some(value),
+                ..Default::default()
+            }));
+        }
+        for index in 0..variant.replicas {
+            let replicas =
+                Vec::from_iter((0..variant.replicas).map(|at| (index + at) % variant.replicas + 1));
+            let known = replicas.iter().filter(|_| variant.has_directory_ids);
+            controller.append(&Record::Partition(PartitionRecord {
+                topic_id: TOPIC,
+                partition_id: index,
+                directories: known
+                    .map(|id| brokers[*id as usize - 1].directory())
+                    .collect(),
+                leader: replicas[0],
+                isr: replicas.clone(),
+                replicas,
+                leader_epoch: 0,
+                partition_epoch: 0,
+                ..Default::default()
+            }));
+            let broker = &mut brokers[index as usize];
+            (broker.flushed, broker.logs) = ([FIRST_MESSAGES.0; 3], [FIRST_MESSAGES.1; 3]);
+        }
+        Self {
+            variant,
+            image: controller.image,
+            end: controller.end,
+            brokers,
+        }
+    }
+
+    /// A producer writes one message to each partition after each step. In the end, each broker
+    /// that is down starts.
+    pub(crate) fn play(&self, settings: &Settings, steps: &[Step]) -> Outcome {
+        let mut play = Play {
+            variant: self.variant,
+            controller: Controller::new(settings, self.image.clone(), self.end),
+            brokers: self.brokers.clone(),
+            fates: Default::default(),
+            disks: Default::default(),
+        };
+        play.tick();
+        play.write(FIRST_MESSAGES.1);
+        for (at, step) in steps.iter().enumerate() {
+            match step.action {
+                Action::Failover => play.fail_over(),
+                action => play.brokers[step.broker as usize - 1]
+                    .planned
+                    .push_back(action),
+            }
+            let is_long = steps.get(at + 1).is_none_or(|it| it.is_late);
+            (0..if is_long { SESSION_TICKS } else { 1 }).for_each(|_| play.tick());
+            play.write(4 << at);
+        }
+        for broker in &mut play.brokers {
+            broker.planned.push_back(Action::Start);
+        }
+        for _ in 0..3 * SESSION_TICKS {
+            if play.tick_changes_nothing() {
+                break;
+            }
+        }
+        Outcome {
+            partitions: play.fates,
+            running_brokers: play.brokers.iter().filter(|it| it.serves()).count(),
+            logged_lines: play.brokers.iter().map(|it| it.logged_lines).sum(),
+        }
+    }
+}
+
+struct Play<'a> {
+    variant: Variant,
+    controller: Controller<'a>,
+    brokers: [Broker; 3],
+    fates: [Fate; 3],
+    /// For each partition, the registered disks when it last had a leader.
+    disks: [[Uuid; 3]; 3],
+}
+
+impl Play<'_> {
+    fn broker(&self, id: i32) -> &Broker {
+        &self.brokers[id as usize - 1]
+    }
+
+    fn leader(&self, partition: Partition<'_>) -> Option<&Broker> {
+        self.brokers
+            .iter()
+            .find(|it| it.id == partition.leader() && it.serves())
+    }
+
+    fn fail_over(&mut self) {
+        self.controller.fail_over();
+        for broker in self.brokers.iter().filter(|it| it.serves()) {
+            self.controller.soft.crashes.fetched(NodeId(broker.id));
+        }
+    }
+
+    /// One heartbeat interval: the operator acts at its start, the brokers in its middle.
+    fn tick(&mut self) {
+        for act in [Broker::follow_plan, Broker::tick] {
+            self.brokers
+                .iter_mut()
+                .for_each(|it| act(it, &mut self.controller));
+            let half_ms = self.controller.settings.heartbeat_interval_ms / 2;
+            self.controller
+                .wait(half_ms, |id| self.brokers[id as usize - 1].port());
+        }
+        let image = self.controller.image.clone();
+        for (_, index, partition) in image.partitions() {
+            self.replicate(index.0, partition);
+            self.note(index.0, partition);
+        }
+    }
+
+    fn tick_changes_nothing(&mut self) -> bool {
+        let end = self.controller.end;
+        self.tick();
+        let rests = |it: &Broker| matches!(it.process, Process::Running | Process::Silent);
+        end == self.controller.end && self.brokers.iter().all(rests)
+    }
+
+    /// The followers take the leader's log, and the leader adds them to the ISR.
+    fn replicate(&mut self, index: i32, partition: Partition<'_>) {
+        let Some(leader) = self.leader(partition) else {
+            return;
+        };
+        let (log, epoch) = (leader.logs[index as usize], leader.epoch);
+        let mut isr = partition.isr().to_vec();
+        for id in partition.replicas() {
+            let follower = &mut self.brokers[*id as usize - 1];
+            if follower.process == Process::Running && !partition.recovering() {
+                follower.logs[index as usize] = log;
+                isr.extend((!partition.isr().contains(id)).then_some(id));
+            }
+        }
+        if isr == partition.isr() && !partition.recovering() {
+            return;
+        }
+        let change = altered::PartitionData::default()
+            .with_partition_index(index)
+            .with_leader_epoch(partition.leader_epoch())
+            .with_partition_epoch(partition.partition_epoch())
+            .with_new_isr(isr.into_iter().map(Into::into).collect());
+        let topic = altered::TopicData::default().with_topic_id(TOPIC);
+        let request = km::AlterPartitionRequest::default()
+            .with_broker_id(partition.leader().into())
+            .with_broker_epoch(epoch)
+            .with_topics(vec![topic.with_partitions(vec![change])]);
+        let reply = self.controller.call(2, Request::AlterPartition(request));
+        reply.expect("a registered broker");
+    }
+
+    fn note(&mut self, index: i32, partition: Partition<'_>) {
+        let (at, image) = (index as usize, &self.controller.image);
+        let disks =
+            [1, 2, 3].map(|id| image.broker(NodeId(id)).expect("registered").directories[0]);
+        let (mut fate, leader) = (self.fates[at], self.leader(partition));
+        let replicas = || partition.replicas().iter().map(|id| self.broker(*id));
+        fate.has_leader = leader.is_some();
+        fate.outage += usize::from(leader.is_none());
+        fate.kept = leader.map_or_else(
+            || replicas().fold(0, |all, it| all | it.logs[at]),
+            |it| it.logs[at],
+        );
+        if partition.leader() >= 0 {
+            self.disks[at] = disks;
+        } else {
+            let has_kept =
+                |it: &Broker| self.disks[at][it.id as usize - 1] == disks[it.id as usize - 1];
+            let has_reason = !self.variant.allows_unclean && replicas().any(has_kept);
+            let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
+            for it in replicas().filter(|it| it.serves() && it.unassigned.contains(&index)) {
+                let is_candidate = candidates.iter().any(|ids| ids.contains(&it.id));
+                if is_candidate && partition.directory_of(it.id) != Some(it.directory()) {
+                    fate.is_held_in_vain |= !has_reason;
+                    fate.held = Some(fate.held.unwrap_or(0) | it.logs[at]);
+                }
+            }
+        }
+        self.fates[at] = fate;
+    }
+
+    /// With `acks=all`.
+    fn write(&mut self, messages: Messages) {
+        for (_, index, partition) in self.controller.image.partitions() {
+            let (at, isr) = (index.0 as usize, partition.isr());
+            let have_it =
+                isr.len() >= self.variant.min_isr && isr.iter().all(|id| self.broker(*id).serves());
+            if have_it && self.leader(partition).is_some() {
+                isr.iter()
+                    .for_each(|id| self.brokers[*id as usize - 1].logs[at] |= messages);
+                self.fates[at].acknowledged |= messages;
+            }
+        }
+    }
+}
