@@ -9,6 +9,7 @@
 mod allowed;
 mod bindings;
 mod generate;
+mod new_disks;
 mod placement;
 mod requests;
 mod run;
@@ -84,6 +85,19 @@ fn random_requests_have_the_same_results_as_in_java() {
         let unused = allowed.unused();
         assert!(unused.is_empty(), "no longer met: {unused:#?}");
         assert_eq!(requested, served, "requested and served APIs");
+    }
+}
+
+/// Only with a chosen seed, as in `make diff-java`.
+#[test]
+fn random_requests_with_default_settings_differ_only_from_a_listed_exception_on() {
+    if let Some((seed, count)) = number("DIFF_SEED").zip(number("DIFF_COUNT")) {
+        let outcome = Run::with_defaults(seed).go(count as usize, &mut Allowed::random());
+        println!(
+            "seed {seed} with the defaults: {} of {count} requests",
+            outcome.steps
+        );
+        assert!(outcome.reports.is_empty(), "{}", outcome.reports.join("\n"));
     }
 }
 

@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 use super::allowed::{Allowed, Difference};
 use super::bindings::Bindings;
 use super::generate::{Generator, has_random_placement};
-use super::placement;
 use super::requests::Request;
 use super::side::{Logged, Side};
 use super::step::Step;
+use super::{new_disks, placement};
 use crate::harness::{Kind, now, until};
 
 /// A run continues after differences, up to this number.
@@ -57,7 +57,7 @@ const SETTINGS: [&str; 9] = [
     "metadata.log.max.record.bytes.between.snapshots=1073741824",
 ];
 
-/// Set for all brokers: after a refusal for a replaced disk, all later states would differ.
+/// Set for all brokers, except in a run with the defaults: after a refusal for a replaced disk, all later states would differ.
 const OWN_KEY: &str = "kraftd.trusted.disk.brokers";
 
 /// With an authorizer, in every second run; unauthenticated clients are super users.
@@ -121,6 +121,8 @@ pub(crate) struct Run {
     started: Instant,
     records: usize,
     registrations: (usize, usize),
+    has_defaults: bool,
+    has_met_exception: bool,
 }
 
 impl Run {
@@ -130,6 +132,15 @@ impl Run {
     }
 
     pub(crate) fn with_session_timeout(seed: u64, timeout: Duration) -> Self {
+        Self::new(seed, timeout, false)
+    }
+
+    /// kraftd's own rules stay on. The run ends at the first listed exception.
+    pub(crate) fn with_defaults(seed: u64) -> Self {
+        Self::new(seed, ENDLESS, true)
+    }
+
+    fn new(seed: u64, timeout: Duration, has_defaults: bool) -> Self {
         let mut lines = SETTINGS.map(str::to_owned).to_vec();
         lines.push(format!("broker.session.timeout.ms={}", timeout.as_millis()));
         if seed.is_multiple_of(2) {
@@ -139,7 +150,7 @@ impl Run {
             Some(level) => vec!["--release-version", *level],
             None => Vec::new(),
         };
-        lines.push(format!("{OWN_KEY}=*"));
+        lines.extend((!has_defaults).then(|| format!("{OWN_KEY}=*")));
         let java = Side::start(Kind::Java("4.4.0"), &lines, &format);
         let kraftd = Side::start(Kind::under_test(), &lines, &format);
         let mut bindings = Bindings::default();
@@ -157,6 +168,8 @@ impl Run {
             started: now(),
             records: 0,
             registrations: (0, 0),
+            has_defaults,
+            has_met_exception: false,
         };
         run.settle();
         run
@@ -316,7 +329,7 @@ impl Run {
         let mut reports = Vec::new();
         let mut steps = 0;
         let trace = std::env::var_os("DIFF_TRACE").is_some();
-        while steps < count && reports.len() < DIFFERENCES_MAX {
+        while steps < count && reports.len() < DIFFERENCES_MAX && !self.has_met_exception {
             let step = self.generator.next();
             requested.insert(step.request.key());
             if trace {
@@ -378,11 +391,14 @@ impl Run {
                 mismatches.push(format!("{name} controller has resigned{}", side.fault()));
             }
         }
+        let (image, differs) = (&self.generator.image, !mismatches.is_empty());
+        self.has_met_exception =
+            self.has_defaults && new_disks::is_exception(image, step, &theirs, differs);
         self.generator.after(step, &java, &theirs);
         if theirs.iter().any(changes_acls) {
             self.settle_acls();
         }
-        if mismatches.is_empty() {
+        if !differs || self.has_met_exception {
             return None;
         }
         let difference = Difference {

@@ -64,6 +64,11 @@ impl Machine {
         self.set(LOOKUP_MS, ms);
     }
 
+    /// No name resolves until the machine heals.
+    pub(crate) fn forget_names(&self) {
+        self.set(LOOKUP_MS, -1);
+    }
+
     /// The wall clock is that far ahead of the true time.
     pub(crate) fn step_clock(&self, seconds: i64) {
         self.set(CLOCK_SECONDS, seconds);

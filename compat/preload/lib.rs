@@ -17,6 +17,7 @@ use std::{env, mem, ptr, thread};
 struct Controls {
     /// How long each sync takes; below 0, it does not return.
     sync_ms: AtomicI64,
+    /// Below 0, no name resolves.
     lookup_ms: AtomicI64,
     /// Added to the wall clock.
     clock_seconds: AtomicI64,
@@ -37,6 +38,8 @@ const NEXT_LIBRARY: *mut c_void = ptr::without_provenance_mut(usize::MAX);
 const WALL_CLOCKS: [c_int; 2] = [0, 5];
 /// `PROT_READ | PROT_WRITE`
 const READ_WRITE: c_int = 3;
+/// `EAI_NONAME`
+const UNKNOWN_NAME: c_int = -2;
 /// `MAP_SHARED`
 const SHARED: c_int = 1;
 
@@ -141,7 +144,10 @@ pub unsafe extern "C" fn getaddrinfo(
 ) -> c_int {
     type Function =
         unsafe extern "C" fn(*const c_char, *const c_char, *const c_void, *mut c_void) -> c_int;
-    pause(controls().lookup_ms.load(Relaxed));
+    match controls().lookup_ms.load(Relaxed) {
+        ..0 => return UNKNOWN_NAME,
+        ms => pause(ms),
+    }
     // SAFETY: the type and the arguments are those of this function.
     unsafe { original::<Function>(c"getaddrinfo")(host, service, hints, found) }
 }

@@ -29,7 +29,7 @@ pub(super) struct Row {
 }
 
 impl Row {
-    fn parse(line: &str) -> Self {
+    pub(super) fn parse(line: &str) -> Self {
         let words: Vec<&str> = line.split(' ').collect();
         let ids = |word: &str| -> Vec<i32> {
             let ids = word.split(',').filter(|it| *it != "-");

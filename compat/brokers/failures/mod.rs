@@ -4,12 +4,14 @@
 mod access;
 mod cluster;
 mod crashes;
+mod disks;
 mod drills;
 mod guard;
 mod leaders;
 mod maintenance;
 mod status;
 mod undo;
+mod unseen;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,0 +1,48 @@
+//! Recognizes the one exception of `docs/differences.md` that requests alone can cause: a replica
+//! of a partition without a leader returns on a new disk.
+
+use kraftd::controller::partitions::partition_change::Rules;
+use kraftd::image::Image;
+use kraftd::records::{PartitionChangeRecord, Record, RegisterBrokerRecord};
+use kraftd::types::ids::is_reserved;
+use kraftd::types::{NodeId, PartitionId};
+
+use super::requests::Request;
+use super::side::Logged;
+use super::step::Step;
+
+/// `image` is Java's state before its `records`, and `differs` the result of their comparison.
+pub(super) fn is_exception(image: &Image, step: &Step, records: &[Logged], differs: bool) -> bool {
+    records
+        .iter()
+        .any(|it| match (&it.record.record, &step.request) {
+            (Record::RegisterBroker(it), _) => differs && leaves_replicas_without_id(image, it),
+            (Record::PartitionChange(it), Request::AssignReplicasToDirs(request)) => {
+                // kraftd elects a moment after its response, and Java much later.
+                returns_as_candidate(image, it, request.broker_id.0)
+                    .is_some_and(|elects| elects || differs)
+            }
+            _ => false,
+        })
+}
+
+fn leaves_replicas_without_id(image: &Image, new: &RegisterBrokerRecord) -> bool {
+    let old = image.broker(NodeId(new.broker_id));
+    let mut offline = image.partitions_without_leader();
+    old.is_some_and(|it| it.directories.iter().all(|it| !new.log_dirs.contains(it)))
+        && offline.any(|it| it.2.directory_of(new.broker_id).is_some_and(is_reserved))
+}
+
+/// `None` unless the change moves the broker's replica out of an offline directory, while the
+/// partition has no leader.
+fn returns_as_candidate(image: &Image, change: &PartitionChangeRecord, id: i32) -> Option<bool> {
+    let old = image
+        .topic_by_id(change.topic_id)?
+        .partition(PartitionId(change.partition_id))?;
+    let (rules, candidates) = (
+        Rules::of(image),
+        [old.isr(), old.elr(), old.last_known_elr()],
+    );
+    (old.leader() < 0 && !rules.has_online_replica(old, id))
+        .then(|| rules.is_active(id) && candidates.iter().any(|it| it.contains(&id)))
+}
