@@ -5,6 +5,12 @@ SHELL := bash
 export CLIPPY_CONF_DIR := $(CURDIR)/protocol-tests/lint
 # The compat tests share two cores with Java servers: a few scenarios at a time.
 COMPAT_THREADS ?= 3
+# The release of the brokers, tools and Java controllers in drills, runbooks and the README's steps.
+export KAFKA ?= 4.4.0
+# `make test` compiles with clippy as the compiler, so that linting needs no pass of its own.
+LINTING := $(CURDIR)/target/clippy-rustc
+# The one optimised build of all long tests. It keeps the debug assertions and the libraries.
+OPTIMISING := RUSTC_WORKSPACE_WRAPPER= cargo --config profile.dev.package.kraftd.opt-level=2
 
 .PHONY: help
 help:
@@ -31,20 +37,31 @@ unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
 	cargo test --lib -- $(T)
 
 .PHONY: quick
-quick: cargo ## unit tests, protocol-tests and 30 seeds of the simulation: no Java, no network (T=filter)
-	cargo test --lib --test protocol -- --test-threads=4 $(if $(T),$(T),--skip each_sync_is_needed)
+quick: cargo ## unit tests, protocol-tests, a part of the model twins and 30 seeds of the simulation: no Java, no network (T=filter)
+	cargo test --lib --test protocol --test twins -- --test-threads=4 $(if $(T),$(T),--skip each_sync_is_needed)
 	$(if $(T)$(ALL_SEEDS_FOLLOW),,cargo test --test sim -- --seeds 30)
 
 .PHONY: test
-test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what CI runs (T=filter)
+test test-all: export RUSTC_WORKSPACE_WRAPPER := $(LINTING)
+test: cargo java python $(LINTING) ## lint, quick, compat, sim-half and suite-quick: what CI runs (T=filter)
 	@$(MAKE) --no-print-directory -j2 building $(if $(T),compat-jars,suite-jars)
-	@$(MAKE) --no-print-directory -j2 running $(if $(T),,sim-fixed)
+	@$(MAKE) --no-print-directory -j2 running $(if $(T),,sim-half)
 
-# long-compat includes the tests of quorum, secure and ladder.
+# Each is a target, with its variables after colons. long-compat includes the tests of quorum,
+# secure, ladder and observer.
+ALL := test rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
+  long-compat chaos:TIME=120:JAVA_VOTER=1 twins drills:KILLS=3 runbooks suite strimzi kerberos monitoring \
+  page package deployments
+SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick observer drills \
+  drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2
+
 .PHONY: test-all
-test-all: ## make test, then all long tests; takes hours, and continues after a failure
-	$(MAKE) -k test long-sim power planted long-compat long-chaos drills bench-sick observer diff-java \
-	  diff-jdks suite runbooks strimzi kerberos monitoring page package deployments
+test-all: $(LINTING) ## make test, then each other test once; continues where it stopped (FRESH=1 starts anew)
+	@$(call in_turn,$(ALL))
+
+.PHONY: soak
+soak: ## the long durations and counts, and Kafka 3.9; takes hours, and continues like test-all
+	@$(call in_turn,$(SOAK))
 
 .PHONY: fix
 fix: cargo ## apply clippy's suggestions and rustfmt
@@ -58,31 +75,43 @@ golden: cargo ## rewrite the scripted traces, tables and recorded outputs; revie
 ##@ Parts of make test
 
 .PHONY: lint
-lint: cargo ## format, clippy and the documentation of the code
-	cargo fmt --check
+lint: lint-rest ## format and clippy
 	cargo clippy --all-targets -- -D warnings
-	rustfmt --check --edition 2024 compat/preload/lib.rs
-	clippy-driver --edition 2024 --crate-type cdylib --emit metadata --out-dir target -D warnings compat/preload/lib.rs
-	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --quiet
 
-OWN_TARGETS := sick::chaos sick::scenes failures::drills failures::crashes failures::undo failures::access
+OWN_TARGETS := sick::chaos sick::scenes twins:: $(addprefix failures::,drills crashes undo access unseen disks)
 
 .PHONY: compat
 compat: cargo compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
 	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(addprefix --skip ,$(OWN_TARGETS)) $(T)
 
 # `make test` runs it in the time that the other tests leave while they wait.
-.PHONY: sim-fixed
-sim-fixed: cargo ## the simulation: 200 seeds and all scripts
-	nice -n 19 cargo test --test sim
+.PHONY: sim-half
+sim-half: cargo ## the simulation: 120 seeds, and each script once
+	nice -n 19 cargo test --test sim -- --half
 
 .PHONY: suite-quick
 suite-quick: java python test-programs ## a selection of Kafka's own integration tests, with the debug binary
 	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/debug/kraftd quick.txt
 
-##@ Parts of make test-all
+##@ Parts of make test-all and make soak
 
-FAST_SIM := cargo test --config profile.dev.package.kraftd.opt-level=2 --test sim --
+FAST_SIM := $(OPTIMISING) test --test sim --
+
+.PHONY: rustdoc
+rustdoc: cargo ## the documentation of the code
+	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --quiet
+
+.PHONY: model-twins
+model-twins: cargo ## all scenes of up to STEPS=5 failures of model brokers, under kraftd's rules and Java's
+	TWIN_STEPS=$(or $(STEPS),5) $(OPTIMISING) test --test twins -- --nocapture
+
+.PHONY: twins
+twins: cargo java ## failures and everyday operations of Java brokers, under both controllers (T=part of a name)
+	cargo test --test compat -- --test-threads=1 --nocapture twins::$(T)
+
+.PHONY: sim-fixed
+sim-fixed: cargo ## the simulation: 240 seeds and each script twice, which must show every expected event
+	$(FAST_SIM)
 
 .PHONY: sim
 sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed; the trace of SEED=n or SCRIPT=n (0: list)
@@ -101,7 +130,7 @@ REHEARSED := $(addprefix fixtures/4.4.0/,full/dynamic-killed answers/elections.l
 
 # The patch puts each bug behind a switch, so one build serves all.
 .PHONY: planted
-planted: cargo ## the simulation of make test must find each bug in protocol-tests/sim/planted.patch
+planted: cargo ## the seeds of sim-fixed must find each bug in protocol-tests/sim/planted.patch
 	rm -rf target/planted/{src,protocol-tests,compat} && mkdir -p target/planted/compat
 	cp -R Cargo.* src protocol-tests packaging target/planted && cp -R compat/{main.rs,bench,kerberos} target/planted/compat
 	patch --quiet -d target/planted -p1 <protocol-tests/sim/planted.patch
@@ -133,7 +162,11 @@ secure: cargo java ## secure listeners: every protocol and store, with and witho
 observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=full adds 3.9); the steps of the README, 30 minutes
 	compat/jars.sh 4.4.0 3.9.2
 	KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
-	ADOPTION_SECONDS=1800 cargo test --test compat -- --nocapture quorum::adoption
+	ADOPTION_SECONDS=1800 $(MAKE) adoption
+
+.PHONY: adoption
+adoption: cargo java ## the steps of the README, and the way back (KAFKA=3.9.2)
+	cargo test --test compat -- --nocapture quorum::adoption
 
 .PHONY: ladder
 ladder: cargo java ## every metadata.version, one after the other, with a Java takeover at each
@@ -148,10 +181,9 @@ chaos: cargo java preload ## voters and Java brokers on sick machines, in random
 	  cargo test --test compat -- --nocapture sick::chaos
 
 .PHONY: drills
-drills: cargo java ## advice followed with Java brokers, beside kraftd and Java's controller; false signs of crashes (KILLS=200)
-	COMPAT=full KILLS=$(or $(KILLS),200) cargo test --test compat -- --test-threads=1 --nocapture \
-	  failures::drills failures::undo failures::access looks_like_a_crash
-	COMPAT_CONTROLLER=java KILLS=$(or $(KILLS),200) cargo test --test compat -- --test-threads=1 --nocapture failures::drills
+drills: cargo java preload ## advice followed with Java brokers; true and false signs of crashes (KILLS=200 KAFKA=3.9.2 COMPAT_CONTROLLER=java)
+	COMPAT=full KILLS=$(or $(KILLS),200) cargo test --test compat -- --test-threads=1 --nocapture failures::drills \
+	  $(if $(COMPAT_CONTROLLER),,$(addprefix failures::,undo access disks unseen) looks_like_a_crash)
 
 .PHONY: bench-sick
 bench-sick: cargo java preload ## the time to the next write with a hung disk, slow disks and a slow link, beside Java (ROUNDS=3 T=part of a name)
@@ -177,14 +209,12 @@ diff-jdks: cargo ## random certificate chains, judged by kraftd, JDK 17 and JDK 
 	cargo test --lib -- --nocapture net::tls::tests::jdks::
 
 .PHONY: suite
-suite: cargo java python ## Kafka's own integration tests with kraftd as every controller (T=part of a name, JOBS=2, OUT=)
-	cargo build --release --bin kraftd
-	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/release/kraftd handed.txt
+suite: java python optimised ## Kafka's own integration tests with kraftd as every controller (T=part of a name, JOBS=2, OUT=)
+	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/optimised/kraftd handed.txt
 
 .PHONY: runbooks
-runbooks: cargo java python ## every command of docs/runbooks.md, beside real Kafka (T=scenario)
-	cargo build
-	compat/jars.sh 4.4.0
+runbooks: java python test-programs ## every command of docs/runbooks.md, beside real Kafka (T=scenario KAFKA=3.9.2)
+	compat/jars.sh 4.4.0 $(KAFKA)
 	python3 -B compat/operations/runbooks.py $(T)
 
 .PHONY: strimzi
@@ -200,18 +230,16 @@ kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real 
 	compat/kerberos/run.sh
 
 .PHONY: monitoring
-monitoring: cargo java python ## the dashboard and the alerts in a real Prometheus; needs prometheus and promtool
-	cargo build
+monitoring: java python test-programs ## the dashboard and the alerts in a real Prometheus; needs prometheus and promtool
 	compat/jars.sh 4.4.0
 	python3 -B compat/operations/monitoring.py target/debug/kraftd
 
 .PHONY: page
 page: export CHROMIUM ?= $(shell command -v chromium)
-page: cargo node ## the status page in headless Chromium, with axe-core and screenshots (BUILD=dir of binaries)
-	$(if $(BUILD),,cargo build --release --bin kraftd --example generate)
+page: node $(if $(BUILD),,optimised) ## the status page in headless Chromium, with axe-core and screenshots (BUILD=dir of binaries)
 	npm install --prefix target/page --no-audit --no-fund --ignore-scripts playwright-core@1.64.1 axe-core@4.14.1
 	$(if $(CHROMIUM),,target/page/node_modules/.bin/playwright-core install --only-shell chromium)
-	node --test-reporter=spec protocol-tests/page/test.mjs
+	BUILD=$(or $(BUILD),target/optimised) node --test-reporter=spec protocol-tests/page/test.mjs
 
 .PHONY: deployments
 deployments: java python ## what make package built: under systemd, as containers and as pods; needs root
@@ -228,7 +256,7 @@ release: cargo ## the optimised binary and its size
 
 .PHONY: package
 package: cargo python ## static binary, Debian package and container image in target/dist (KRAFTD=binary skips the build)
-	python3 packaging/build.py
+	RUSTC_WORKSPACE_WRAPPER= CARGO_PROFILE_RELEASE_LTO=thin python3 packaging/build.py
 
 .PHONY: bench
 bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing heartbeats creates tls logins http answers" or "crash", SCALE=partitions)
@@ -299,7 +327,7 @@ stages = for stage in $(1); do \
 
 .PHONY: building running
 building:
-	@$(call stages,lint test-programs)
+	@$(call stages,lint-rest test-programs)
 running:
 	@$(call stages,'quick ALL_SEEDS_FOLLOW=1' compat $(if $(T),,suite-quick))
 
@@ -316,7 +344,32 @@ suite-jars: compat-jars python
 # `cargo build` would compile again: the dependencies of tests change the features of libraries.
 .PHONY: test-programs
 test-programs: cargo
-	cargo test --no-run --lib --test protocol --test sim --test compat
+	cargo test --no-run --all-targets
+
+$(LINTING):
+	@mkdir -p target && printf '#!/bin/sh\nexec clippy-driver "$$@" -D warnings\n' >$@ && chmod +x $@
+
+.PHONY: lint-rest
+lint-rest: cargo
+	cargo fmt --check
+	rustfmt --check --edition 2024 compat/preload/lib.rs
+	clippy-driver --edition 2024 --crate-type cdylib --emit metadata --out-dir target -D warnings compat/preload/lib.rs
+
+# The copies stay optimised when the next debug build replaces the originals.
+.PHONY: optimised
+optimised: cargo
+	$(OPTIMISING) build --bin kraftd --example generate
+	mkdir -p target/optimised/examples
+	cp -f target/debug/kraftd target/optimised && cp -f target/debug/examples/generate target/optimised/examples
+
+# Runs each target that has not passed yet, and prints a table. The results stay until all have passed.
+in_turn = results=target/$@; $(if $(FRESH),rm -rf $$results;) mkdir -p $$results; \
+  commit=$$(git describe --always --dirty 2>/dev/null || true); \
+  for it in $(1); do grep -qsw passed $$results/$$it && continue; \
+    SECONDS=0; $(MAKE) --no-print-directory $${it//:/ } && result=passed || result=FAILED; \
+    printf '%-32s %s %5d s  %s\n' "$${it//:/ }" $$result $$SECONDS "$$commit" >$$results/$$it; \
+  done; \
+  echo; cat $(addprefix $$results/,$(1)); ! grep -qw FAILED $(addprefix $$results/,$(1)) && rm -r $$results
 
 .PHONY: long-sim
 long-sim: cargo
