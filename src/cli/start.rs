@@ -91,6 +91,7 @@ fn run_logged(args: &StartArgs, platform: &Platform, all: fn() -> clap::Command)
     let recovery = RecoveryOptions {
         accept_lost_vote: args.accept_lost_vote || loaded.config.quorum.accept_lost_vote,
         accept_lost_log: args.accept_lost_log,
+        accepted_log: None,
         is_restored: args.restored,
     };
     match runtime::run(&loaded.config, secured, file, recovery, levels) {

@@ -65,6 +65,7 @@ impl World {
         let options = RecoveryOptions {
             accept_lost_vote: choice & 1 > 0,
             accept_lost_log: choice & 2 > 0,
+            accepted_log: None,
             is_restored: choice == 4,
         };
         let is_for_all = self.rng.faults.below(2) == 0;

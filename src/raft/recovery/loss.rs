@@ -86,6 +86,9 @@ pub struct RecoveryOptions {
     pub accept_lost_vote: bool,
     /// The same, also if a majority of the voters is silent or has lost records.
     pub accept_lost_log: bool,
+    /// The same, but only if the longest log has this last epoch and end. The quorum continues in a
+    /// later epoch, so the value does not fit a later loss.
+    pub accepted_log: Option<(Epoch, Offset)>,
     /// The directory is a copy, although it does not look like one.
     pub is_restored: bool,
 }

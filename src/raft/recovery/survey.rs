@@ -79,8 +79,10 @@ pub(in crate::raft) enum Obstacle {
         names: String,
         /// The option that gives them up; `None` if no majority would be left.
         option: Option<&'static str>,
+        /// The value of [`RecoveryOptions::accepted_log`] that replaces the option.
+        named: Option<Position>,
     },
-    LostMajority,
+    LostMajority(Option<Position>),
     NonVoter(NodeId),
 }
 
@@ -136,8 +138,14 @@ impl Round {
         });
         let silent = self.missing();
         let has_majority = sets.iter().any(|set| is_majority(set, Lost));
-        let is_accepted = !is_majority_lost || options.accept_lost_log;
-        let has_option = options.accept_lost_vote || options.accept_lost_log;
+        let others = self.granted.values().chain(self.unconfirmed.values());
+        let longest = others.copied().fold(self.longest_answer(), Position::max);
+        // An empty log looks the same after every loss.
+        let named = Some(longest).filter(|(_, end)| *end > Offset::ZERO);
+        let accepts_log =
+            options.accept_lost_log || (named.is_some() && named == options.accepted_log);
+        let is_accepted = !is_majority_lost || accepts_log;
+        let has_option = options.accept_lost_vote || accepts_log;
         let may_give_up = has_option && has_majority && is_accepted;
         if !silent.is_empty() && !may_give_up {
             let option = match is_majority_lost {
@@ -147,13 +155,12 @@ impl Round {
             return Err(Obstacle::Silent {
                 names: Vec::from_iter(silent.into_values()).join(", "),
                 option: has_majority.then_some(option),
+                named,
             });
         }
         if !is_accepted {
-            return Err(Obstacle::LostMajority);
+            return Err(Obstacle::LostMajority(named));
         }
-        let others = self.granted.values().chain(self.unconfirmed.values());
-        let longest = others.copied().fold(self.longest_answer(), Position::max);
         let holders = || self.answers.iter().filter(|it| it.log == longest);
         let is_on_voter = holders().any(|it| it.names(it.key)) || !self.granted.is_empty();
         let mut all = sets.into_iter().chain([self.all_controllers(&silent)]);
@@ -240,7 +247,12 @@ impl Survey {
 
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const RISK: &str = "which loses the metadata that no running controller has";
+        let advice = |option: &str, named: Option<Position>| {
+            let variable = named.map_or_else(String::new, |(epoch, end)| {
+                format!(" or the environment variable KRAFTD_ACCEPT_LOST_LOG={epoch}-{end}")
+            });
+            format!("{option}{variable}, which loses the metadata that no running controller has")
+        };
         match self {
             Self::SoundMajority => f.write_str("they are a majority and elect a leader"),
             Self::NotNeeded => f.write_str("no controller that answers has this node as a voter"),
@@ -249,20 +261,26 @@ impl fmt::Display for Obstacle {
                 "{peer} runs, but does not report its log. It follows a leader, rejects this \
                  node's requests, or recovers with an older kraftd, which then needs an upgrade"
             ),
-            Self::Silent { names, option } => {
+            Self::Silent {
+                names,
+                option,
+                named,
+            } => {
                 write!(f, "no answer from {names}. Start all controllers")?;
                 match option {
                     Some(option) => write!(
                         f,
-                        ". If that is impossible, start the recovering ones with {option}, {RISK}"
+                        ". If that is impossible, start the recovering ones with {}",
+                        advice(option, *named)
                     ),
                     None => f.write_str(". If a majority is lost for good, use `kraftd recover`"),
                 }
             }
-            Self::LostMajority => write!(
+            Self::LostMajority(named) => write!(
                 f,
                 "all answer, but a majority has lost records. Restore them, or start the \
-                 recovering voters with --accept-lost-log, {RISK}"
+                 recovering voters with {}",
+                advice("--accept-lost-log", *named)
             ),
             Self::NonVoter(id) => write!(
                 f,

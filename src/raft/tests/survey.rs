@@ -17,6 +17,7 @@ use crate::raft::recovery::survey::{Obstacle, Round};
 pub(super) const NONE: RecoveryOptions = RecoveryOptions {
     accept_lost_vote: false,
     accept_lost_log: false,
+    accepted_log: None,
     is_restored: false,
 };
 pub(super) const VOTE: RecoveryOptions = RecoveryOptions {
@@ -72,6 +73,7 @@ fn outcome(round: &Round, options: RecoveryOptions) -> String {
             return format!("needs {}", option.unwrap_or("a majority"));
         }
         Err(Obstacle::Undecided(_)) => return "Undecided".into(),
+        Err(Obstacle::LostMajority(_)) => return "LostMajority".into(),
         Err(other) => return format!("{other:?}"),
     };
     let proof = ["proven", "unproven"][usize::from(survey.is_unproven)];
@@ -94,7 +96,26 @@ fn check(cases: &[(&str, &[&str])]) {
         let found = [NONE, VOTE, LOG].map(|options| outcome(&round(words), options));
         let expected = [0, 1, 2].map(|at| expected[at.min(expected.len() - 1)]);
         assert_eq!(found, expected, "{words}");
+        if let Ok(survey) = round(words).judge(key(1), LOG) {
+            let (epoch, end) = survey.longest;
+            let logs = [(epoch, end), (epoch.next(), end), (epoch, end.prev())];
+            let found = logs.map(|log| outcome(&round(words), accepting(log)));
+            assert_eq!(found, [expected[2], expected[0], expected[0]], "{words}");
+        }
     }
+}
+
+const fn accepting(log: (Epoch, Offset)) -> RecoveryOptions {
+    RecoveryOptions {
+        accepted_log: Some(log),
+        ..NONE
+    }
+}
+
+#[test]
+fn empty_log_is_not_accepted_by_its_position() {
+    let options = accepting((Epoch(5), Offset::ZERO));
+    assert_eq!(outcome(&round("L0 L0 -"), options), NEEDS_LOG);
 }
 
 const NEEDS_VOTE: &str = "needs --accept-lost-vote";

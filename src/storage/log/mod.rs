@@ -353,7 +353,8 @@ fn check_still_ours(segment: &Segment, end: u64) -> Result<()> {
     let refuse = |what: &str| {
         let sentence = format!(
             "{} {what} while it was in use; nothing more is written to the directory. If files \
-             were restored, start once with --restored.",
+             were restored, start once with --restored, or with the current time in the \
+             environment variable KRAFTD_RESTORED.",
             path.display()
         );
         Err(StorageFault::new(FaultKind::Identity, path, sentence))
