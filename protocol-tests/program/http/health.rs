@@ -130,7 +130,9 @@ fn unclean_election_is_logged_counted_and_marked() {
     add_broker(&kraftd, "a");
     kraftd.await_line("WARN Unclean leader election, acknowledged messages may be lost");
     kraftd.await_line("partition=orders-1 leader=7");
-    client.await_text("/metrics", "uncleanleaderelections_total 2\n");
+    for suffix in ["_total", "persec", "persec_total"] {
+        client.await_text("/metrics", &format!("uncleanleaderelections{suffix} 2\n"));
+    }
     let line = " unfenced: 2 leaders elected, 2 unclean elections";
     let overview = client.await_text("/", line);
     overview.assert(200, r#"<rect class="unclean""#);

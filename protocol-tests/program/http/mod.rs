@@ -2,6 +2,7 @@
 
 mod client;
 mod clients;
+mod dashboards;
 mod golden;
 mod health;
 mod maintenance;

@@ -175,13 +175,15 @@ fn controller(
 
 fn events(out: &mut Text, counters: &Counters) {
     out.prefix = "kafka_controller_controllerstats_";
-    out.metric("uncleanleaderelections_total", "Unclean elections")
-        .set(counters.unclean_elections);
-    out.metric(
-        "electionfromeligibleleaderreplicas_total",
-        "Elections from the ELR",
-    )
-    .set(counters.elr_elections);
+    // The count of a meter, as named by Strimzi's rules, Confluent's rules and Strimzi's reporter.
+    for suffix in ["_total", "persec", "persec_total"] {
+        let name = format!("uncleanleaderelections{suffix}");
+        out.metric(&name, "Unclean elections")
+            .set(counters.unclean_elections);
+        let name = format!("electionfromeligibleleaderreplicas{suffix}");
+        out.metric(&name, "Elections from the ELR")
+            .set(counters.elr_elections);
+    }
     out.prefix = "kafka_controller_controllereventmanager_";
     out.metric("avgidleratio", "Idle share of the core thread")
         .set(idle_ratio(counters));
