@@ -23,6 +23,11 @@ pub enum Severity {
 /// The rule of a warning about an unknown key.
 pub(super) const UNREAD: &str = "nothing reads it";
 
+/// The fixes for a key that is of no use here. Operators and charts give brokers and controllers
+/// the same settings, and a broker or its plugins may need the key.
+pub(super) const SHARED: &str = "keep it only if brokers share these settings";
+pub(super) const RENAME: &str = "correct the name, or keep it only if brokers share these settings";
+
 /// An error or a warning about a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {

@@ -2,7 +2,7 @@
 //! is valid, and whether it has an effect there.
 
 use super::finding::Severity::{self, Error, Unsupported, Warning};
-use super::finding::UNREAD;
+use super::finding::{RENAME, SHARED, UNREAD};
 use super::limits::too_small;
 use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
@@ -75,7 +75,7 @@ impl Review<'_> {
             }
             let found = if let Some(what) = missing(key, &protocols) {
                 let rule = format!("has no effect, no listener uses {what}");
-                problem(Warning, rule, "remove it").filter(|_| !value.to_string().is_empty())
+                problem(Warning, rule, SHARED).filter(|_| !value.to_string().is_empty())
             } else if key.reach() == Reach::MechanismOnly {
                 let mut all = self.facts.listeners.iter();
                 let listener = all.find(|it| it.protocol.has_sasl());
@@ -117,7 +117,7 @@ impl Review<'_> {
         let Some((listener, base)) = self.listener_of(rest) else {
             let name = rest.split_once('.').map_or(rest, |(name, _)| name);
             let rule = format!("has no effect: there is no listener \"{}\"", quote(name));
-            return problem(Warning, rule, "correct the name or remove it");
+            return problem(Warning, rule, RENAME);
         };
         let (mechanism, key) = match (keys::find(base), base.split_once('.')) {
             (Some(key), _) => (None, Some(key)),

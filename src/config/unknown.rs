@@ -1,7 +1,7 @@
 //! Names that no key of Kafka 4.4 or kraftd has.
 
 use super::finding::Severity::{self, Unsupported, Warning};
-use super::finding::UNREAD;
+use super::finding::{RENAME, SHARED, UNREAD};
 use crate::keys;
 
 /// The key of Strimzi's metrics reporter that kraftd reads, also with `.enable`.
@@ -17,12 +17,12 @@ const REMOVED: [(&str, &str); 15] = [
     ("eligible.leader.replicas.enable", "the feature eligible.leader.replicas.version replaced it"),
     ("inter.broker.protocol.version", "metadata.version replaced it, use kafka-features"),
     ("leader.imbalance.per.broker.percentage", "KRaft moves every leader, remove it"),
-    ("log.message.downconversion.enable", "4.0 dropped down-conversion, remove it"),
+    ("log.message.downconversion.enable", "4.0 dropped down-conversion, keep it only for 3.9"),
     ("log.message.format.version", "brokers write the newest format, remove it"),
     ("log.message.timestamp.difference.max.ms",
         "use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms"),
     ("metadata.log.segment.min.bytes", "remove it, metadata.log.segment.bytes is enough"),
-    ("offsets.commit.required.acks", "4.0 dropped it, remove it"),
+    ("offsets.commit.required.acks", "4.0 dropped it, keep it only for 3.9"),
     ("password.encoder.", "KRaft stores dynamic passwords without an encoder, remove it"),
     ("reserved.broker.max.id", "KRaft has no generated ids, set node.id"),
     ("zookeeper.", "ZooKeeper was removed in 4.0, remove it"),
@@ -45,10 +45,10 @@ pub(crate) fn check(name: &str) -> Option<(Severity, &'static str, &'static str)
         "client.quota.callback.static.",
     ];
     Some(if of_brokers.into_iter().any(starts) {
-        (Warning, "only brokers read it", "remove it")
+        (Warning, "only brokers read it", SHARED)
     } else if starts("kraftd.") {
         (Unsupported, "kraftd has no key of this name", FIX)
     } else {
-        (Warning, UNREAD, FIX)
+        (Warning, UNREAD, RENAME)
     })
 }

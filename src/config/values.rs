@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::finding::{Finding, Severity, shown_value};
+use super::finding::{Finding, SHARED, Severity, shown_value};
 use super::pairs::Pairs;
 use super::provided::Provided;
 use super::unknown;
@@ -223,19 +223,21 @@ pub(crate) fn usage(
         Reader::Plugins if is_plugin(keys::STRIMZI_QUOTAS) => Some((
             Severity::Warning,
             "turns controller_mutation_rate off, as in Java; its own quotas concern only brokers",
-            "remove it if that quota must apply",
+            "set it only for brokers if that quota must apply",
         )),
-        Reader::Plugins if !is_default => Some((Severity::Unsupported, key.about, "remove it")),
+        Reader::Plugins if !is_default => Some((
+            Severity::Unsupported,
+            key.about,
+            "set it only for brokers, or keep Java's controller",
+        )),
         Reader::Java if !is_default => Some((
             Severity::Warning,
             "has no effect in kraftd",
-            "remove it, or keep it for Java's controller",
+            "keep it only for Java's controller, or if brokers share these settings",
         )),
-        Reader::Brokers if !is_default && !is_shipped => Some((
-            Severity::Warning,
-            "only brokers read it",
-            "remove it from the controller's file",
-        )),
+        Reader::Brokers if !is_default && !is_shipped => {
+            Some((Severity::Warning, "only brokers read it", SHARED))
+        }
         _ => None,
     }
 }

@@ -92,7 +92,7 @@ fn all_findings_of_a_file_are_reported_at_once() {
         "authorizer.class.name=x: authorizers are Java plugins, kraftd has only the one of Kafka",
         "controller.quorum.voters=2@localhost:9093: must have this controller's node.id 1; \
          add 1@host:port, or correct node.id",
-        "no.such.key: nothing reads it; correct the name or remove it",
+        "no.such.key: nothing reads it; correct the name, or keep it only if brokers share",
     ] {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
@@ -361,4 +361,24 @@ fn tls_keys_of_a_listener_with_any_name_have_an_effect() {
         "listener.name.ctrl-9090.ssl.client.auth=required",
     ]);
     assert!(!text.contains("no effect"), "{text}");
+}
+
+#[test]
+fn no_warning_advises_to_remove_a_key_that_brokers_may_need() {
+    for line in [
+        "group.consumer.max.size=5",
+        "request.timeout.ms=5",
+        "rsm.config.bucket=b",
+        "prometheus.metrics.reporter.allowlist=.*",
+        "client.quota.callback.class=io.strimzi.kafka.quotas.StaticQuotaCallback",
+        "ssl.client.auth=required",
+        "listener.name.clients.ssl.client.auth=required",
+        "log.message.downconversion.enable=false",
+    ] {
+        let text = warnings(&[line]);
+        assert!(
+            text.contains(" only ") && !text.contains("remove"),
+            "{line}: {text}"
+        );
+    }
 }
