@@ -1,6 +1,6 @@
 # An observer beside a broker or a controller, without a login: it reads the node's volume.
 #   kubectl patch statefulset NAME --patch-file sidecar.yaml
-#   kubectl port-forward NAME-0 9404
+#   kubectl port-forward NAME-0 19404
 # Adjust the name and the path of the volume "data", and run as the node's user: Java lets no other
 # user read its snapshots.
 spec:
@@ -13,7 +13,8 @@ spec:
             - observe
             - --source=/var/lib/kafka/data
             - --dir=/var/lib/kraftd/observer
-            - --http=127.0.0.1:9404
+            # The containers of a pod share their ports, and 9404 is that of the node's metrics.
+            - --http=127.0.0.1:19404
             - --rehearse
           # No readiness probe: a stale observer must not take its node out of service.
           resources:

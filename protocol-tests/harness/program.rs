@@ -16,11 +16,15 @@ pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_kraftd");
 /// The maximum run time of a server. After it, the server is killed and its test fails.
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
+/// The variable of every container under Kubernetes. Only a config provider would connect.
+pub(crate) const POD: (&str, &str) = ("KUBERNETES_SERVICE_HOST", "127.0.0.1");
+
 /// A command that runs `program` with the default log settings and actions of signals.
 pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
     restore_signals();
     let mut command = Command::new(program);
     command
+        .env_remove(POD.0)
         .env_remove("RUST_LOG")
         .env_remove("KRAFTD_LOG_FORMAT");
     command

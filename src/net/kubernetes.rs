@@ -54,6 +54,11 @@ pub fn get(object: &Object) -> Result<Data, String> {
     })
 }
 
+/// Whether this process runs under Kubernetes, which sets the variable in every container.
+pub(crate) fn is_pod() -> bool {
+    variable(HOST).is_some()
+}
+
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|it| !it.is_empty())
 }

@@ -15,7 +15,7 @@ use crate::harness::controller::Kraftd;
 use crate::harness::fixture::{LOG, batches, content, copy, fixtures};
 use crate::harness::node::Node;
 use crate::harness::process::run;
-use crate::harness::program::{kraftd, output};
+use crate::harness::program::{POD, kraftd, output};
 use crate::harness::requests::{heartbeat, registration};
 use crate::program::observer::Observer;
 use crate::tidy::root;
@@ -49,13 +49,14 @@ fn truncate(path: &Path, length: u64) {
 /// The arguments of the sidecar example.
 fn observe(source: &Path, dir: &Path, http: &str) -> Command {
     let example = fs::read_to_string(root().join("packaging/sidecar.yaml")).unwrap();
+    assert!(!example.contains(":9404"), "the port of the node's metrics");
     let words = example
         .lines()
         .filter_map(|it| it.strip_prefix("            - "));
     let words = words.filter(|it| !it.starts_with('{')).map(|it| {
         it.replace("/var/lib/kafka/data", source.to_str().unwrap())
             .replace("/var/lib/kraftd", dir.to_str().unwrap())
-            .replace("127.0.0.1:9404", http.split_once('=').unwrap().1)
+            .replace("127.0.0.1:19404", http.split_once('=').unwrap().1)
     });
     let mut command = kraftd(&[]);
     command.args(words).arg("--follow");
@@ -244,12 +245,34 @@ fn wrong_directory_gets_one_sentence() {
             "No such file or directory",
         ),
         (&node.config, "--follow", "Not a directory"),
-        (empty.root(), "--follow", "has no metadata log"),
         (alone.to_str().unwrap(), "--follow", "or --cluster-id"),
         (node.root(), "--cluster-id=other", "not of other"),
         (node.root(), &dir, "belongs to the broker or controller"),
     ] {
         let ended = output(&["observe", "--http=off", "--source", source, option]);
         assert_eq!(ended.assert(1, cause).err.lines().count(), 1, "{ended:?}");
+    }
+}
+
+#[test]
+fn sidecar_waits_for_the_log_on_a_new_volume() {
+    for (folder, pod, obstacle) in [
+        ("", None, "has no metadata log yet"),
+        ("kafka-log0", Some(POD), "No such file or directory"),
+    ] {
+        let (node, dir) = (Node::new(), tempfile::tempdir().unwrap());
+        let (source, (client, http)) = (node.path(folder), Client::new(""));
+        let start = || {
+            let observer = Observer::start(observe(&source, dir.path(), &http).envs(pod));
+            observer.await_line(obstacle);
+            observer
+        };
+        start().server.stop_with_log();
+        let _observer = start();
+        client.await_text("/readyz", obstacle);
+        node.configure(&format!("log.dirs={}", source.display()));
+        node.format(super::CLUSTER, &["--standalone"]).assert(0, "");
+        let _controller = Kraftd::start_until(node, "kraftd started");
+        client.await_text("/readyz", super::READY);
     }
 }

@@ -10,11 +10,12 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::copy::{self, Comparison, Copy};
 use super::home::{self, Home};
 use super::{Observer, PAUSE, PRINT_TIMEOUT};
+use crate::net::kubernetes;
 use crate::node::{Published, RetentionRules, SourceState, Status};
 use crate::observe::live::Live;
 use crate::runtime::clock::Clock;
@@ -84,8 +85,8 @@ fn cluster_of(source: &Location, given: Option<&str>) -> Result<String, String> 
     }
 }
 
-/// Rejects everything but the directory of a node that has started once.
-fn locate(path: &Path) -> Result<Location, String> {
+/// The log in the directory of a node; `None` until the node has started once.
+fn locate(path: &Path) -> Result<Option<Location>, String> {
     let (shown, source) = (path.display(), Location::of(path));
     let unreadable = |error| format!("Cannot read {shown}: {error}");
     std::fs::read_dir(path).map_err(unreadable)?;
@@ -95,10 +96,7 @@ fn locate(path: &Path) -> Result<Location, String> {
         return Err(unreadable(error));
     }
     if !copy::list(&source.partition).is_ok_and(|it| !it.1.is_empty()) {
-        return Err(format!(
-            "{shown} has no metadata log: pass metadata.log.dir, or else the first of log.dirs, of \
-             a node that has started"
-        ));
+        return Ok(None);
     }
     Source::open(&source.partition).map_err(|fault| {
         let (why, remedy) = (
@@ -110,7 +108,7 @@ fn locate(path: &Path) -> Result<Location, String> {
             false => fault.sentence.clone(),
         }
     })?;
-    Ok(source)
+    Ok(Some(source))
 }
 
 impl Mirror {
@@ -245,9 +243,44 @@ impl Mirror {
 }
 
 impl Observer {
+    /// Waits for the log, and returns it with the id of its cluster. In a pod every obstacle is
+    /// waited out: a sidecar that exits takes its node out of service.
+    async fn await_source(
+        &self,
+        path: &Path,
+        monitor: &Monitor,
+    ) -> Result<(Location, String), String> {
+        let identify = |it| cluster_of(&it, self.cluster_id.as_deref()).map(|id| (it, id));
+        let mut reported = String::new();
+        loop {
+            let why = match locate(path).and_then(|it| it.map(identify).transpose()) {
+                Ok(Some(found)) => {
+                    monitor.set_obstacle(None);
+                    return Ok(found);
+                }
+                Ok(None) => format!(
+                    "{} has no metadata log yet: start its node, or pass metadata.log.dir, or else \
+                     the first of log.dirs",
+                    path.display()
+                ),
+                Err(why) if kubernetes::is_pod() => why,
+                Err(why) => return Err(why),
+            };
+            if why != reported {
+                tracing::warn!("{why}; trying again");
+                monitor.set_obstacle(Some(&why));
+                reported = why;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
     pub(super) async fn mirror(&self, path: &Path, mut shell: Shell) -> Result<(), Failure> {
-        let source = locate(path)?;
-        let cluster_id = cluster_of(&source, self.cluster_id.as_deref())?;
+        let (config, monitor) = (&self.client.config, Monitor::start(&self.client.secured)?);
+        let (source, cluster_id) = tokio::select! {
+            () = shell.signals.stop.received() => return Ok(()),
+            found = self.await_source(path, &monitor) => found?,
+        };
         let own = source.root.clone().unwrap_or_else(|| path.to_path_buf());
         let foreign = [&self.client.foreign_dirs[..], &[own]].concat();
         let home = Home::check(&self.dir, &foreign)?;
@@ -258,7 +291,6 @@ impl Observer {
         )?;
         let node_id = known.and_then(|it| it.node_id);
         let node_id = node_id.unwrap_or_else(home::new_node_id);
-        let (config, monitor) = (&self.client.config, Monitor::start(&self.client.secured)?);
         let settings = Arc::new(parts::settings(config, &cluster_id));
         let (version, shown) = (crate::types::VERSION, path.display());
         tracing::info!("kraftd {version} observes cluster.id={cluster_id} in {shown}");
