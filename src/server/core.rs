@@ -1,6 +1,7 @@
 //! The interface between the listeners and the core.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
@@ -22,6 +23,11 @@ pub trait Core: Send + Sync + 'static {
 
     /// The committed metadata and the state of this node.
     fn published(&self) -> Arc<Published>;
+
+    /// The time since [`Published::leader`] last changed, or since the start.
+    fn since_leader_change(&self) -> Duration {
+        Duration::MAX
+    }
 
     /// See [`crate::controller::brokers::crashes::Sign::Disconnected`].
     /// It follows the requests of those connections.

@@ -1,13 +1,17 @@
 //! DescribeCluster (60): the registered controllers, for clients that bootstrap from controllers
 //! (KIP-919). Every controller answers it, leader or not.
 
+use std::time::Duration;
+
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::StrBytes;
+use tokio::time::{sleep, timeout};
 
 use super::permissions;
 use crate::controller::security::authorize::{Audit, Operation, Resource};
-use crate::server::core::Published;
+use crate::server::client::TOOLS_ID;
+use crate::server::core::{Core, Published};
 use crate::types::{ApiError, ErrorCode, NodeId, Offset};
 use crate::wire::call::RequestMeta;
 
@@ -26,6 +30,38 @@ const CLUSTER_OPERATIONS: [Operation; 7] = [
     Operation::AlterConfigs,
     Operation::IdempotentWrite,
 ];
+
+/// How long an election may take with default timeouts, including one split vote.
+const ELECTION_MAX: Duration = Duration::from_secs(3);
+const ELECTION_POLL: Duration = Duration::from_millis(10);
+
+/// Waits for the leader of an election that is under way. After a response without a leader, Java's
+/// admin client sends nothing for `metadata.max.age.ms`. kraftd's tools want the present state.
+pub(super) async fn await_election(
+    request: &DescribeClusterRequest,
+    meta: &RequestMeta<'_>,
+    core: &dyn Core,
+) {
+    let lacks_leader = || {
+        let published = core.published();
+        let listed = controllers(&published, &meta.listener);
+        // Without metadata or registrations, the response is an error.
+        let level = published.image.features().metadata_version();
+        level.is_some_and(|it| it.level() >= REGISTRATIONS_SINCE)
+            && !listed
+                .iter()
+                .any(|it| Some(NodeId(it.broker_id.0)) == published.leader)
+    };
+    if request.endpoint_type == CONTROLLERS && &*meta.context.client_id != TOOLS_ID {
+        let elected = async {
+            while lacks_leader() && core.since_leader_change() < ELECTION_MAX {
+                sleep(ELECTION_POLL).await;
+            }
+        };
+        // Leaders may keep changing.
+        let _ = timeout(ELECTION_MAX, elected).await;
+    }
+}
 
 /// # Errors
 /// The cluster does not register controllers yet, or this node has no metadata yet. Java reports

@@ -173,6 +173,9 @@ impl Service for Dispatch {
         if let (Call::Core(request), None) = (&call, &peer.link) {
             peer.link = self.links.open(&self.core, request);
         }
+        if let Call::Local(Local::DescribeCluster(request)) = &call {
+            describe_cluster::await_election(request, &meta, &*self.core).await;
+        }
         match call {
             Call::Local(Local::Envelope(envelope)) => {
                 match self.open(peer, responder.correlation_id, envelope) {

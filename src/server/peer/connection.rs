@@ -44,7 +44,7 @@ impl Connection {
     /// # Errors
     /// The step that failed.
     pub async fn open(settings: &PeerSettings, to: &HostPort) -> Result<Self, PeerError> {
-        let client_id = "kraftd".to_owned();
+        let client_id = crate::server::client::TOOLS_ID.to_owned();
         Self::open_as(
             client_id,
             settings,

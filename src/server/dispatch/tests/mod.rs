@@ -1,5 +1,6 @@
 //! Request and response frames, with a mock core.
 
+mod election;
 mod envelope;
 mod log_levels;
 mod requests;
