@@ -15,16 +15,18 @@ use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData
 use kafka_protocol::messages::describe_quorum_response::PartitionData as Description;
 use kafka_protocol::protocol::Request;
 use kraftd::types::{Epoch, ErrorCode};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::harness::fixture::{copy, edit};
 use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
-use crate::harness::process::{Server, WAIT_MAX, poll};
-use crate::harness::program::{output, serve};
-use crate::harness::requests::{call, registration};
+use crate::harness::process::{Server, WAIT_MAX, poll, run};
+use crate::harness::program::{POD, output, serve};
+use crate::harness::requests::{call, fetch, heartbeat, registration};
 
 const UNPROVEN: &str = "continues without proof";
 const RECOVERED: &str = "Recovery complete";
+const ACCEPT: &str = "KRAFTD_ACCEPT_LOST_LOG";
 
 /// The id and epoch of a registered broker.
 type Broker = (i32, i64);
@@ -36,6 +38,8 @@ struct Quorum {
     /// The lines that define the quorum.
     lines: String,
     backups: TempDir,
+    /// The environment of all later starts, as in the template of pods.
+    variables: BTreeMap<&'static str, String>,
 }
 
 impl Quorum {
@@ -46,6 +50,7 @@ impl Quorum {
             running: BTreeMap::new(),
             lines: quorum(&Vec::from_iter(nodes.values().map(|node| node.port))),
             nodes,
+            variables: BTreeMap::new(),
             backups: tempfile::tempdir().unwrap(),
         }
     }
@@ -104,7 +109,7 @@ impl Quorum {
 
     fn start(&mut self, ids: &[usize], options: &[&str]) {
         for id in ids {
-            let server = serve(self.nodes[id].start().args(options));
+            let server = serve(self.nodes[id].start().args(options).envs(&self.variables));
             self.running.insert(*id, server);
         }
     }
@@ -199,7 +204,7 @@ impl Quorum {
         let request = m::AllocateProducerIdsRequest::default()
             .with_broker_id(id.into())
             .with_broker_epoch(epoch);
-        let decided = [0, ErrorCode::StaleBrokerEpoch as i16];
+        let decided = [0, ErrorCode::StaleBrokerEpoch.code()];
         let response = self.until("a block of producer ids", || {
             self.call_all(0, &request)
                 .find(|it| decided.contains(&it.error_code))
@@ -366,5 +371,104 @@ fn two_of_three_voters_lead_after_a_format_before_each_start() {
             let log = quorum.log(*id);
             assert!(!log.contains("recovers before"), "{log}");
         }
+    }
+}
+
+/// The value of [`ACCEPT`] that a text names last.
+fn named_value(text: &str) -> Option<String> {
+    let (_, rest) = text.rsplit_once(&format!("{ACCEPT}="))?;
+    rest.split([' ', ',']).next().map(str::to_owned)
+}
+
+#[test]
+fn variable_accepts_one_lost_majority_and_not_the_next() {
+    let mut quorum = Quorum::of(&[1, 2, 3]);
+    let broker = quorum.register(7);
+    for _ in 0..2 {
+        quorum.await_voters(3);
+        quorum.kill(&[1, 2, 3]);
+        quorum.start(&[3], &[]);
+        quorum.await_line(3, "kraftd started");
+        for id in [1, 2] {
+            quorum.wipe(id);
+            quorum.format(id, &[]);
+        }
+        quorum.start(&[1, 2], &[]);
+        let value = quorum.until("the advice", || named_value(&quorum.log(1)));
+        assert_ne!(quorum.variables.insert(ACCEPT, value.clone()), Some(value));
+        quorum.kill(&[1, 2]);
+        quorum.start(&[1, 2], &[]);
+        quorum.block(broker);
+    }
+}
+
+#[test]
+fn variable_accepts_one_damage_of_the_only_voter_and_not_the_next() {
+    let mut quorum = Quorum::of(&[1]);
+    let broker = quorum.register(7);
+    let sector = quorum.fill_sector();
+    for _ in 0..2 {
+        quorum.zero_sector(sector);
+        let refused = run(quorum.nodes[&1].start().envs(&quorum.variables));
+        let value = named_value(&refused.assert(1, ACCEPT).err).unwrap();
+        quorum.variables.insert(ACCEPT, value);
+        quorum.start(&[1], &[]);
+        for _ in 0..20 {
+            quorum.block(broker);
+        }
+    }
+}
+
+#[test]
+fn variable_marks_a_restore_for_one_start() {
+    let mut quorum = Quorum::of(&[1, 2, 3]);
+    let broker = quorum.register(7);
+    quorum.kill(&[1]);
+    let now = jiff::Timestamp::now().to_string();
+    quorum.variables.insert("KRAFTD_RESTORED", now);
+    quorum.start(&[1], &[]);
+    quorum.await_line(1, "its directory is a copy");
+    quorum.await_line(1, RECOVERED);
+    quorum.block(broker);
+    quorum.await_voters(3);
+    // Two copies would wait for the third voter.
+    quorum.kill(&[1, 2, 3]);
+    quorum.start(&[1, 2], &[]);
+    quorum.block(broker);
+    assert!(!quorum.logs().contains("is a copy"), "{}", quorum.logs());
+}
+
+#[test]
+fn stopped_leader_in_a_pod_names_its_successor() {
+    let mut quorum = Quorum::configure(3, |ports| static_voters(1, ports));
+    quorum.variables.insert(POD.0, POD.1.to_owned());
+    (1..=3).for_each(|id| quorum.format(id, &[]));
+    quorum.start(&[1, 2, 3], &[]);
+    quorum.await_voters(3);
+    let (id, epoch) = quorum.register(7);
+    let old = quorum.until("a leader", || quorum.describe()).leader_id.0 as usize;
+    let server = quorum.running.remove(&old).unwrap();
+    server.signal(Signal::TERM);
+    let line = server.output.await_line("Redirecting brokers");
+    let connect = || TcpStream::connect((HOST, quorum.nodes[&old].port)).unwrap();
+    let refused = call(connect(), 0, &heartbeat(id, epoch)).unwrap();
+    assert_eq!(refused.error_code, ErrorCode::NotController.code());
+    let fetched = call(connect(), 17, &fetch(id, 0)).unwrap();
+    let new = fetched.responses[0].partitions[0]
+        .current_leader
+        .leader_id
+        .0 as usize;
+    assert!(line.contains(&format!("to node {new} ")), "{line}");
+    assert_eq!(
+        fetched.node_endpoints[0].port,
+        i32::from(quorum.nodes[&new].port)
+    );
+    let foreign = fetch(id, 0).with_cluster_id(Some("other".into()));
+    assert!(call(connect(), 17, &foreign).is_none());
+    server.finish();
+    // A follower, and then a leader without a successor.
+    for id in [6 - old - new, new] {
+        let log = quorum.running.remove(&id).unwrap().stop_with_log();
+        assert!(!log.contains("Redirecting"), "{log}");
     }
 }

@@ -17,15 +17,17 @@ use tokio::sync::{Semaphore, oneshot};
 use super::clock::Clock;
 use super::leaderless::LeaderWatch;
 use super::message::Message;
+use super::redirect;
 use super::snapshot::Loader;
 use super::status::Reporter;
 use crate::controller::brokers::crashes::Sign;
+use crate::net::kubernetes;
 use crate::node::{Answer, Effect, Event, Node, Published, Request};
 use crate::observe::live::Live;
 use crate::server::core::Busy;
 use crate::server::{self, Peers};
 use crate::storage::threads::Disk;
-use crate::types::{NodeId, Offset, Ticket};
+use crate::types::{Instant, NodeId, Offset, Ticket};
 
 /// The core as the listeners use it.
 #[derive(Clone)]
@@ -34,6 +36,7 @@ pub(super) struct CoreClient {
     permits: Arc<Semaphore>,
     tickets: Arc<AtomicU64>,
     published: Arc<ArcSwap<Published>>,
+    leader_changed: Arc<AtomicU64>,
     clock: Clock,
 }
 
@@ -42,14 +45,15 @@ impl CoreClient {
         sender: Sender<Message>,
         requests_max: usize,
         published: Arc<ArcSwap<Published>>,
-        clock: Clock,
+        core: &Core,
     ) -> Self {
         Self {
             sender,
             permits: Arc::new(Semaphore::new(requests_max)),
             tickets: Arc::new(AtomicU64::new(1)),
             published,
-            clock,
+            leader_changed: Arc::clone(&core.leader_changed),
+            clock: core.clock,
         }
     }
 }
@@ -74,6 +78,11 @@ impl server::core::Core for CoreClient {
 
     fn published(&self) -> Arc<Published> {
         self.published.load_full()
+    }
+
+    fn since_leader_change(&self) -> Duration {
+        let changed = Instant(self.leader_changed.load(Ordering::SeqCst));
+        Duration::from_millis(self.clock.now().instant.since(changed))
     }
 
     fn disconnected(&self, broker: NodeId) {
@@ -108,6 +117,10 @@ pub(super) struct Core {
     loader: Loader,
     peers: Arc<Peers>,
     leader_watch: LeaderWatch,
+    /// The [`Instant`] of the start, or of the last change of the published leader.
+    leader_changed: Arc<AtomicU64>,
+    /// When another node, or none, last replaced this one as the published leader.
+    led_until: Option<Instant>,
     pub(super) reporter: Reporter,
     /// The requests without a response.
     pending: HashMap<Ticket, oneshot::Sender<Answer>>,
@@ -131,6 +144,8 @@ impl Core {
                 skips: node.only_observes(),
             },
             leader_watch: LeaderWatch::new(node.raft().key().id),
+            leader_changed: Arc::new(AtomicU64::new(clock.now().instant.0)),
+            led_until: None,
             reporter: Reporter::new(clock.now()),
             pending: HashMap::new(),
             node,
@@ -157,7 +172,14 @@ impl Core {
     pub(super) fn run(mut self) -> End {
         let end = self.run_node();
         if end == End::Stopped {
+            self.report();
             self.disk.join();
+            // No response follows, so their connections close.
+            self.pending.clear();
+            if let Some(led_until) = self.led_until.filter(|_| kubernetes::is_pod()) {
+                let (raft, cluster_id) = (self.node.raft(), &self.live.status().cluster_id);
+                redirect::run(raft, cluster_id, &self.messages, self.clock, led_until);
+            }
         }
         end
     }
@@ -220,12 +242,24 @@ impl Core {
                 Effect::Hangup(name) => self.peers.hangup(name),
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),
                 Effect::LoadSnapshot(id) => self.loader.start(id),
-                Effect::Publish(published) => self.live.publish(Arc::from(published)),
+                Effect::Publish(published) => self.publish(Arc::from(published)),
                 Effect::Halt { reason, record } => return Some(End::Halted { reason, record }),
                 Effect::Stopped => return Some(End::Stopped),
             }
         }
         None
+    }
+
+    fn publish(&mut self, published: Arc<Published>) {
+        let former = self.live.published().leader;
+        if former != published.leader {
+            let now = self.clock.now().instant;
+            self.leader_changed.store(now.0, Ordering::SeqCst);
+            if former == Some(self.node.raft().key().id) {
+                self.led_until = Some(now);
+            }
+        }
+        self.live.publish(published);
     }
 
     fn time_to_wakeup(&self) -> Duration {

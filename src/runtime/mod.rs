@@ -20,6 +20,7 @@ mod peers;
 mod place;
 mod prober;
 mod progress;
+mod redirect;
 mod security;
 mod shell;
 mod signals;
@@ -28,6 +29,7 @@ mod status;
 pub mod stderr;
 mod systemd;
 mod thread;
+mod variables;
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -131,13 +133,34 @@ struct Loaded {
 }
 
 impl Start<'_> {
+    /// Opens the directories, and adds the environment's options for what they contain.
+    async fn open(&mut self) -> Result<Opened, String> {
+        let open = |options| shell::open(options, &self.channel.0, &self.thread);
+        let opened = match open(self.directories.clone()).await? {
+            Ok(opened) => opened,
+            Err(fault) => {
+                let dir = self.config.metadata_log_dir.join(PARTITION_DIR);
+                variables::check_damage_accepted(fault, &dir)?;
+                self.recovery.accept_lost_log = true;
+                self.directories.repair.accept_lost_log = true;
+                let opened = open(self.directories.clone()).await?;
+                opened.map_err(|fault| fault.sentence)?
+            }
+        };
+        variables::apply(
+            &mut self.recovery,
+            opened.recovered.written,
+            self.clock.now(),
+        )?;
+        Ok(opened)
+    }
+
     /// Opens the directories and the listeners, and loads the image.
-    async fn load(self, monitor: &Monitor) -> Result<Loaded, String> {
+    async fn load(mut self, monitor: &Monitor) -> Result<Loaded, String> {
+        let opened = self.open().await?;
         let (config, thread, clock) = (self.config, self.thread, self.clock);
         let secured = self.secured;
         let (sender, messages) = self.channel;
-        let opened = shell::open(self.directories, &sender, &thread).await?;
-        let opened = opened.map_err(|fault| fault.sentence)?;
         let listeners = config.controller_listeners();
         let security = secured.security.clone();
         let listening = server::bind(listeners, &config.sockets, self.files, security)
@@ -153,7 +176,6 @@ impl Start<'_> {
         let settings = Arc::new(parts.settings.clone());
         let requests_max = config.sockets.queued_requests_max as usize;
         let published = Arc::clone(&secured.published);
-        let client = CoreClient::new(sender.clone(), requests_max, published, clock);
         let node = Node::new(parts);
         let dir = &config.metadata_log_dir;
         node.check_first_image()
@@ -172,6 +194,7 @@ impl Start<'_> {
             opened.disk,
             peers,
         );
+        let client = CoreClient::new(sender.clone(), requests_max, published, &core);
         // The core has published the dynamic settings.
         secured.keep_current(config);
         Ok(Loaded {

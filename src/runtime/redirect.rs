@@ -1,0 +1,84 @@
+//! A former leader that has stopped sends brokers to its successor, before its address vanishes.
+//!
+//! A broker looks for another controller only after a request has failed. A closed port fails at
+//! once, but the address of a deleted pod is silent until the broker's timeout of 10 s.
+
+use std::cmp::Ordering;
+use std::sync::mpsc::Receiver;
+use std::time::Duration;
+
+use super::clock::Clock;
+use super::message::Message;
+use crate::node::{Answer, Request};
+use crate::raft::{self, FetchResponse, LeaderHint, Raft, RaftError};
+use crate::types::{ApiError, ErrorCode, Instant, NodeId};
+
+/// Longer than the default `broker.heartbeat.interval.ms`, so each broker sends a heartbeat.
+const REDIRECT_MS: u64 = 3_000;
+
+/// Responds until [`REDIRECT_MS`] after `led_until`. The disk is closed, so the node neither votes
+/// nor changes.
+pub(super) fn run(
+    raft: &Raft,
+    cluster_id: &str,
+    messages: &Receiver<Message>,
+    clock: Clock,
+    led_until: Instant,
+) {
+    let end = led_until.plus_ms(REDIRECT_MS);
+    let left_ms = || Some(end.since(clock.now().instant)).filter(|ms| *ms > 0);
+    let successor = raft.leader().filter(|id| *id != raft.key().id);
+    let Some((successor, ms)) = successor.zip(left_ms()) else {
+        return;
+    };
+    tracing::info!("Redirecting brokers to node {successor} for {ms} ms before this pod ends");
+    let receive = |ms| messages.recv_timeout(Duration::from_millis(ms)).ok();
+    while let Some(message) = left_ms().and_then(receive) {
+        if let Message::Request { request, reply, .. } = message
+            && let Some(answer) = respond(raft, cluster_id, successor, &request)
+        {
+            // The client may have disconnected.
+            let _ = reply.send(answer);
+        }
+    }
+}
+
+/// `None` closes the connection, as the end of the process would.
+fn respond(raft: &Raft, cluster_id: &str, successor: NodeId, request: &Request) -> Option<Answer> {
+    let (listener, fetch) = match request {
+        Request::Controller { .. } => {
+            let text = format!("The active controller appears to be node {successor}.");
+            let error = ApiError::new(ErrorCode::NotController, text);
+            return Some(Answer::Controller(Err(error)));
+        }
+        Request::Raft {
+            listener,
+            request: raft::Request::Fetch(fetch),
+        } => (listener, fetch),
+        _ => return None,
+    };
+    // The epoch of this quorum must not reach a node of another.
+    if fetch.cluster_id.as_ref().is_some_and(|it| it != cluster_id) {
+        return None;
+    }
+    let code = match fetch.current_leader_epoch.cmp(&raft.epoch().0) {
+        Ordering::Less => ErrorCode::FencedLeaderEpoch,
+        Ordering::Equal => ErrorCode::NotLeaderOrFollower,
+        Ordering::Greater => return None,
+    };
+    let voter = raft.voters().iter().find(|it| it.key.id == successor)?;
+    let endpoint = voter.endpoints.iter().find(|it| *it.0 == **listener);
+    Some(Answer::Raft(raft::Response::Fetch(FetchResponse {
+        error: RaftError::Partition(code),
+        hint: LeaderHint {
+            leader: Some(successor),
+            epoch: raft.epoch(),
+            endpoint: endpoint.map(|(_, host, port)| (host.clone(), *port)),
+        },
+        high_watermark: -1,
+        log_start: raft.log_start(),
+        diverging: None,
+        snapshot: None,
+        records: bytes::Bytes::new(),
+    })))
+}

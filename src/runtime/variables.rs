@@ -1,0 +1,121 @@
+//! The options of a recovery as environment variables, for platforms with a fixed command line.
+//!
+//! All pods share a template, and a variable may stay there for years. So each value describes one
+//! loss, and has no effect on another.
+
+use std::path::Path;
+
+use crate::raft::RecoveryOptions;
+use crate::storage::StorageFault;
+use crate::types::time::iso_time;
+use crate::types::{Epoch, Now, Offset, Timestamp, quote};
+
+const ACCEPT_LOST_LOG: &str = "KRAFTD_ACCEPT_LOST_LOG";
+const RESTORED: &str = "KRAFTD_RESTORED";
+/// The beginning of a value that names damage on the only voter.
+const DAMAGE: &str = "damage-";
+/// How far the operator's clock may be ahead. Until its time, the variable applies to each start.
+const AHEAD_MS_MAX: i64 = 300_000;
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|it| !it.is_empty())
+}
+
+/// Adds the variables to the options, for a directory whose newest record has the time `written`.
+///
+/// # Errors
+/// The time of a restore is invalid. A start would risk the vote of an outdated voter.
+pub(super) fn apply(
+    options: &mut RecoveryOptions,
+    written: Timestamp,
+    now: Now,
+) -> Result<(), String> {
+    if let Some(text) = variable(ACCEPT_LOST_LOG).filter(|it| !it.starts_with(DAMAGE)) {
+        options.accepted_log = parse_position(&text);
+        // Only a node that runs can report the right value.
+        if options.accepted_log.is_none() {
+            tracing::warn!(
+                "{ACCEPT_LOST_LOG}={} has no effect: use the value from the warning \"Recovery \
+                 waits\"",
+                quote(&text)
+            );
+        }
+    }
+    if let Some(text) = variable(RESTORED) {
+        let applies = is_restored(&text, written, now.wall)?;
+        options.is_restored |= applies;
+        let (effect, written) = (
+            if applies { "applies" } else { "has no effect" },
+            iso_time(written),
+        );
+        tracing::info!("{RESTORED}={text} {effect}: the newest record is from {written}");
+    }
+    Ok(())
+}
+
+fn parse_position(text: &str) -> Option<(Epoch, Offset)> {
+    let (epoch, end) = text.split_once('-')?;
+    Some((Epoch(epoch.parse().ok()?), Offset(end.parse().ok()?)))
+}
+
+/// A directory with a record from after the restore has recovered, or has recorded its loss.
+fn is_restored(text: &str, written: Timestamp, now: Timestamp) -> Result<bool, String> {
+    let problem = match text.parse().map(jiff::Timestamp::as_millisecond) {
+        Ok(ms) if ms < written.0 => return Ok(false),
+        Ok(ms) if ms <= now.0.saturating_add(AHEAD_MS_MAX) => return Ok(true),
+        Ok(_) => "is in the future",
+        Err(_) => "is no time with a zone",
+    };
+    let (text, now) = (quote(text), iso_time(now));
+    Err(format!(
+        "{RESTORED}={text} {problem}: set the time of the restore, such as {now}"
+    ))
+}
+
+/// Checks that the operator accepts the damage for which the partition's directory was refused.
+///
+/// # Errors
+/// The refusal, with the value that accepts the damage if `--accept-lost-log` would.
+pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> Result<(), String> {
+    let sentence = fault.sentence;
+    if !sentence.contains("start with --accept-lost-log") {
+        return Err(sentence);
+    }
+    // A refused start changes no segment, and a repair or a new record changes one.
+    let files = dir.read_dir().into_iter().flatten().flatten();
+    let segments = files.filter(|it| it.path().extension().is_some_and(|it| it == "log"));
+    let modified = segments
+        .filter_map(|it| it.metadata().ok()?.modified().ok())
+        .max();
+    let checksum = crc32c::crc32c(format!("{sentence} {modified:?}").as_bytes());
+    let value = format!("{DAMAGE}{checksum:08x}");
+    match variable(ACCEPT_LOST_LOG) {
+        Some(given) if given == value => Ok(()),
+        _ => Err(format!(
+            "{sentence} The environment variable {ACCEPT_LOST_LOG}={value} replaces the option."
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_of_a_restore_applies_only_to_older_directories() {
+        const HOUR: i64 = 3_600_000;
+        for (text, written, now, expected) in [
+            ("1970-01-01T02:00:00Z", 1, 3, "Ok(true)"),
+            ("1970-01-01T02:01:00Z", 1, 2, "Ok(true)"),
+            ("1970-01-01T04:00:00+02:00", 3, 5, "Ok(false)"),
+            // A wrong clock does not turn an old value into an obstacle.
+            ("1970-01-01T02:00:00Z", 3, 0, "Ok(false)"),
+            ("1970-01-01T04:00:00Z", 1, 3, "in the future"),
+            ("1970-01-01T02:00:00", 1, 3, "no time"),
+            ("true", 1, 3, "no time"),
+        ] {
+            let found = is_restored(text, Timestamp(written * HOUR), Timestamp(now * HOUR));
+            assert!(format!("{found:?}").contains(expected), "{text}: {found:?}");
+        }
+    }
+}
