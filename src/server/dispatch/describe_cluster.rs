@@ -52,7 +52,10 @@ pub(super) async fn await_election(
                 .iter()
                 .any(|it| Some(NodeId(it.broker_id.0)) == published.leader)
     };
-    if request.endpoint_type == CONTROLLERS && &*meta.context.client_id != TOOLS_ID {
+    if request.endpoint_type == CONTROLLERS
+        && &*meta.context.client_id != TOOLS_ID
+        && lacks_leader()
+    {
         let elected = async {
             while lacks_leader() && core.since_leader_change() < ELECTION_MAX {
                 sleep(ELECTION_POLL).await;
