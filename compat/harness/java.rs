@@ -7,7 +7,6 @@ use std::sync::{Mutex, PoisonError};
 
 use kraftd::types::shell::word;
 
-use super::cluster::Release;
 use super::process::{Ended, run};
 
 fn compat() -> PathBuf {
@@ -15,11 +14,11 @@ fn compat() -> PathBuf {
 }
 
 /// The ends of the range of releases that kraftd supports.
-pub(crate) const OLDEST: Release = "3.9.2";
-const NEWEST: Release = "4.4.0";
+pub(crate) const OLDEST: &str = "3.9.2";
+const NEWEST: &str = "4.4.0";
 
 /// The release of tools, brokers and Java controllers: `KAFKA`, or else the newest.
-pub(crate) fn release() -> Release {
+pub(crate) fn release() -> &'static str {
     match &*std::env::var("KAFKA").unwrap_or_default() {
         "" | NEWEST => NEWEST,
         OLDEST => OLDEST,

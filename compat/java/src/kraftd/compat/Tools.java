@@ -40,6 +40,8 @@ final class Tools {
         try {
             System.setOut(new PrintStream(outBytes, true, StandardCharsets.UTF_8));
             System.setErr(new PrintStream(errBytes, true, StandardCharsets.UTF_8));
+            // Tools in Scala keep the stream that they find first.
+            scala.Console$.MODULE$.setOutDirect(System.out);
             System.setIn(words.get(1).isEmpty() ? new ByteArrayInputStream(new byte[0])
                 : new ByteArrayInputStream(Files.readAllBytes(Path.of(words.get(1)))));
             replace("setExitProcedure", "Procedure", args -> {
