@@ -8,6 +8,7 @@ use crate::advice::quorum::Member;
 use crate::config::HostPort;
 use crate::node::Replica;
 use crate::raft::{DescribeQuorumResponse, ReplicaState, VoterView};
+use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{NodeId, Offset, Timestamp, Uuid};
 
 pub(crate) struct Quorum<'a> {
@@ -108,6 +109,12 @@ impl<'a> Quorum<'a> {
         id.filter(|_| id != self.cluster_id)
     }
 
+    fn can_unregister(&self) -> bool {
+        let level = self.newest().map(|it| it.level(METADATA_VERSION));
+        let version = level.and_then(MetadataVersion::from_level);
+        version.is_none_or(MetadataVersion::controller_unregistration)
+    }
+
     fn member(&self, id: NodeId, progress: &[Member]) -> Controller<'a> {
         let voter = self.voters.iter().find(|it| it.key.id == id);
         let responded = self.views.iter().find(|(_, it)| it.id == Some(id));
@@ -129,6 +136,10 @@ impl<'a> Quorum<'a> {
         // A node may deny the requests that show its id.
         let at_address = answer.and_then(|it| it.view.as_ref().ok().filter(|_| error.is_none()));
         let progress = progress.iter().find(|it| it.key.id == id).copied();
+        // A former combined node fetches as a broker, and may have to stay a registered controller.
+        let is_absent = voter.is_none() && responded.is_none() && error.is_some();
+        let is_retired = is_absent && !self.is_outside && !self.can_unregister();
+        let progress = progress.filter(|_| !is_retired);
         let entries = self.views.iter().flat_map(|(_, it)| &it.voters);
         let silences = entries.filter_map(|it| it.silent_ms.filter(|_| it.key.id == id));
         Controller {
