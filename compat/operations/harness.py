@@ -16,6 +16,8 @@ TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 DIST = TARGET / "dist"
 CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
 TIMEOUT = 300
+KAFKA = os.environ.get("KAFKA") or "4.4.0"
+assert KAFKA in ("3.9.2", "4.4.0"), f"KAFKA={KAFKA} is neither 3.9.2 nor 4.4.0"
 SCRIPTS = {
     "kafka-server-start.sh": "kafka.Kafka",
     "kafka-cluster.sh": "org.apache.kafka.tools.ClusterTool",
@@ -116,7 +118,8 @@ def install(folder, kraftd):
         (folder / name).write_text(
             "#!/bin/sh\nexec java -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 $KAFKA_OPTS "
             f"'-Dlog4j2.configurationFile={java}/conf/log4j2-{logging}.properties' "
-            f"-cp '{java}/jars/4.4.0/*' '{main}' \"$@\"\n"
+            f"'-Dlog4j.configuration=file:{java}/conf/log4j-{logging}.properties' "
+            f"-cp '{java}/jars/{KAFKA}/*' '{main}' \"$@\"\n"
         )
         (folder / name).chmod(0o755)
     os.environ["PATH"] = f"{folder}:{os.environ['PATH']}"

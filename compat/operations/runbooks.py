@@ -8,10 +8,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from signal import SIGKILL
 
-from harness import CLUSTER_ID, TARGET, Client, blocks, configure, free_address
+from harness import CLUSTER_ID, KAFKA, TARGET, Client, blocks, configure, free_address
 from harness import run, sh, start, stop, until
 
 BLOCKS = blocks("runbooks.md")
+RELEASE = KAFKA.rsplit(".", 1)[0]
+if RELEASE == "3.9":
+    del BLOCKS["Move from combined nodes", 0], BLOCKS["Move from combined nodes", 1]
 executed = set()
 
 
@@ -47,7 +50,8 @@ class Node:
         return self
 
     def format(self, options=""):
-        sh(f"kraftd format -c {self.config} -t {CLUSTER_ID} {options}")
+        tool = "kafka-storage.sh" if self.roles == "broker,controller" else "kraftd"
+        sh(f"{tool} format -c {self.config} -t {CLUSTER_ID} --release-version {RELEASE} {options}")
         return self
 
     def start(self, java=False):
@@ -83,11 +87,13 @@ def add(node):
 
 def migration():
     combined, new = Node(1, "broker,controller"), [Node(11), Node(12), Node(13)]
-    combined.configure([combined], is_static=True).format().start()
+    is_static = RELEASE != "3.9"
+    combined.configure([combined], is_static).format("" if is_static else "--standalone").start()
     client = Client(combined.broker)
     client("create before")
     client("produce before a")
-    combined.step("Move from combined nodes")
+    if is_static:
+        combined.step("Move from combined nodes")
     stop(combined.process)
     combined.configure([combined, *new]).start()
     for node in new:
@@ -97,10 +103,13 @@ def migration():
     stop(combined.process)
     combined.roles = "broker"
     combined.configure(new).start()
-    combined.step("Move from combined nodes", 1)
+    if RELEASE != "3.9":
+        combined.step("Move from combined nodes", 1)
     node = new[0]
     for java in [True, False]:
         node.step("Replace Java controllers")
+        if java:
+            node.step("Go back to Java", PID=node.process.pid)
         stop(node.process)
         node.start(java)
         node.step("Replace Java controllers", 1)
@@ -113,6 +122,49 @@ def migration():
         assert stop(node.process) == 0
         node.start()
         node.step("Upgrade kraftd", 1)
+    client("create after")
+    assert client("consume before") == "[a]"
+
+
+def single_combined():
+    combined, new = Node(1, "broker,controller"), Node(1001)
+    combined.configure([combined], is_static=True).format().start()
+    client = Client(combined.broker)
+    client("create before")
+    client("produce before a")
+    stop(combined.process)
+    sh(f"kraftd recover {combined.dir} --to {new.dir} --voters {voters([new])}")
+    sh(f"mv {combined.dir}/__cluster_metadata-0 aside")
+    combined.roles = "broker"
+    for node in [new, combined]:
+        node.configure([new], is_static=True).start()
+    client("create after")
+    assert client("consume before") == "[a]"
+
+
+def growth():
+    nodes, broker, heading = [Node(1), Node(2), Node(3)], Node(9, "broker"), "Grow a static quorum"
+    old = nodes[0]
+    for node in [old, broker]:
+        node.configure([old], is_static=True).format().start()
+    client = Client(broker.broker)
+    client("create before")
+    client("produce before a")
+    stop(broker.process)
+    broker.configure(nodes, is_static=True).start()
+    for node in [nodes[1], old, nodes[2]]:
+        node.configure(nodes, is_static=True)
+        if node is old:
+            stop(node.process)
+        else:
+            node.step(heading)
+        node.start()
+        if node is old:
+            node.step(heading, 1)
+        else:
+            until("the log", lambda: "Recovery complete" in Path(f"{node.id}.log").read_text())
+    old.step("Replace Java controllers", 1)
+    stop(old.process)
     client("create after")
     assert client("consume before") == "[a]"
 
@@ -246,7 +298,7 @@ def brokers():
     script.write_text('#!/bin/sh\ntouch "restart-$1"; while [ -e "restart-$1" ]; do sleep 0.1; done\n')
     script.chmod(0o755)
     with ThreadPoolExecutor() as pool:
-        loop = pool.submit(new.step, "Restart all brokers", IDS="7 8 9", RESTART=script)
+        loop = pool.submit(new.step, "Restart all brokers", IDS="7 8 9", RESTART=script, MIN_ISR=1)
         for id, node in nodes.items():
             until("a request", lambda: Path(f"restart-{id}").exists() or loop.done())
             stop(node.process)
@@ -255,7 +307,7 @@ def brokers():
         loop.result()
     assert "offline" not in sh(f"kraftd history {controller.dir}")
     nodes[8].http = controller.http
-    assert '"answer":"yes"' in nodes[8].step("Restart all brokers", 1)
+    assert '"answer":"yes"' in nodes[8].step("Restart all brokers", 1, MIN_ISR=1)
 
     until("healthy", lambda: sh(status, None).startswith("Healthy"))
     assert "has 2 replicas" in new.step("Remove a broker", 1, code=2, **address)
@@ -295,5 +347,6 @@ def maintenance():
 
 
 kraftd = Path(os.environ.get("KRAFTD", TARGET / "debug/kraftd")).resolve()
-run(kraftd, maintenance, incidents, brokers, static_disaster, dynamic_disaster, migration)
+run(kraftd, maintenance, incidents, brokers, static_disaster, dynamic_disaster, migration,
+    single_combined, growth)
 assert sys.argv[1:] or executed == set(BLOCKS), f"not executed: {set(BLOCKS) - executed}"
