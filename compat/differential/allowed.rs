@@ -40,10 +40,19 @@ const ROWS: &[Row] = &[
         fits: has_bounds_by_key,
         reason: "below 4.4's level the bounds of a group are reported by key, as in 4.3",
     },
+    UNREADABLE_VALUE,
     TOKENS_NOT_DESCRIBED,
     CREDENTIALS_NOT_DESCRIBED,
 ];
 
+const UNREADABLE_VALUE: Row = Row {
+    api: "IncrementalAlterConfigs",
+    fits: |mismatch| {
+        mismatch == ".responses[0].error_code: 0, 40"
+            || mismatch.contains("Invalid value 60d for configuration log.retention.ms")
+    },
+    reason: "a value that no broker reads: Java's controller accepts it (KIP-1256)",
+};
 const TOKENS_NOT_DESCRIBED: Row = Row {
     api: "DescribeDelegationToken",
     fits: |mismatch| mismatch == ".error_code: -1, 64",
@@ -62,6 +71,7 @@ fn has_bounds_by_key(mismatch: &str) -> bool {
 
 /// The differences for unusual values.
 const UNUSUAL_ROWS: &[Row] = &[
+    UNREADABLE_VALUE,
     TOKENS_NOT_DESCRIBED,
     CREDENTIALS_NOT_DESCRIBED,
     Row {

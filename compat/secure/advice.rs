@@ -7,8 +7,8 @@ use serde_json::Value;
 use crate::harness::security::Protocol;
 use crate::harness::stores::Store;
 use crate::harness::{
-    BROKER, Driver, Kind, Quorum, Voters, free_port, is_full, kraftd, run, shell, tool_script,
-    until,
+    BROKER, Driver, Kind, OLDEST, Quorum, Voters, free_port, is_full, kraftd, release, run, shell,
+    tool_script, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -76,8 +76,8 @@ impl Operator {
     fn lose_a_broker(&mut self) {
         let (dead, spare) = (BROKER + 1, BROKER + 2);
         let mut brokers = [dead, spare].map(|id| {
-            self.quorum.format_broker(id, free_port(), "4.4.0", &[]);
-            self.quorum.spawn_broker(id, "4.4.0")
+            self.quorum.format_broker(id, free_port(), release(), &[]);
+            self.quorum.spawn_broker(id, release())
         });
         for broker in &mut brokers {
             broker.until_says("Kafka Server started");
@@ -100,8 +100,9 @@ impl Operator {
 fn printed_commands_log_in() {
     let quorum = Quorum::new(Voters::Dynamic, &[Kind::under_test()], &[]);
     let mut quorum = quorum.secured(Protocol::Ssl(Store::Pem));
-    quorum.start_all(&["--release-version", "4.2"]);
-    quorum.start_broker("4.4.0");
+    let before_newest = if release() == OLDEST { "3.8" } else { "4.2" };
+    quorum.start_all(&["--release-version", before_newest]);
+    quorum.start_broker(release());
     let (own, security) = (
         quorum.path("it's mine"),
         quorum.security.as_ref().expect("secured"),

@@ -97,6 +97,11 @@ const DIFFERENCES: &[(&str, &[&str], &str)] = &[
         "kraftd lists its loggers in the message",
     ),
     (
+        "IncrementalAlterConfigs",
+        &["broker 2, bad value", "all brokers, bad value"],
+        "Java stores a value that no broker reads; kraftd rejects it (KIP-1256)",
+    ),
+    (
         "FetchSnapshot",
         &[
             "another topic",

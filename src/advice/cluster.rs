@@ -10,7 +10,8 @@ use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use super::survey::Scope;
 use super::timeline::Since;
-use crate::image::{Broker, ConfigResource, ZkMigration};
+use crate::controller::configs::own;
+use crate::image::{Broker, ZkMigration};
 use crate::keys::SHUTDOWN_GUARD;
 use crate::types::format::{age_ms, clock, count, form, number};
 use crate::types::{PartitionId, quote};
@@ -50,6 +51,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let found = found
         .chain(restarting(subject))
         .chain(deleted_internal_topics(subject))
+        .chain(super::settings::findings(subject))
         .chain(super::rules::findings(subject));
     found.chain(super::upgrades::findings(subject)).collect()
 }
@@ -165,12 +167,11 @@ fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
 
 /// The override for a stop of the whole cluster outlives that stop.
 fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
-    let all = ConfigResource::all_brokers();
-    let defaults = subject.image().config(&all)?;
+    let all = own::place(subject.image(), SHUTDOWN_GUARD);
     let text =
         format!("A default of all brokers turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
     let advice = "After the maintenance, let the controllers' files count again:";
-    (defaults.get(SHUTDOWN_GUARD)?.trim() == "0").then(|| Finding {
+    (own::stored(subject.image(), SHUTDOWN_GUARD)? == "0").then(|| Finding {
         remedies: vec![Action::DeleteConfigs(all, vec![SHUTDOWN_GUARD.to_owned()]).into()],
         ..Finding::advice("guard-off", text, advice)
     })

@@ -19,6 +19,7 @@ pub mod plan;
 pub mod quorum;
 pub mod remedy;
 mod rules;
+mod settings;
 pub mod stop;
 mod subject;
 mod survey;

@@ -10,6 +10,7 @@ use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use super::survey::{Listed, Lists, Survey};
 use super::timeline::Since;
+use crate::controller::configs::releases::has_kafka_3;
 use crate::image::{ConfigResource, configs};
 use crate::types::NodeId;
 use crate::types::format::{EXAMPLES_MAX, count, form, number};
@@ -95,7 +96,13 @@ fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
 
 fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
     let what = ", but the leader or a target does not run";
-    let advice = "Start the missing broker, or cancel the move:";
+    let advice = match has_kafka_3(subject.image()) {
+        false => "Start the missing broker, or cancel the move:",
+        true => {
+            "The tool of Kafka 3.9 cancels a move that only adds replicas only while all old \
+             replicas run. Start the missing broker, or cancel the move:"
+        }
+    };
     let mut finding = about(subject, stuck, ("reassignment-stuck", what, advice))?;
     let all = stuck.names().zip(subject.partitions(stuck));
     let moves = all.map(|(name, (.., it))| (name, it.replicas().to_vec()));

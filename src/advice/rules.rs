@@ -6,7 +6,6 @@ use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::levels::metadata_version;
-use crate::image::ConfigResource;
 use crate::keys::{
     self, BROKER_PARTITIONS_MAX, CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS,
     TRUSTED_DISKS,
@@ -54,7 +53,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 
 /// With the command that removes a dynamic value.
 fn reminder(subject: &Subject<'_>, key: &str, finding: Finding) -> Finding {
-    let removal = Action::DeleteConfigs(ConfigResource::all_brokers(), vec![key.to_owned()]);
+    let removal = Action::DeleteConfigs(own::place(subject.image(), key), vec![key.to_owned()]);
     let is_dynamic = own::stored(subject.image(), key).is_some();
     Finding {
         remedies: Vec::from_iter(is_dynamic.then(|| removal.into())),

@@ -8,6 +8,7 @@ use std::fmt::{self, Display, Write as _};
 
 use super::security::authorize::{operation_name, pattern_name, permission_name, resource_name};
 use super::view::Context;
+use crate::controller::configs::own::APART;
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, TopicRef};
 use crate::keys;
 use crate::records::audit::Audit;
@@ -316,6 +317,7 @@ fn config(f: &mut fmt::Formatter<'_>, record: &ConfigRecord, image: &Image) -> f
     };
     match record.resource_name.as_str() {
         "" => write!(f, "{noun} (default)")?,
+        name if (kind, name) == (APART.kind, &APART.name) => write!(f, "{noun} (default)")?,
         name => write!(f, "{noun} {}", Text(name))?,
     }
     let name = record.resource_name.clone();

@@ -5,6 +5,7 @@
 
 mod broker;
 mod controller;
+pub mod former;
 pub mod loggers;
 pub mod pattern;
 pub mod policy;
@@ -156,6 +157,17 @@ pub fn find_in(resource: i8, name: &str) -> Option<&'static Key> {
     keys.iter().find(|key| key.name == name)
 }
 
+/// The row of Kafka 3.9 for a key of this type of resource, if that row differs from today's.
+#[must_use]
+pub fn find_former(resource: i8, name: &str) -> Option<&'static Key> {
+    let keys = match resource {
+        TOPIC => former::TOPIC_KEYS,
+        BROKER => former::BROKER_KEYS,
+        _ => return None,
+    };
+    keys.iter().find(|key| key.name == name)
+}
+
 /// Whether the value of this key must be masked, for a resource of this type. As in Java, the value
 /// of an unknown key may be a secret.
 #[must_use]
@@ -164,6 +176,7 @@ pub fn is_secret(kind: i8, key: &str) -> bool {
         BROKER => find(key),
         kind => find_in(kind, key),
     };
+    let known = known.or_else(|| find_former(kind, key));
     known.is_none_or(|key| key.kind == Kind::Password)
 }
 

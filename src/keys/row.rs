@@ -89,6 +89,8 @@ pub enum Rule {
     Patterns,
     /// `latest`, `earliest` or `by_duration:` and an ISO 8601 duration (KIP-932).
     OffsetReset,
+    /// A release up to 3.9, such as `2.8` or `3.0-IV1`.
+    FormatVersion,
 }
 
 /// A lower limit beyond Java's [`Rule`]: a controller hardly works with smaller numbers.

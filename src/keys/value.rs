@@ -163,6 +163,9 @@ fn violation(key: &Key, value: &Value) -> Option<String> {
              'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'.",
             key.name
         )),
+        (Rule::FormatVersion, Value::Text(text)) if !super::former::is_format_version(text) => {
+            Some(format!("Version {text} is not a valid version"))
+        }
         (rule, Value::Number(number)) => out_of_range(rule, *number),
         // NaN passes, as in Java.
         (Rule::Fraction(_), Value::Double(number)) if *number < 0.0 => {

@@ -204,6 +204,17 @@ impl Cluster {
         self.controller = Some(self.setup.start_controller(self.kind).server);
     }
 
+    /// Starts another implementation on the controller's directory.
+    pub(super) fn restart_controller_as(&mut self, kind: Kind) {
+        self.kind = kind;
+        self.restart_controller_with("");
+    }
+
+    pub(super) fn until_broker_is_current(&mut self, id: i32) {
+        self.setup.broker_port = self.port_of(id);
+        self.setup.until_broker_is_current();
+    }
+
     /// One of the two log directories of a broker.
     pub(super) fn log_dir(&self, id: i32, which: char) -> PathBuf {
         self.setup.path(&format!("broker-{id}-{which}"))

@@ -136,6 +136,9 @@ impl Drill {
             follower.replication.throttled.rate=1";
         self.cluster.tool(CONFIGS, &Vec::from_iter(rate.split(' ')));
         self.follow("broker-throttle", "delete-configs");
+        // Without eligible leader replicas, the metadata has no default by itself.
+        self.cluster
+            .job("alter", &["BROKER", "", "min.insync.replicas=1"]);
         self.follow("weak-min-isr", "set-config");
         self.follow("upgrade-available", "upgrade-feature");
     }
@@ -152,6 +155,8 @@ impl Drill {
         self.cluster.stop_broker(4);
         self.cluster.job("reassign", &["single", "0", "5,4"]);
         self.follow("reassignment-stuck", "cancel-reassignments");
+        self.cluster
+            .until_rows("the old replicas", "single", |it| it.replicas == [5]);
         self.expect("broker-down", "start-broker");
         // A long recovery.
         self.start_and_freeze(4);

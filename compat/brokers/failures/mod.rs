@@ -9,6 +9,7 @@ mod drills;
 mod guard;
 mod leaders;
 mod maintenance;
+mod settings;
 mod status;
 mod undo;
 mod unseen;

@@ -144,6 +144,31 @@ const GROUP_PAIRS: [(&str, &[&str]); 8] = [
 ];
 
 impl Generator {
+    /// Whether Java's controller can store a value of a broker's key that no broker reads. kraftd
+    /// does so only for a forwarded request; after a direct one, the states would differ.
+    pub(super) fn stores_invalid_value(request: &Request) -> bool {
+        let is_invalid = |key: &str, value: Option<&str>| {
+            let known = kraftd::keys::find(key).zip(value);
+            known.is_some_and(|(key, value)| key.read(value).is_err())
+        };
+        match request {
+            Request::AlterConfigs(it) => {
+                let brokers = it.resources.iter().filter(|it| it.resource_type == BROKER);
+                let mut all = brokers.flat_map(|it| &it.configs);
+                all.any(|it| is_invalid(&it.name, it.value.as_deref()))
+            }
+            Request::IncrementalAlterConfigs(it) => {
+                let brokers = it.resources.iter().filter(|it| it.resource_type == BROKER);
+                let mut all = brokers.flat_map(|it| &it.configs);
+                // The stored list can have an invalid entry.
+                all.any(|it| {
+                    it.config_operation >= APPEND || is_invalid(&it.name, it.value.as_deref())
+                })
+            }
+            _ => false,
+        }
+    }
+
     /// A key and a value of a topic. The value is rarely null.
     pub(super) fn topic_config(&mut self) -> (String, Option<String>) {
         self.pair(&TOPIC_PAIRS)

@@ -105,6 +105,7 @@ impl Generator {
         let version = self.random.between(i32::from(low), i32::from(high));
         let forwardable = FORWARDABLE.contains(&request.key());
         let forwarded = forwardable && self.random.once_in(4);
+        let forwarded = forwarded || Self::stores_invalid_value(&request);
         Step {
             request,
             version: i16::try_from(version).expect("between two versions"),
@@ -126,7 +127,9 @@ impl Generator {
     }
 
     fn force(&mut self, request: impl Into<Request>) {
-        self.forced.push_back(Step::newest(request.into()));
+        let mut step = Step::newest(request.into());
+        step.forwarded = Self::stores_invalid_value(&step.request).then(|| PRINCIPALS[0].clone());
+        self.forced.push_back(step);
     }
 
     /// Updates the state with Java's response and records.

@@ -17,9 +17,10 @@ use kraftd::types::features::supported_features;
 use uuid::Uuid;
 
 use super::topics::ids;
-use super::{Generator, delete, text, topic_name};
+use super::{Generator, Step, delete, text, topic_name};
 
 const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
 const GROUP: i8 = 32;
 /// SET.
 const SET: i8 = 0;
@@ -38,6 +39,7 @@ impl Generator {
         self.force(DescribeQuorumRequest::default().with_topics(vec![topic]));
         self.provoke_bad_keys();
         self.provoke_bounds_of_groups();
+        self.provoke_invalid_default();
         self.provoke_refused_features();
         self.provoke_nodes_without_support();
         let unknown = UserName::default().with_name(text("unknown"));
@@ -90,6 +92,16 @@ impl Generator {
             .with_resource_name(text("g"))
             .with_configs(vec![config]);
         self.force(AlterConfigsRequest::default().with_resources(vec![resource]));
+    }
+
+    /// A value that no broker reads. Java's controller must not store it.
+    fn provoke_invalid_default(&mut self) {
+        let config = incremental::AlterableConfig::default()
+            .with_name(text("log.retention.ms"))
+            .with_config_operation(SET)
+            .with_value(Some(text("60d")));
+        let request = changes(BROKER, "", vec![config]).with_validate_only(true);
+        self.forced.push_back(Step::newest(request.into()));
     }
 
     /// Several unknown features: both report the same one.

@@ -142,6 +142,28 @@ impl<'a> Bootstrap<'a> {
         tool.option_if(config_option(start), file)
     }
 
+    /// The start of a command that connects to the active controller.
+    pub(super) fn at_quorum(self, start: &'static str) -> CommandLine {
+        const OPTION: &str = "--bootstrap-controller";
+        let Self::In(image, connection) = self else {
+            let tool = CommandLine::new(start).variable(OPTION, "CONTROLLERS");
+            return tool.variable_if_set(config_option(start), "CONTROLLER_CONFIG");
+        };
+        let given = connection
+            .options
+            .iter()
+            .skip_while(|it| *it != OPTION)
+            .nth(1);
+        let controllers = image.into_iter().flat_map(|it| it.controllers().values());
+        let endpoints = controllers.filter_map(|it| it.endpoints.first());
+        let known = Vec::from_iter(endpoints.map(|it| Replica::address(&it.host, it.port)));
+        match given {
+            Some(address) => self.at_controller(start, address),
+            None if known.is_empty() => self.at_controller(start, "HOST:PORT"),
+            None => self.at_controller(start, &known.join(",")),
+        }
+    }
+
     /// The file that Kafka's tools need at a controller.
     pub(super) fn controller_file(self) -> Option<&'a str> {
         self.connection()

@@ -6,12 +6,14 @@ use serde_json::{Value, json};
 
 use super::{Action, Bootstrap, Remedy};
 use crate::advice::survey::PartitionName;
+use crate::controller::configs::own::APART;
+use crate::controller::configs::releases::has_kafka_3;
 use crate::controller::security::authorize::{
     operation_name, pattern_name, permission_name, resource_name,
 };
 use crate::image::{Acl, ConfigResource, QuotaEntity, configs};
-use crate::types::OneLine;
 use crate::types::shell::{CommandLine, replace_voter_commands};
+use crate::types::{NodeId, OneLine, PartitionId};
 
 type Result<T> = std::result::Result<T, &'static str>;
 
@@ -19,6 +21,7 @@ const UNSUPPORTED: &str = "Kafka's tools cannot express this name";
 const CANCEL_FILE: &str = "kraftd-cancel.json";
 const PLAN_FILE: &str = "kraftd-plan.json";
 const REASSIGN: &str = "kafka-reassign-partitions.sh";
+const CONFIGS: &str = "kafka-configs.sh";
 const ELECT: &str = "kafka-leader-election.sh";
 
 /// The commands of remedies, for a POSIX shell.
@@ -169,7 +172,33 @@ impl Bootstrap<'_> {
         let cancel = self.tool(REASSIGN, &cancel)?;
         let file = CommandLine::write_file(CANCEL_FILE, &plan);
         // Without the option, the tool waits for a broker that does not run.
-        Ok(vec![file, cancel.args(["--preserve-throttles"])])
+        let cancel = [file, cancel.args(["--preserve-throttles"])];
+        Ok(self.turn_back(moves)?.into_iter().chain(cancel).collect())
+    }
+
+    /// The tool of Kafka 3.9 reports success, but cancels no move that only adds replicas. With its
+    /// old replicas as the target, the move also removes some. The tool needs a target that runs.
+    fn turn_back(self, moves: &[(PartitionName, Vec<i32>)]) -> Result<Vec<CommandLine>> {
+        let image = match self {
+            Self::In(Some(image), _) if has_kafka_3(image) => image,
+            _ => return Ok(Vec::new()),
+        };
+        let runs = |id: &i32| image.broker(NodeId(*id)).is_some_and(|it| it.is_active());
+        let targets = Vec::from_iter(moves.iter().filter_map(|(name, replicas)| {
+            let topic = image.topic_by_name(&name.topic)?;
+            let partition = topic.partition(PartitionId(name.index))?;
+            let mut old = replicas.clone();
+            old.retain(|id| !partition.adding().contains(id));
+            (partition.removing().is_empty() && old.iter().all(runs)).then_some((name, old))
+        }));
+        if targets.is_empty() {
+            return Ok(Vec::new());
+        }
+        let plan = plan(targets.iter().map(|(name, old)| (*name, old)));
+        Ok(vec![
+            CommandLine::write_file(PLAN_FILE, &plan),
+            self.execute()?,
+        ])
     }
 
     fn elect_unclean(self, partition: &PartitionName) -> Result<CommandLine> {
@@ -190,15 +219,20 @@ impl Bootstrap<'_> {
         if keys.iter().any(|it| !is_plain(it) || it.contains(',')) {
             return Err(UNSUPPORTED);
         }
+        // Brokers do not show these defaults, and the tool removes only a key that it sees.
+        let is_apart = entities == of_config(&APART)?;
         let mut arguments = vec!["--alter"];
         for (kind, name) in entities {
             arguments.extend(["--entity-type", kind]);
-            match name {
+            match name.filter(|_| !is_apart) {
                 Some(name) => arguments.extend(["--entity-name", name]),
                 None => arguments.push("--entity-default"),
             }
         }
-        let tool = self.tool("kafka-configs.sh", &arguments)?;
+        let tool = match is_apart {
+            true => self.at_quorum(CONFIGS).args(arguments),
+            false => self.tool(CONFIGS, &arguments)?,
+        };
         let key = Vec::from_iter(keys.iter().map(|it| it.as_str())).join(",");
         Ok(match value {
             None => tool.option("--delete-config", key),

@@ -245,3 +245,41 @@ fn deleted_offsets_are_reported_for_a_day() {
         assert_eq!(cluster.checks(), NOTHING);
     }
 }
+
+#[test]
+fn settings_without_effect_are_named() {
+    let mut cluster = Cluster::new("-");
+    cluster.set(configs::BROKER, "", "log.retention.ms", "60d");
+    cluster.set(configs::BROKER, "1", "log.retention.hours", "1440");
+    assert_eq!(cluster.checks(), ["setting-invalid", "setting-not-dynamic"]);
+    let text = cluster.finding("setting-invalid").text;
+    assert!(text.contains("log.retention.ms=") && text.contains("60d"));
+    cluster.set(configs::BROKER, "", "log.retention.ms", "60");
+    assert_eq!(cluster.checks(), ["setting-not-dynamic"]);
+}
+
+#[test]
+fn own_default_blocks_the_tool_only_beside_kafka_3() {
+    let mut cluster = Cluster::new("-");
+    cluster.set(configs::BROKER, "", "kraftd.shutdown.guard.ms", "0");
+    assert_eq!(cluster.checks(), ["guard-off"]);
+    cluster.register(2, '-', 21);
+    for check in ["configs-tool-blocked", "guard-off"] {
+        let start = "kafka-configs.sh --bootstrap-controller HOST:PORT --alter --entity-type \
+                     brokers --entity-default ";
+        assert!(cluster.commands(check)[0].starts_with(start), "{check}");
+    }
+}
+
+#[test]
+fn move_that_only_adds_is_turned_back_before_kafka_3_cancels_it() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[2, 1]]);
+    cluster.register(3, '-', 29);
+    cluster.reassign("t", &[2, 1, 3], 3);
+    let cancel = cluster.commands("reassignment-stuck");
+    cluster.register(3, '-', 21);
+    let commands = cluster.commands("reassignment-stuck");
+    assert!(commands[0].contains("[2,1]") && commands[1].contains("--execute"));
+    assert_eq!(commands[2..], cancel);
+}

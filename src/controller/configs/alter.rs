@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use indexmap::IndexMap;
 
 use super::dynamic::{Level, why_ignored};
-use super::{client_metrics, group, topic};
+use super::{client_metrics, group, places, releases, topic};
 use crate::controller::security::authorize::{Operation, Resource, denied};
 use crate::controller::topics::topic_names;
 use crate::controller::{Context, View, bounded, bounded_items, levels};
@@ -142,14 +142,22 @@ pub(super) fn check(
         let message = format!("A resource may have {KEYS_MAX} configuration keys.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, message));
     }
-    // A key that another release stored must not block the changes of other keys.
+    // A key or value that another release stored must not block the changes of other keys.
     after.retain(|key, value| {
         let is_unchanged = before.and_then(|map| map.get(key)) == Some(value.as_str());
-        !is_unchanged || keys::find_in(resource.kind, key).is_some()
+        !is_unchanged || keys::find_in(resource.kind, key).is_some_and(|it| it.read(value).is_ok())
     });
     check_values(view, resource, &after)?;
     if !new {
         check_exists(view, resource)?;
+    }
+    // A broker has checked what it forwards, and a newer one may accept more.
+    if resource.kind == configs::BROKER && !context.forwarded {
+        let why =
+            |(key, value): &Change| releases::why_unreadable(view.image, key, value.as_ref()?);
+        if let Some(message) = changes.iter().find_map(why) {
+            return Err(invalid(&message));
+        }
     }
     view.settings.policies.check_change(resource, changes)
 }
@@ -166,8 +174,12 @@ pub(super) fn check_length(value: &str) -> Result<(), ApiError> {
 }
 
 /// The records of changes.
-pub(super) fn records(resource: &ConfigResource, changes: Vec<Change>) -> Vec<VersionedRecord> {
-    let record = |(name, value)| {
+pub(super) fn records(
+    image: &Image,
+    resource: &ConfigResource,
+    changes: Vec<Change>,
+) -> Vec<VersionedRecord> {
+    let record = |resource: &ConfigResource, name, value| {
         let record = ConfigRecord {
             resource_type: resource.kind,
             resource_name: resource.name.clone(),
@@ -177,7 +189,21 @@ pub(super) fn records(resource: &ConfigResource, changes: Vec<Change>) -> Vec<Ve
         };
         Record::Config(record).at(0)
     };
-    changes.into_iter().map(record).collect()
+    let mut records = Vec::with_capacity(changes.len());
+    for (key, value) in changes {
+        if *resource == ConfigResource::all_brokers() && places::is_apart(image, &key) {
+            if image
+                .config(resource)
+                .is_some_and(|it| it.get(&key).is_some())
+            {
+                records.push(record(resource, key.clone(), None));
+            }
+            records.push(record(&places::APART, key, value));
+        } else {
+            records.push(record(resource, key, value));
+        }
+    }
+    records
 }
 
 /// The records that clear eligible leader replicas where `min.insync.replicas` changes (KIP-966):
@@ -250,7 +276,7 @@ fn check_change(
         }
     }
     // Brokers do not know these keys, so they have not checked them.
-    if let Some(value) = value.filter(|_| key.starts_with("kraftd.")) {
+    if let Some(value) = value.filter(|_| key.starts_with(places::PREFIX)) {
         let own = keys::find(key).filter(|it| it.mode != Mode::ReadOnly);
         let own = own.ok_or_else(|| invalid(&format!("{key} is no dynamic key of kraftd.")))?;
         let level = if resource.name.is_empty() {

@@ -16,8 +16,8 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::alter::{BROKER_LOGGER, config_resource};
 use super::dynamic::{Level, has_effect, kind_of};
-use super::group;
 use super::topic::{self, Layers, Source};
+use super::{group, places};
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::security::authorize::{self, Audit, Operation, Requester};
 use crate::controller::topics::topic_names;
@@ -215,8 +215,7 @@ impl Describer<'_> {
 
     /// The dynamic configurations of all brokers.
     fn all_brokers(&self, wanted: RequestedKeys<'_>) -> Vec<Entry> {
-        let map = self.image.config(&ConfigResource::all_brokers());
-        let set = map.into_iter().flat_map(ConfigMap::iter);
+        let set = places::defaults(self.image);
         set.filter(|(name, value)| wanted.has(name) && has_effect(name, value, Level::Cluster))
             .map(|(name, value)| {
                 self.shared(Shared::Brokers, name, || {
@@ -247,6 +246,7 @@ impl Describer<'_> {
         names.extend(self.settings.static_configs.keys().map(String::as_str));
         let levels = [
             (ConfigResource::all_brokers(), Level::Cluster),
+            (places::APART.clone(), Level::Cluster),
             (ConfigResource::broker(own), Level::Node),
         ];
         for (resource, level) in levels {

@@ -1,7 +1,7 @@
-//! Which stored BROKER configurations have an effect on a node (KIP-226). A controller stores any
+//! Which stored BROKER configurations have an effect on a node (KIP-226). The log can have any
 //! value; a node ignores keys that cannot change while it runs, and invalid values.
 
-use crate::keys::{self as keys, Kind, LISTENER_PREFIX, Mode, Value};
+use crate::keys::{self as keys, BROKER, Kind, LISTENER_PREFIX, Mode, Value};
 
 /// The level at which a value is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +15,8 @@ pub(super) enum Level {
 /// The type of a key's values; `None` for unknown keys.
 pub(super) fn kind_of(name: &str) -> Option<Kind> {
     let key = keys::find_prefixed(name).filter(|key| key.is_described());
-    key.map(|key| key.kind)
+    key.or_else(|| keys::find_former(BROKER, name))
+        .map(|key| key.kind)
 }
 
 /// Whether a value that is set at this level has an effect. Unknown keys may be those of plugins,
@@ -55,6 +56,10 @@ pub fn number(name: &str, value: &str) -> Option<i64> {
 /// Reads the value of a dynamic key, or returns why it is invalid. Other keys have no value here.
 fn read(name: &str, value: &str) -> Result<Option<Value>, String> {
     let key = keys::find_prefixed(name).filter(|key| key.mode != Mode::ReadOnly);
+    // The tool of Kafka 3.9 deletes the values that DescribeConfigs leaves out.
+    let key = keys::find_former(BROKER, name)
+        .filter(|it| it.read(value).is_ok())
+        .or(key);
     let Some(key) = key else {
         return Ok(None);
     };

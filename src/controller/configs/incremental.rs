@@ -8,7 +8,7 @@ use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsRe
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::alter;
+use super::{alter, places};
 use crate::controller::{Context, Decision, Reply, View};
 use crate::image::{ConfigResource, configs};
 use crate::keys::{self as keys, Kind};
@@ -110,7 +110,10 @@ fn alter_resource(
     let before = view.image.config(resource);
     let mut changes = Vec::new();
     for (key, operation) in operations {
-        let old = before.and_then(|map| map.get(key));
+        let old = match *resource == ConfigResource::all_brokers() {
+            true => places::default(view.image, key),
+            false => before.and_then(|map| map.get(key)),
+        };
         let new = applied(resource.kind, key, old, operation)?;
         // A broker reloads key stores when its configuration is written, changed or not.
         if old != new.as_deref() || resource.kind == configs::BROKER {
@@ -119,7 +122,7 @@ fn alter_resource(
     }
     let new = matches!(subject, Subject::New(_));
     alter::check(view, context, resource, new, &changes, &[])?;
-    Ok(alter::records(resource, changes))
+    Ok(alter::records(view.image, resource, changes))
 }
 
 fn applied(

@@ -6,7 +6,7 @@ use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceRespon
 use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::alter;
+use super::{alter, places};
 use crate::controller::{Context, Decision, Reply, View};
 use crate::image::{ConfigResource, configs};
 use crate::records::VersionedRecord;
@@ -63,15 +63,19 @@ fn replace(
             changes.push(((*key).to_owned(), value.map(str::to_owned)));
         }
     }
-    let known = before.into_iter().flat_map(|map| map.iter());
+    // The client has repeated what it could read. A broker does not show the keys that are apart.
+    let known = match *resource == ConfigResource::all_brokers() && !context.forwarded {
+        true => Vec::from_iter(places::defaults(view.image)),
+        false => Vec::from_iter(before.into_iter().flat_map(|map| map.iter())),
+    };
     let implicit: Vec<(String, Option<String>)> = known
-        // A client cannot read kraftd's own keys, so it cannot repeat them.
-        .filter(|(key, _)| !wanted.contains_key(key) && !key.starts_with("kraftd."))
+        .into_iter()
+        .filter(|(key, _)| !wanted.contains_key(key))
         .map(|(key, _)| (key.to_owned(), None))
         .collect();
     alter::check(view, context, resource, false, &changes, &implicit)?;
     changes.extend(implicit);
-    Ok(alter::records(resource, changes))
+    Ok(alter::records(view.image, resource, changes))
 }
 
 fn response(key: (i8, &str), result: Result<(), ApiError>) -> AlterConfigsResourceResponse {

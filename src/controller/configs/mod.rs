@@ -3,7 +3,8 @@
 //! A request changes a resource as a whole: its operations are applied to the stored values, and
 //! the result must be valid. The controller validates topics, groups and client metrics
 //! subscriptions. A broker validates its own keys before it forwards a request, because plugins may
-//! have keys that the controller does not know.
+//! have keys that the controller does not know. For a request that no broker has seen, the
+//! controller checks the values of the keys that it knows (KIP-1256).
 
 mod alter;
 mod client_metrics;
@@ -15,9 +16,11 @@ pub(super) mod legacy;
 pub mod loggers;
 pub mod min_isr;
 pub mod own;
+mod places;
 pub mod policies;
 pub(crate) mod quota_names;
 pub mod quotas;
+pub mod releases;
 #[cfg(test)]
 mod tests;
 pub mod topic;

@@ -1,8 +1,10 @@
 //! kraftd's own dynamic keys. Brokers and Java's controller store them, and ignore them.
 
+use super::places::default;
+pub use super::places::{APART, PREFIX, is_apart, place};
 use super::topic::Layers;
 use crate::controller::{Settings, View};
-use crate::image::{ConfigResource, Image};
+use crate::image::Image;
 use crate::keys::{BROKER_PARTITIONS_MAX, DEMOTED, LEADERSHIP, PARTITIONS_MAX, PROTECTED_TOPICS};
 
 /// The keys whose purpose fails while a Java controller leads.
@@ -27,10 +29,7 @@ pub fn avoids_leading(image: &Image, settings: &Settings) -> bool {
 
 /// The default of all brokers, unchecked.
 pub fn stored<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
-    image
-        .config(&ConfigResource::all_brokers())?
-        .get(key)
-        .map(str::trim)
+    default(image, key).map(str::trim)
 }
 
 /// The value of a key with broker ids.

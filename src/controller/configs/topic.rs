@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::dynamic::{Level, has_effect};
+use super::places;
+use super::releases::has_only_kafka_3;
 use super::unknown::unknown_key;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
-use crate::keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, trim};
+use crate::keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, former, trim};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// The source of a value.
@@ -51,7 +53,7 @@ pub struct Effective {
 
 impl Effective {
     /// The value that a broker uses. For an invalid value of a server key that is the default: the
-    /// controller stores any value for those.
+    /// log can have any value for those.
     ///
     /// # Errors
     /// The topic sets an invalid value.
@@ -73,6 +75,7 @@ impl Effective {
 /// The three layers below a topic's own configuration.
 #[derive(Clone, Copy)]
 pub struct Layers<'a> {
+    image: &'a Image,
     node: Option<&'a ConfigMap>,
     cluster: Option<&'a ConfigMap>,
     file: &'a BTreeMap<String, String>,
@@ -86,6 +89,7 @@ impl<'a> Layers<'a> {
     #[must_use]
     pub fn stored(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
+            image,
             node: image.config(&ConfigResource::broker(settings.node_id)),
             cluster: image.config(&ConfigResource::all_brokers()),
             file: &settings.static_configs,
@@ -109,6 +113,7 @@ impl<'a> Layers<'a> {
     pub fn of_broker(image: &'a Image, broker: Option<NodeId>) -> Self {
         static NO_FILE: BTreeMap<String, String> = BTreeMap::new();
         Self {
+            image,
             node: broker.and_then(|id| image.config(&ConfigResource::broker(id))),
             cluster: image.config(&ConfigResource::all_brokers()),
             file: &NO_FILE,
@@ -118,14 +123,15 @@ impl<'a> Layers<'a> {
 
     /// The value of a server key in each layer that has it, in the order of precedence.
     pub fn lookup(self, name: &str) -> impl Iterator<Item = (Source, &'a str)> + use<'a> {
-        let dynamic = |map: Option<&'a ConfigMap>, level| {
-            let value = map.and_then(|map| map.get(name));
+        let dynamic = |value: Option<&'a str>, level| {
             value.filter(|value| !self.skips_invalid || has_effect(name, value, level))
         };
+        let [node, cluster] = [self.node, self.cluster].map(|map| map?.get(name));
+        let cluster = cluster.or_else(|| places::apart(self.image, name));
         let file = self.file.get(name).map(String::as_str);
         [
-            (Source::Node, dynamic(self.node, Level::Node)),
-            (Source::Cluster, dynamic(self.cluster, Level::Cluster)),
+            (Source::Node, dynamic(node, Level::Node)),
+            (Source::Cluster, dynamic(cluster, Level::Cluster)),
             (Source::File, file),
         ]
         .into_iter()
@@ -179,6 +185,13 @@ pub(super) fn shown<'a>(own: impl Fn(&str) -> Option<&'a str>) -> Vec<&'static K
     let mut shown: Vec<&Key> = keys
         .filter(|key| !key.internal || own(key.name).is_some())
         .collect();
+    for key in former::TOPIC_KEYS
+        .iter()
+        .filter(|it| own(it.name).is_some())
+    {
+        shown.retain(|it| it.name != key.name);
+        shown.push(key);
+    }
     shown.sort_unstable_by_key(|key| key.name);
     shown
 }
@@ -259,12 +272,19 @@ pub(super) fn validate(
     own: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
     let invalid = |message: String| ApiError::new(ErrorCode::InvalidConfig, message);
-    if let Some(name) = unknown_key(own, |name| keys::find_in(TOPIC, name).is_some()) {
+    let former = |name: &str| keys::find_former(TOPIC, name).filter(|_| has_only_kafka_3(image));
+    let is_known = |name: &str| {
+        keys::find_in(TOPIC, name)
+            .or_else(|| former(name))
+            .is_some()
+    };
+    if let Some(name) = unknown_key(own, is_known) {
         return Err(invalid(format!("Unknown topic config name: {name}")));
     }
     let layers = Layers::usable(image, settings);
     let mut values = BTreeMap::new();
-    for key in TOPIC_KEYS {
+    let current = TOPIC_KEYS.iter().filter(|it| former(it.name).is_none());
+    for key in current.chain(own.keys().filter_map(|name| former(name))) {
         let text = own.get(key.name).map(String::as_str);
         let value = layers.effective(key, text).used().map_err(invalid)?;
         values.extend(value.map(|value| (key.name, value)));

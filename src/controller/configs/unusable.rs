@@ -8,8 +8,7 @@ use crate::keys::{self as keys, Kind};
 
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// A stored configuration of this node, or of all nodes, that has no effect. The controller stores
-/// any value for a broker's key, so a log line is the only way to notice.
+/// A stored configuration of this node, or of all nodes, that has no effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unusable {
     /// The key.

@@ -4,6 +4,7 @@ use kafka_protocol::messages as km;
 use km::{BrokerId, TopicName};
 
 use super::logged::{Written, key_of, partition_of};
+use crate::controller::configs::own;
 use crate::controller::partitions::partition_change::NO_LEADER_CHANGE;
 use crate::controller::{Request, text};
 use crate::image::{Image, Partition, configs};
@@ -127,6 +128,9 @@ impl Cause {
             Record::Topic(_) => Ok(Self::CreateTopic),
             Record::Partition(_) => Err(Some(RANDOM)),
             Record::RemoveTopic(_) => Ok(Self::DeleteTopic),
+            Record::Config(_) if configs_in(records).any(|it| own::is_apart(image, &it.name)) => {
+                Err(Some("kraftd stores its own keys apart"))
+            }
             Record::Config(_) => Ok(Self::Configure),
             _ => Err(Some(NO_CHOICE)),
         }

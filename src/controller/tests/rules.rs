@@ -172,26 +172,3 @@ fn bad_value_is_refused_with_its_key_and_changes_nothing() {
         assert!(decision.records.is_empty() && format!("{:?}", decision.reply).contains(key));
     }
 }
-
-#[test]
-fn replacing_all_keys_keeps_the_hidden_ones_of_kraftd() {
-    let mut world = world(PROTECTED_TOPICS, "t");
-    world.config(BROKER, "", "num.io.threads", "4");
-    // It cannot be removed while ELR is on.
-    let kept = km::alter_configs_request::AlterableConfig::default()
-        .with_name(text("min.insync.replicas"))
-        .with_value(Some(text("1")));
-    let resource =
-        km::alter_configs_request::AlterConfigsResource::default().with_configs(vec![kept]);
-    let request = km::AlterConfigsRequest::default()
-        .with_resources(vec![resource.with_resource_type(BROKER)]);
-    let records = world
-        .take(2, Request::AlterConfigs(request))
-        .unwrap()
-        .records;
-    let text = format!("{records:?}");
-    assert!(
-        text.contains("num.io.threads") && !text.contains(PROTECTED_TOPICS),
-        "{text}"
-    );
-}

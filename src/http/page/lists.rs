@@ -7,6 +7,7 @@ use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, config_value, optional, text};
 use super::verdict;
+use crate::controller::configs::own::APART;
 use crate::image::configs::{BROKER, TOPIC};
 use crate::observe::names;
 use crate::observe::secrets::{REDACTED, is_secret_config};
@@ -37,7 +38,7 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
         };
         let name = match (kind, name) {
             (TOPIC, _) => page.topic_link(name),
-            (BROKER, "") => text("all brokers"),
+            (BROKER, _) if name.is_empty() || name == APART.name => text("all brokers"),
             (BROKER, _) => {
                 let is_broker = |id: &i32| page.image.broker(NodeId(*id)).is_some();
                 let id = name.parse().ok().filter(is_broker);

@@ -23,6 +23,8 @@ pub struct Definition {
     /// adding. `None` if it is too long for that, or the partitions differ in their replica count.
     pub assignment: Option<String>,
     pub configs: Vec<(String, String)>,
+    /// The other keys of the topic. Their values may be secrets.
+    pub unknown_keys: Vec<String>,
     /// Those with a replica.
     pub brokers: BTreeSet<i32>,
 }
@@ -31,6 +33,7 @@ impl Definition {
     /// Roughly the memory of its texts.
     pub(in crate::observe) fn bytes(&self) -> usize {
         let configs = self.configs.iter().map(|(key, it)| key.len() + it.len());
+        let configs = configs.chain(self.unknown_keys.iter().map(String::len));
         self.assignment.as_ref().map_or(0, String::len) + configs.sum::<usize>()
     }
 
@@ -51,10 +54,13 @@ impl Definition {
         assignment.pop();
         let set = topic.config().into_iter();
         let set = set.flat_map(|map| map.iter());
+        let keys = set.clone().map(|it| it.0);
+        let unknown = keys.filter(|key| is_secret_config(configs::TOPIC, key));
         let set = set.filter(|(key, _)| !is_secret_config(configs::TOPIC, key));
         Self {
             id: topic.id(),
             brokers,
+            unknown_keys: unknown.map(str::to_owned).collect(),
             was_moving: topic.partitions().any(|(_, it)| it.reassigning()),
             partitions: topic.partition_count(),
             replicas: counts.last().copied().unwrap_or(0),

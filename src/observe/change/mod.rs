@@ -11,6 +11,7 @@ use serde_json::Value;
 
 pub use self::definition::Definition;
 pub use self::words::Style;
+use crate::controller::configs::own::APART;
 use crate::image::diff::{self, BrokerField, PartitionField};
 use crate::image::{
     Acl, Broker, ConfigResource, Controller, PartitionValue, QuotaEntity, ScramKey, ZkMigration,
@@ -144,7 +145,7 @@ impl Change {
     pub fn broker(&self) -> Option<i32> {
         match self {
             Self::Broker(id, _) => Some(id.0),
-            Self::Config(it) if it.resource.kind == configs::BROKER => {
+            Self::Config(it) if it.resource.kind == configs::BROKER && it.resource != *APART => {
                 it.resource.name.parse().ok()
             }
             _ => None,

@@ -346,3 +346,26 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
         [1, 0]
     );
 }
+
+#[test]
+fn undo_names_each_setting_that_it_does_not_restore() {
+    let keys = ["segment.bytes", "message.timestamp.difference.max.ms", "x"];
+    let settings = keys.map(|key| config(configs::TOPIC, "t", key, "1000"));
+    let script = undone(
+        2..=2,
+        &[create("t", 7, 1), settings.into(), vec![remove(7)]],
+    );
+    let notes = script.iter().filter(|it| it.starts_with("Not restored"));
+    assert_eq!(notes.count(), keys.len(), "{script:?}");
+    assert!(
+        script
+            .last()
+            .unwrap()
+            .ends_with(" --config retention.ms=604800000")
+    );
+    let default = |value| vec![config(configs::BROKER, "", "log.retention.ms", value)];
+    assert_eq!(
+        undone(1..=1, &[default("60d"), default("60")]),
+        ["Not undone: the brokers do not accept the old value."]
+    );
+}

@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, HashMap};
 pub use self::step::Step;
 use crate::advice::remedy::{Action, Bootstrap, Remedy, is_plain};
 use crate::controller::RECORDS_PER_OPERATION_MAX;
+use crate::controller::configs::own;
+use crate::controller::configs::releases::is_settable;
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
 use crate::observe::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
 use crate::observe::feed::Event;
@@ -208,8 +210,8 @@ impl<'e> State<'_, 'e> {
             );
         }
         notes.extend(obstacle.map(|why| format!("The assignment is not restored: {why}.")));
+        let configs = self.settable(definition, notes).into_iter();
         // Further commands set the values that `--config` cannot.
-        let configs = definition.configs.iter().cloned();
         let (configs, others): (Vec<_>, Vec<_>) = configs.partition(|it| is_plain(&it.1));
         let mut actions = vec![Ok(Action::CreateTopic {
             name: name.to_owned(),
@@ -221,6 +223,20 @@ impl<'e> State<'_, 'e> {
         let set = |(key, value)| Ok(Action::SetConfig(ConfigResource::topic(name), key, value));
         actions.extend(others.into_iter().map(set));
         Ok(actions)
+    }
+
+    /// The settings that the new topic can get. Each other one gets a note.
+    fn settable(&self, definition: &Definition, notes: &mut Vec<String>) -> Vec<(String, String)> {
+        let configs = definition.configs.iter().cloned();
+        let (settable, refused): (Vec<_>, Vec<_>) =
+            configs.partition(|(key, value)| is_settable(self.now, configs::TOPIC, key, value));
+        notes.extend(refused.iter().map(|(key, value)| {
+            format!("Not restored: only Kafka 3 allows {key}={}.", quote(value))
+        }));
+        let unknown = definition.unknown_keys.iter();
+        notes
+            .extend(unknown.map(|key| format!("Not restored: the key {} is unknown.", quote(key))));
+        settable
     }
 
     /// Kafka refuses a list of replicas with an unregistered broker, or without an active one.
@@ -255,12 +271,20 @@ impl<'e> State<'_, 'e> {
         if key == "min.insync.replicas" {
             self.check_min_isr(resource, values.before.is_none())?;
         }
+        let old = values.before.as_deref();
+        if old.is_some_and(|old| !is_settable(self.now, resource.kind, key, old)) {
+            return Err("Not undone: the brokers do not accept the old value.".to_owned());
+        }
+        let target = match *resource == ConfigResource::all_brokers() {
+            true => own::place(self.now, key),
+            false => resource.clone(),
+        };
         let now = self.now.config(resource).and_then(|it| it.get(key));
         let value = self.configs.entry((resource.clone(), key));
         let value = value.or_insert_with(|| now.map(str::to_owned));
         restore(value, values.map(String::clone), |old| match old {
-            Some(old) => Action::SetConfig(resource.clone(), key.to_owned(), old),
-            None => Action::DeleteConfigs(resource.clone(), vec![key.to_owned()]),
+            Some(old) => Action::SetConfig(target, key.to_owned(), old),
+            None => Action::DeleteConfigs(target, vec![key.to_owned()]),
         })
     }
 

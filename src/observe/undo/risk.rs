@@ -1,7 +1,8 @@
 //! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
 
 use super::step::Step;
-use crate::advice::remedy::MayLose;
+use crate::advice::remedy::{Action, MayLose};
+use crate::controller::configs::own::APART;
 use crate::controller::partitions::stop::{UNCLEAN, allows_unclean, is_true};
 use crate::image::{Image, configs};
 use crate::observe::change::Change;
@@ -12,6 +13,13 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
     let (Change::Config(change), [remedy]) = (&step.event.change, &mut step.remedies[..]) else {
         return;
     };
+    if let Action::SetConfig(target, ..) | Action::DeleteConfigs(target, _) = &remedy.action
+        && *target == *APART
+    {
+        let note = "Set CONTROLLERS to HOST:PORT of a controller; for TLS or SASL, set \
+                    CONTROLLER_CONFIG to a client's file. kraftd must lead.";
+        return step.notes.push(note.to_owned());
+    }
     let (resource, old) = (&change.resource, change.values.before.as_deref());
     let present = now.config(resource).and_then(|it| it.get(&change.key));
     let key = match resource.kind {

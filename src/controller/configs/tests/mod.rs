@@ -1,6 +1,7 @@
 //! Rules for configurations that the recorded responses do not cover.
 
 mod alter;
+mod releases;
 mod shared_entries;
 
 use std::collections::BTreeMap;

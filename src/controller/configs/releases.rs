@@ -1,0 +1,44 @@
+//! Which values the registered brokers can read. Kafka 3.9 reads more than later releases.
+
+use crate::image::{Broker, Image};
+use crate::keys::{self, BROKER, Kind, Mode, Rule, TOPIC};
+use crate::types::features::{METADATA_VERSION, MetadataVersion};
+
+fn runs_kafka_3(broker: &Broker) -> bool {
+    let range = broker.features.get(METADATA_VERSION);
+    let newest = range.and_then(|(_, max)| MetadataVersion::from_level(*max));
+    newest.is_some_and(|it| it.release().starts_with("3."))
+}
+
+/// Whether a registered broker runs a release before 4.0.
+pub fn has_kafka_3(image: &Image) -> bool {
+    image.brokers().values().any(|it| runs_kafka_3(it))
+}
+
+/// Whether the cluster has brokers, and all run a release before 4.0.
+pub(super) fn has_only_kafka_3(image: &Image) -> bool {
+    has_kafka_3(image) && image.brokers().values().all(|it| runs_kafka_3(it))
+}
+
+/// Kafka's message if no broker can read this dynamic value of a broker's key. Brokers ignore such
+/// a value, and use that of their file or the default.
+pub fn why_unreadable(image: &Image, name: &str, value: &str) -> Option<String> {
+    let key = keys::find_former(BROKER, name).filter(|_| has_kafka_3(image));
+    let key = key.or_else(|| keys::find_prefixed(name))?;
+    // Only recent releases check the entries of such a list (KIP-1161).
+    let is_free = key.kind == Kind::List && matches!(key.rule, Rule::Any | Rule::NotEmpty);
+    // A broker resolves the variables of its providers first.
+    let is_checked = key.mode != Mode::ReadOnly && !is_free && !value.contains("${");
+    key.read(value).err().filter(|_| is_checked)
+}
+
+/// Whether a request can set a value again that the metadata has had.
+pub fn is_settable(image: &Image, kind: i8, name: &str, value: &str) -> bool {
+    match kind {
+        BROKER => why_unreadable(image, name, value).is_none(),
+        TOPIC if keys::find_former(TOPIC, name).is_some() && !has_only_kafka_3(image) => {
+            keys::find_in(TOPIC, name).is_some_and(|key| key.read(value).is_ok())
+        }
+        _ => true,
+    }
+}
