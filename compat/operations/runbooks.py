@@ -112,7 +112,10 @@ def migration():
             node.step("Go back to Java", PID=node.process.pid)
         stop(node.process)
         node.start(java)
-        node.step("Replace Java controllers", 1)
+        if RELEASE == "3.9":
+            assert "ghost-registration" in node.step("Upgrade Kafka")
+        else:
+            node.step("Replace Java controllers", 1)
     lost = node.directory_id()
     node.destroy()
     node.step("Remove a voter", DIRECTORY_ID=lost)
