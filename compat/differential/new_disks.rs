@@ -1,5 +1,5 @@
 //! Recognizes the one exception of `docs/differences.md` that requests alone can cause: a replica
-//! of a partition without a leader returns on a new disk.
+//! returns on a new disk while its partition has no leader, or before its broker has registered it.
 
 use kraftd::controller::partitions::partition_change::Rules;
 use kraftd::image::Image;
@@ -18,6 +18,13 @@ pub(super) fn is_exception(image: &Image, step: &Step, records: &[Logged], diffe
         .any(|it| match (&it.record.record, &step.request) {
             (Record::RegisterBroker(it), _) => differs && leaves_replicas_without_id(image, it),
             (Record::PartitionChange(it), Request::AssignReplicasToDirs(request)) => {
+                let broker = image
+                    .broker(NodeId(request.broker_id.0))
+                    .expect("Java knows it");
+                let mut named = request.directories.iter().map(|it| it.id);
+                if differs && named.any(|it| !is_reserved(it) && !broker.has_online_dir(it)) {
+                    return true;
+                }
                 // kraftd elects a moment after its response, and Java much later.
                 returns_as_candidate(image, it, request.broker_id.0)
                     .is_some_and(|elects| elects || differs)

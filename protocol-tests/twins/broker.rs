@@ -9,6 +9,7 @@ use kafka_protocol::messages::{
 };
 use kraftd::controller::brokers::crashes::Sign;
 use kraftd::controller::{Reply, Request};
+use kraftd::image::Image;
 use kraftd::records::rpc::BrokerHeartbeatRequest;
 use kraftd::types::{NodeId, PortState, Uuid};
 
@@ -87,7 +88,7 @@ impl Broker {
                 Action::Stop if self.serves() => Process::Stopping,
                 Action::Stop | Action::Crash => Process::Down,
                 Action::Silence => Process::Silent,
-                _ if self.process == Process::Down => self.start(action),
+                _ if self.process == Process::Down => self.start(action, &controller.image),
                 _ => self.process,
             };
             if self.process == Process::Stopping {
@@ -96,7 +97,7 @@ impl Broker {
         }
     }
 
-    fn start(&mut self, how: Action) -> Process {
+    fn start(&mut self, how: Action, image: &Image) -> Process {
         self.lives += 1;
         match how {
             Action::StartWithoutTail => (0..3).for_each(|at| self.logs[at] &= self.flushed[at]),
@@ -108,16 +109,24 @@ impl Broker {
             _ => {}
         }
         self.flushed = self.logs;
+        let is_other = |directory| directory != self.directory();
+        let moved = image
+            .partitions()
+            .filter(|it| it.2.directory_of(self.id).is_some_and(is_other));
+        (self.unassigned, self.backoff) = (moved.map(|it| it.1.0).collect(), 0);
         Process::Starting
     }
 
-    /// As in Java, the first report of the directories precedes the unfencing.
+    /// As in Java, a process reports its directories before its unfencing, and with the old epoch
+    /// while its registration is refused.
     pub(crate) fn tick(&mut self, controller: &mut Controller<'_>) {
         if self.process == Process::Starting {
             self.register(controller);
         }
-        if self.serves() {
+        if self.serves() || self.process == Process::Starting {
             self.assign(controller);
+        }
+        if self.serves() {
             self.heartbeat(controller);
         }
     }
@@ -149,13 +158,8 @@ impl Broker {
             return;
         };
         (self.process, self.epoch) = (Process::Running, reply.broker_epoch);
-        (self.has_stopped_cleanly, self.backoff) = (false, 0);
-        let partitions = controller.image.partitions();
-        let moved = partitions.filter(|it| {
-            it.2.directory_of(self.id)
-                .is_some_and(|it| it != self.directory())
-        });
-        self.unassigned = moved.map(|it| it.1.0).collect();
+        self.has_stopped_cleanly = false;
+        controller.run_due();
     }
 
     fn assign(&mut self, controller: &mut Controller<'_>) {
@@ -173,6 +177,7 @@ impl Broker {
             .with_broker_id(self.id.into())
             .with_broker_epoch(self.epoch)
             .with_directories(vec![directory.with_topics(vec![topic])]);
+        let end = controller.end;
         let Ok(Reply::AssignReplicasToDirs(reply)) =
             controller.call(0, Request::AssignReplicasToDirs(request))
         else {
@@ -186,7 +191,7 @@ impl Broker {
                 .map(|it| it.partition_index),
         );
         // Without any progress, the broker repeats the same lines ten times a second.
-        if refused == self.unassigned {
+        if refused == self.unassigned && controller.end == end {
             self.logged_lines += refused.len();
         }
         self.unassigned = refused;

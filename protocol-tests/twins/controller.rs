@@ -10,7 +10,7 @@ use kraftd::controller::{
 use kraftd::image::Image;
 use kraftd::keys::{CRASH_DETECTION, TRUSTED_DISKS};
 use kraftd::records::{Record, VersionedRecord};
-use kraftd::types::{ApiError, Instant, Now, Offset, PortState, Ticket, Timestamp};
+use kraftd::types::{ApiError, Now, Offset, PortState, Ticket, Timestamp};
 
 /// With these lines, `make diff-java` shows that kraftd decides as Java's controller does.
 pub(crate) const AS_JAVA: [(&str, &str); 2] = [(CRASH_DETECTION, "false"), (TRUSTED_DISKS, "*")];
@@ -96,6 +96,13 @@ impl<'a> Controller<'a> {
         self.append_all(&records);
     }
 
+    pub(crate) fn run_due(&mut self) {
+        while periodic::next_due(&self.soft) <= self.now.instant {
+            let records = self.rule(periodic::run);
+            self.append_all(&records);
+        }
+    }
+
     /// Lets time pass, and answers each knock with the state of that broker's port.
     pub(crate) fn wait(&mut self, ms: u64, port: impl Fn(i32) -> PortState) {
         let end = self.now.instant.plus_ms(ms);
@@ -106,14 +113,13 @@ impl<'a> Controller<'a> {
                 self.observe(Sign::Knocked(knock, state));
             }
             let due = periodic::next_due(&self.soft);
-            let instant: Instant = due.clamp(self.now.instant, end);
+            let instant = due.clamp(self.now.instant, end);
             let wall = Timestamp(instant.0.cast_signed());
             self.now = Now { instant, wall };
             if due > end {
                 return;
             }
-            let records = self.rule(periodic::run);
-            self.append_all(&records);
+            self.run_due();
         }
     }
 }

@@ -29,6 +29,8 @@ fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
     };
     let metadata = format!("metadata.log.dir={}", cluster.log_dir(3, 'm').display());
     cluster.broker_lines.push((Some(3), metadata));
+    // The new process reports its disk while it waits for the end of the old session.
+    cluster.add_to_all("broker.session.timeout.ms=30000");
     // Before 3.7-IV2, a broker has one disk.
     let lines = [2, 3].map(|id| only(&cluster, id, 'a'));
     cluster.broker_lines.extend(lines);

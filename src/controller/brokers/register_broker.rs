@@ -111,6 +111,7 @@ fn register(
     }
     soft.brokers.register(id);
     soft.rejections.end(id);
+    soft.new_disks.check_now();
     let epoch = record.broker_epoch;
     tracing::info!("Broker {id} registered with epoch {epoch}");
     let version = metadata_version(view.image).register_broker_record_version();

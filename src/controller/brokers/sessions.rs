@@ -85,6 +85,11 @@ impl Sessions {
             && self.has_session(broker.id, broker.epoch, view.now.instant, ms)
     }
 
+    /// Whether the broker is known here, but its registered process may have ended.
+    pub(in crate::controller) fn is_absent(&self, view: &View<'_>, broker: &Broker) -> bool {
+        self.states.contains_key(&broker.id) && !self.is_present(view, broker)
+    }
+
     /// Another process wants the id of this broker, so the registered one has probably crashed.
     pub(super) fn doubt(&mut self, id: NodeId) {
         if let Some(state) = self.states.get_mut(&id) {

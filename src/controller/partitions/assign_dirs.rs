@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 };
 
 use super::leaders::{self, Cause, ElectionConfigs};
-use super::new_disks::{Hold, NewDisks};
+use super::new_disks::{Hold, NewDisks, Refusal};
 use super::partition_change::{Change, Rules, keep_directory};
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::{Decision, Reply, SoftState, View, bounded_items, check_item_limit};
@@ -47,7 +47,8 @@ pub(in crate::controller) fn decide(
         broker,
         offline: in_offline_directories(&request, broker),
         hold: Hold::new(view),
-        held: 0,
+        is_absent: soft.brokers.is_absent(view, broker),
+        refusals: Vec::new(),
         records: Vec::new(),
     };
     let mut directories = Vec::with_capacity(request.directories.len());
@@ -72,13 +73,14 @@ pub(in crate::controller) fn decide(
         let directory = reply::DirectoryData::default().with_id(directory.id);
         directories.push(directory.with_topics(topics));
     }
-    if changes.held > 0 {
+    if changes.refusals.contains(&Refusal::Held) {
         soft.new_disks.note_refusal(view, id);
-        if changes.held == count {
-            return Err(ErrorCode::LeaderNotAvailable.into());
-        }
     }
+    let are_all_refused = count > 0 && changes.refusals.len() == count;
     let records = changes.finish(view);
+    if are_all_refused && records.is_empty() {
+        return Err(ErrorCode::LeaderNotAvailable.into());
+    }
     let reply = AssignReplicasToDirsResponse::default().with_directories(directories);
     Ok(Decision::loose(records, Reply::AssignReplicasToDirs(reply)))
 }
@@ -105,8 +107,8 @@ struct Changes<'a> {
     broker: &'a Broker,
     offline: Offline,
     hold: Hold<'a>,
-    /// The number of refused assignments.
-    held: usize,
+    is_absent: bool,
+    refusals: Vec<Refusal>,
     records: Vec<VersionedRecord>,
 }
 
@@ -125,8 +127,9 @@ impl<'a> Changes<'a> {
         if !old.replicas().contains(&self.broker.id.0) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if new_disks.holds(&self.hold, (topic, id, old), self.broker, directory) {
-            self.held += 1;
+        let sender = (self.broker, self.is_absent);
+        if let Some(why) = new_disks.refusal(&self.hold, (topic, id, old), sender, directory) {
+            self.refusals.push(why);
             return Err(ErrorCode::LeaderNotAvailable);
         }
         let change = Change::new(self.rules, (topic, id, old), min_isr);

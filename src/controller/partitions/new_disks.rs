@@ -5,6 +5,11 @@
 //! refuses that report if another replica has kept its directory since the last leader. A topic
 //! with unclean elections has chosen availability, and gets Kafka's choice.
 //!
+//! A new process that waits for the end of the old one's session reports its directories already,
+//! with the old broker epoch from the metadata. Its registration would then put the replicas online
+//! without a check, so such a report waits for the registration. As in Kafka, its replicas leave
+//! their in-sync sets at once.
+//!
 //! A broker repeats a refused report only after up to 10 s. So the controller remembers the report,
 //! writes it when the hold ends, and then elects.
 
@@ -17,7 +22,7 @@ use crate::controller::configs::own::{self, BrokerList};
 use crate::image::{Broker, FoundPartition, Image, Partition};
 use crate::keys::TRUSTED_DISKS;
 use crate::records::{Record, VersionedRecord};
-use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
+use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use crate::types::{BrokerEpoch, Instant, NodeId, PartitionId, Uuid};
 
 /// The time between two checks of the remembered reports.
@@ -40,8 +45,10 @@ impl<'a> Hold<'a> {
         }
     }
 
-    fn concerns(&self, (topic, ..): FoundPartition<'_>, broker: NodeId) -> bool {
-        !self.trusted.contains(broker.0) && !self.configs.allows_unclean(topic)
+    fn concerns(&self, (topic, _, it): FoundPartition<'_>, broker: NodeId) -> bool {
+        it.replicas().len() > 1
+            && !self.trusted.contains(broker.0)
+            && !self.configs.allows_unclean(topic)
     }
 
     /// Whether the broker's replica, which is in no online directory, must stay offline.
@@ -75,8 +82,7 @@ impl<'a> Hold<'a> {
                         found.2.directory_of(old.id.0),
                         Some(DIR_MIGRATING | DIR_UNASSIGNED)
                     );
-                    let is_wanted =
-                        has_no_id && found.2.replicas().len() > 1 && self.concerns(found, old.id);
+                    let is_wanted = has_no_id && self.concerns(found, old.id);
                     is_wanted.then(|| {
                         self.change(found)
                             .directory(old.id.0, *previous)
@@ -95,6 +101,13 @@ impl<'a> Hold<'a> {
             && !self.rules.has_online_replica(partition, broker.id.0)
             && broker.directories.contains(&directory)
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Refusal {
+    Held,
+    /// The directory may be that of a process that is not registered yet.
+    Early,
 }
 
 type Key = (Uuid, PartitionId, NodeId);
@@ -118,21 +131,35 @@ impl NewDisks {
         }
     }
 
-    /// Notes the reported directory of a replica. Returns whether the report must be refused.
-    pub(super) fn holds(
+    /// Notes the reported directory of a replica. Returns why the report must be refused.
+    /// `is_absent`: nothing shows that the registered process of the broker still runs.
+    pub(super) fn refusal(
         &mut self,
         hold: &Hold<'_>,
         found: FoundPartition<'_>,
-        broker: &Broker,
+        (broker, is_absent): (&Broker, bool),
         directory: Uuid,
-    ) -> bool {
+    ) -> Option<Refusal> {
         let key = (found.0.id(), found.1, broker.id);
         let is_new = found.2.leader() < 0 && hold.comes_online(found.2, broker, directory);
+        let is_unknown = !is_reserved(directory) && !broker.has_online_dir(directory);
+        let is_early = is_absent && is_unknown && hold.concerns(found, broker.id);
         // With `*`, the replica waits for the next unfencing or periodic election, as in Kafka.
-        if (is_new && hold.trusted.0 != Some("*")) || self.reports.contains_key(&key) {
+        let is_wanted = is_new && (hold.trusted.0 != Some("*") || self.reports.contains_key(&key));
+        if is_wanted || is_early {
             self.reports.insert(key, (broker.epoch, directory));
+        } else if found.2.directory_of(broker.id.0) != Some(directory) {
+            self.reports.remove(&key);
         }
-        is_new && hold.applies(found, broker.id)
+        match is_new && hold.applies(found, broker.id) {
+            true => Some(Refusal::Held),
+            false => is_early.then_some(Refusal::Early),
+        }
+    }
+
+    /// A registration can end a hold, and the unfencing that follows must find the replicas online.
+    pub(in crate::controller) fn check_now(&mut self) {
+        self.next = Default::default();
     }
 
     pub(super) fn note_refusal(&mut self, view: &View<'_>, id: NodeId) {
@@ -155,7 +182,7 @@ impl NewDisks {
             None => self.reports.range(..),
         };
         for (&key, &(epoch, directory)) in reports.by_ref().take(view.settings.slice) {
-            let record = match find(view.image, key, epoch) {
+            let record = match find(view.image, key) {
                 // Each record starts from the state before this step.
                 _ if changed == Some((key.0, key.1)) => None,
                 Some((found, broker)) if hold.comes_online(found.2, broker, directory) => {
@@ -165,6 +192,9 @@ impl NewDisks {
                             .assignment_record()
                     };
                     (!hold.applies(found, broker.id)).then(write).flatten()
+                }
+                Some((_, broker)) if broker.epoch == epoch && !broker.has_online_dir(directory) => {
+                    None
                 }
                 other => {
                     done.push(key);
@@ -193,14 +223,10 @@ impl NewDisks {
     }
 }
 
-/// `None` if the partition or this incarnation of the broker no longer exists.
-fn find(
-    image: &Image,
-    (topic, index, id): Key,
-    epoch: BrokerEpoch,
-) -> Option<(FoundPartition<'_>, &Broker)> {
-    let (topic, broker) = (image.topic_by_id(topic)?, image.broker(id)?);
-    (broker.epoch == epoch).then_some(((topic, index, topic.partition(index)?), broker))
+/// `None` if the partition or the broker no longer exists.
+fn find(image: &Image, (topic, index, id): Key) -> Option<(FoundPartition<'_>, &Broker)> {
+    let topic = image.topic_by_id(topic)?;
+    Some(((topic, index, topic.partition(index)?), image.broker(id)?))
 }
 
 fn elects(change: &VersionedRecord) -> bool {

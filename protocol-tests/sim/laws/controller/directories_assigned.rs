@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
-use kraftd::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
+use kraftd::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use kraftd::types::{ErrorCode as Code, PartitionId, Uuid};
 
 use super::model::{self, Found, State};
@@ -45,6 +45,13 @@ impl Found<'_> {
         self.may_hold(id, directory) && self.old.replicas.iter().any(has_kept)
     }
 
+    /// The directory can belong to the broker's next process.
+    fn may_be_early(&self, id: i32, directory: Uuid) -> bool {
+        let broker = model::broker(self.image, id);
+        let is_unknown = broker.is_some_and(|it| !model::is_online(it, directory));
+        is_unknown && !is_reserved(directory) && self.is_guarded_from(id)
+    }
+
     fn with_directory(&self, id: i32, directory: Uuid) -> State {
         let mut new = self.old.clone();
         new.set_directory(id, directory);
@@ -53,9 +60,12 @@ impl Found<'_> {
 
     /// The state after a refused assignment of this broker, if its hold may have ended.
     pub(super) fn released(&self, soft: &Soft, id: i32) -> Option<State> {
-        let &(epoch, directory) = soft.held.get(&(id, self.key))?;
-        let is_over =
-            model::broker(self.image, id)?.epoch.0 == epoch && !self.must_hold(id, directory);
+        let &directory = soft.held.get(&(id, self.key))?;
+        let is_over = model::broker(self.image, id)?
+            .directories
+            .contains(&directory)
+            && !self.is_online(id)
+            && !self.must_hold(id, directory);
         is_over.then(|| self.with_directory(id, directory))
     }
 
@@ -107,7 +117,7 @@ pub(super) fn holds(
     );
     let are_all_held = !codes.is_empty() && codes.iter().all(|it| *it == held);
     law!(
-        codes.len() == named.len() && are_all_held == reply.is_none(),
+        codes.len() == named.len() && (are_all_held && it.records.is_empty()) == reply.is_none(),
         "{request:?} gets {reply:?}"
     );
     let (mut plan, mut offline) = (Plan::default(), BTreeMap::new());
@@ -118,20 +128,26 @@ pub(super) fn holds(
             None if topic.is_none() => Some((Code::UnknownTopicId, "directory of no topic")),
             None => Some((Code::UnknownTopicOrPartition, "directory of no partition")),
             Some(found) if found.old.replicas.contains(&id) => (found.must_hold(id, directory)
-                || (code == held && found.may_hold(id, directory)))
+                || (code == held
+                    && (found.may_hold(id, directory) || found.may_be_early(id, directory))))
             .then_some((Code::LeaderNotAvailable, "replica on a new disk held back")),
             Some(_) => Some((Code::NotLeaderOrFollower, "directory of no replica")),
         };
-        if code == held || (code == 0 && soft.held.contains_key(&(id, key))) {
-            soft.held.insert((id, key), (broker.epoch.0, directory));
+        if code == held
+            || (code == 0
+                && found
+                    .as_ref()
+                    .is_some_and(|it| it.old.directory(id) != Some(directory)))
+        {
+            soft.held.insert((id, key), directory);
         }
         let is_accepted = it.expect(due, code, &(key, request));
-        let Some(found) = found.filter(|_| is_accepted) else {
+        let Some(found) = found.filter(|_| is_accepted || (code == held && is_offline(key))) else {
             continue;
         };
         if is_offline(key) {
             let new = found.with_directory(id, directory);
-            let written = plan.add(&found, new).then_some(directory);
+            let written = (is_accepted && plan.add(&found, new)).then_some(directory);
             let last = offline.entry(key).or_insert((found, None));
             last.1 = written.or(last.1);
             it.count("replica assigned to an offline directory");

@@ -114,7 +114,19 @@ fn blank_replica_is_not_protected_after_a_failover() {
 }
 
 #[test]
-fn report_of_an_earlier_process_is_never_written() {
+fn report_before_the_registration_waits_for_it() {
+    let mut world = replaced(true);
+    world.start_on(1, dir(1));
+    assert_eq!(world.report_disk(1, 4), Err(HELD));
+    world.work_for_a_moment();
+    world.start_on(1, dir(11));
+    world.work_for_a_moment();
+    let places = Vec::from_iter(world.image.partitions().flat_map(|it| it.2.directory_of(1)));
+    assert_eq!(places, [1, 1, 1, 11].map(dir));
+}
+
+#[test]
+fn report_is_dropped_when_the_old_disk_is_back() {
     let mut world = replaced(false);
     assert_eq!(world.report_disk(1, 3), Err(HELD));
     world.start_on(1, dir(1));
