@@ -1,5 +1,5 @@
 //! Recognizes the one exception of `docs/differences.md` that requests alone can cause: a replica
-//! returns on a new disk while its partition has no leader, or before its broker has registered it.
+//! returns on a new disk.
 
 use kraftd::controller::partitions::partition_change::Rules;
 use kraftd::image::Image;
@@ -35,13 +35,12 @@ pub(super) fn is_exception(image: &Image, step: &Step, records: &[Logged], diffe
 
 fn leaves_replicas_without_id(image: &Image, new: &RegisterBrokerRecord) -> bool {
     let old = image.broker(NodeId(new.broker_id));
-    let mut offline = image.partitions_without_leader();
+    let mut partitions = image.partitions();
     old.is_some_and(|it| it.directories.iter().all(|it| !new.log_dirs.contains(it)))
-        && offline.any(|it| it.2.directory_of(new.broker_id).is_some_and(is_reserved))
+        && partitions.any(|it| it.2.directory_of(new.broker_id).is_some_and(is_reserved))
 }
 
-/// `None` unless the change moves the broker's replica out of an offline directory, while the
-/// partition has no leader.
+/// `None` unless the change moves the broker's replica out of an offline directory.
 fn returns_as_candidate(image: &Image, change: &PartitionChangeRecord, id: i32) -> Option<bool> {
     let old = image
         .topic_by_id(change.topic_id)?
@@ -50,6 +49,7 @@ fn returns_as_candidate(image: &Image, change: &PartitionChangeRecord, id: i32) 
         Rules::of(image),
         [old.isr(), old.elr(), old.last_known_elr()],
     );
-    (old.leader() < 0 && !rules.has_online_replica(old, id))
-        .then(|| rules.is_active(id) && candidates.iter().any(|it| it.contains(&id)))
+    (!rules.has_online_replica(old, id)).then(|| {
+        old.leader() < 0 && rules.is_active(id) && candidates.iter().any(|it| it.contains(&id))
+    })
 }

@@ -65,7 +65,10 @@ impl Fate {
 
     /// A hold costs a message only if the held copy had it, and a later step destroyed that copy.
     fn is_due_to_hold(&self, java: &Self) -> bool {
-        !self.is_held_in_vain && self.held.is_some_and(|held| self.lost(java) & !held == 0)
+        !self.is_held_in_vain
+            && self
+                .on_hold
+                .is_some_and(|on_hold| self.lost(java) & !on_hold == 0)
     }
 }
 
@@ -117,11 +120,12 @@ impl Judge {
         ours: &Fate,
         java: &Fate,
     ) -> bool {
-        let is_hasty = |at: &usize| steps[at - 1].action == Action::Crash && !steps[*at].is_late;
-        let hasty = Vec::from_iter((1..steps.len()).filter(is_hasty));
-        (1..1 << hasty.len()).any(|chosen| {
+        let follows_crash =
+            |at: &usize| steps[at - 1].action == Action::Crash && !steps[*at].is_late;
+        let gaps = Vec::from_iter((1..steps.len()).filter(follows_crash));
+        (1..1 << gaps.len()).any(|chosen| {
             let mut steps = steps.to_vec();
-            for (bit, at) in hasty.iter().enumerate() {
+            for (bit, at) in gaps.iter().enumerate() {
                 steps[*at].is_late = chosen >> bit & 1 == 1;
             }
             let slower = stage.play(&self.java, &steps).partitions[at];

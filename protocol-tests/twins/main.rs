@@ -2,7 +2,7 @@
 //! compares what users get. A worse outcome needs a row in `docs/differences.md`.
 //!
 //! ```text
-//! cargo test --test twins                      all scenes of 2 steps, and a part of the longer ones
+//! cargo test --test twins                      all scenes of 2 steps, and some longer ones
 //! TWIN_STEPS=4 cargo test --test twins         all scenes of up to 4 steps
 //! ```
 

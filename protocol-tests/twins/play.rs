@@ -13,6 +13,8 @@ use crate::scene::{Action, Step, Variant};
 
 /// So many heartbeat intervals are longer than a session.
 const SESSION_TICKS: usize = 6;
+/// For half a session, a dead leader cannot be distinguished from one that fills a new disk.
+const UNNOTICED_TICKS: usize = 2;
 /// The first message is flushed everywhere, the second nowhere.
 const FIRST_MESSAGES: (Messages, Messages) = (0b01, 0b11);
 
@@ -26,7 +28,7 @@ pub(crate) struct Fate {
     /// The heartbeat intervals without a leader that runs.
     pub outage: usize,
     /// The messages of the replicas that were held for a reason, if there were such replicas.
-    pub held: Option<Messages>,
+    pub on_hold: Option<Messages>,
     /// A replica was held, although no other one had kept its disk or the topic allows unclean
     /// elections.
     pub is_held_in_vain: bool,
@@ -120,6 +122,7 @@ impl Stage {
             brokers: self.brokers.clone(),
             fates: Default::default(),
             disks: Default::default(),
+            unled: [0; 3],
         };
         play.tick();
         play.write(FIRST_MESSAGES.1);
@@ -157,6 +160,8 @@ struct Play<'a> {
     fates: [Fate; 3],
     /// For each partition, the registered disks when it last had a leader.
     disks: [[Uuid; 3]; 3],
+    /// For each partition, the heartbeat intervals since a leader ran.
+    unled: [usize; 3],
 }
 
 impl Play<'_> {
@@ -244,9 +249,14 @@ impl Play<'_> {
             || replicas().fold(0, |all, it| all | it.logs[at]),
             |it| it.logs[at],
         );
-        if partition.leader() >= 0 {
-            self.disks[at] = disks;
+        let unled = if fate.has_leader {
+            0
         } else {
+            self.unled[at] + 1
+        };
+        if partition.leader() >= 0 && unled <= UNNOTICED_TICKS {
+            self.disks[at] = disks;
+        } else if partition.leader() < 0 {
             let has_kept =
                 |it: &Broker| self.disks[at][it.id as usize - 1] == disks[it.id as usize - 1];
             let has_reason = !self.variant.allows_unclean && replicas().any(has_kept);
@@ -255,11 +265,11 @@ impl Play<'_> {
                 let is_candidate = candidates.iter().any(|ids| ids.contains(&it.id));
                 if is_candidate && partition.directory_of(it.id) != Some(it.directory()) {
                     fate.is_held_in_vain |= !has_reason;
-                    fate.held = Some(fate.held.unwrap_or(0) | it.logs[at]);
+                    fate.on_hold = Some(fate.on_hold.unwrap_or(0) | it.logs[at]);
                 }
             }
         }
-        self.fates[at] = fate;
+        (self.fates[at], self.unled[at]) = (fate, unled);
     }
 
     /// With `acks=all`.

@@ -51,7 +51,7 @@ pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
         }
     }
     if soft.new_disks.due() <= now {
-        return soft.new_disks.step(view);
+        return soft.new_disks.step(view, &soft.brokers);
     }
     if soft.readiness.due() <= now && soft.readiness.check(view) {
         soft.preferred.start(now);

@@ -5,8 +5,9 @@
 //! 2. A listener refuses a connection, and has accepted one earlier in this broker epoch. Without
 //!    closed connections, all such listeners must refuse.
 //! 3. In each of the broker's in-sync sets, no member has missed a heartbeat, and the listener of
-//!    one member, the witness, accepts now. Otherwise a host that has died unseen would stay in sync
-//!    longer than the suspect. There is at least one witness, and the suspect still refuses then.
+//!    one member, the witness, accepts now. Otherwise a host that has died unseen would stay in
+//!    sync longer than the suspect. One witness is always needed, and then the suspect must still
+//!    refuse.
 //! 4. At most a third of the brokers, rounded up, is down by this rule.
 //! 5. The fencing causes no unclean election.
 //!
@@ -264,7 +265,7 @@ impl Crashes {
             _ if case.open > 0 => drop(self.cases.insert(id, case)),
             Stage::Suspect if case.retries < PORT_RETRIES => self.pause(view, id, case),
             Stage::Witnesses(_) if !case.has_failed_witness() => {
-                self.ask(id, case, Stage::Confirmation, &[suspect]);
+                self.knock_at(id, case, Stage::Confirmation, &[suspect]);
             }
             Stage::Witnesses(_) => return self.weigh(view, sessions, suspect, case),
             Stage::Confirmation if refuses => return self.weigh(view, sessions, suspect, case),
@@ -275,7 +276,7 @@ impl Crashes {
 
     /// Knocks at one listener of each broker. The listener with the name of the one that has
     /// refused comes first: a proxy or firewall in front of those would refuse for all brokers.
-    fn ask(&mut self, suspect: NodeId, case: Case, stage: Stage, brokers: &[&Broker]) {
+    fn knock_at(&mut self, suspect: NodeId, case: Case, stage: Stage, brokers: &[&Broker]) {
         let best = |it: &&Broker| {
             self.ports
                 .accepted(it)
@@ -308,7 +309,7 @@ impl Crashes {
                 return Some(suspect);
             }
             (Ok(missing), _) if missing.is_empty() => {
-                self.ask(id, case, Stage::Confirmation, &[suspect]);
+                self.knock_at(id, case, Stage::Confirmation, &[suspect]);
                 return None;
             }
             (Ok(_), Stage::Witnesses(WITNESS_ROUNDS)) => Objection::NoWitness,
@@ -318,12 +319,12 @@ impl Crashes {
                 } else {
                     1
                 };
-                self.ask(id, case, Stage::Witnesses(number), &missing);
+                self.knock_at(id, case, Stage::Witnesses(number), &missing);
                 return None;
             }
             (Err(objection), _) => objection,
         };
-        // If others refuse or have disconnected too, a proxy may be about to let them in one by one.
+        // If others refuse or have disconnected too, a proxy may soon admit them one by one.
         let is_alone =
             !case.has_failed_witness() && (self.cases.is_empty() || self.unseen.contains(&id));
         if objection == Objection::NoWitness && is_alone && case.retries < RETRIES_MS.len() {

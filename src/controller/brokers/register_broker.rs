@@ -92,7 +92,7 @@ fn register(
             && existing.is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
         let from = registering.position;
         if let Some(old) = existing {
-            let hold = Hold::new(view);
+            let hold = Hold::new(view, &soft.brokers);
             records.extend(
                 hold.pin_replicas(old, &request.log_dirs)
                     .take(view.settings.slice),

@@ -46,8 +46,7 @@ pub(in crate::controller) fn decide(
         rules,
         broker,
         offline: in_offline_directories(&request, broker),
-        hold: Hold::new(view),
-        is_absent: soft.brokers.is_absent(view, broker),
+        hold: Hold::new(view, &soft.brokers),
         refusals: Vec::new(),
         records: Vec::new(),
     };
@@ -73,7 +72,7 @@ pub(in crate::controller) fn decide(
         let directory = reply::DirectoryData::default().with_id(directory.id);
         directories.push(directory.with_topics(topics));
     }
-    if changes.refusals.contains(&Refusal::Held) {
+    if changes.refusals.contains(&Refusal::CouldErase) {
         soft.new_disks.note_refusal(view, id);
     }
     let are_all_refused = count > 0 && changes.refusals.len() == count;
@@ -107,7 +106,6 @@ struct Changes<'a> {
     broker: &'a Broker,
     offline: Offline,
     hold: Hold<'a>,
-    is_absent: bool,
     refusals: Vec<Refusal>,
     records: Vec<VersionedRecord>,
 }
@@ -127,8 +125,7 @@ impl<'a> Changes<'a> {
         if !old.replicas().contains(&self.broker.id.0) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let sender = (self.broker, self.is_absent);
-        if let Some(why) = new_disks.refusal(&self.hold, (topic, id, old), sender, directory) {
+        if let Some(why) = new_disks.refusal(&self.hold, (topic, id, old), self.broker, directory) {
             self.refusals.push(why);
             return Err(ErrorCode::LeaderNotAvailable);
         }

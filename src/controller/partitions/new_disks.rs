@@ -8,18 +8,20 @@
 //! A new process that waits for the end of the old one's session reports its directories already,
 //! with the old broker epoch from the metadata. Its registration would then put the replicas online
 //! without a check, so such a report waits for the registration. As in Kafka, its replicas leave
-//! their in-sync sets at once.
+//! their in-sync sets at once. A report also waits while the leader seems dead: the empty replica
+//! would count as one that this leader has filled.
 //!
 //! A broker repeats a refused report only after up to 10 s. So the controller remembers the report,
 //! writes it when the hold ends, and then elects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::leaders::ElectionConfigs;
 use super::partition_change::{Change, Rules};
 use crate::controller::View;
+use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own::{self, BrokerList};
-use crate::image::{Broker, FoundPartition, Image, Partition};
+use crate::image::{Broker, FoundPartition, Image, Partition, ScanPosition};
 use crate::keys::TRUSTED_DISKS;
 use crate::records::{Record, VersionedRecord};
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
@@ -32,13 +34,20 @@ const PERIOD_MS: u64 = 100;
 pub(in crate::controller) struct Hold<'a> {
     rules: Rules<'a>,
     configs: ElectionConfigs<'a>,
+    /// Nothing shows that the registered processes of these brokers still run.
+    absent: BTreeSet<i32>,
     /// The operator has copied the files of these brokers to their new directories.
     trusted: BrokerList<'a>,
 }
 
 impl<'a> Hold<'a> {
-    pub(in crate::controller) fn new(view: &View<'a>) -> Self {
+    pub(in crate::controller) fn new(view: &View<'a>, sessions: &Sessions) -> Self {
+        let brokers = view.image.brokers().values();
         Self {
+            absent: brokers
+                .filter(|it| sessions.is_absent(view, it))
+                .map(|it| it.id.0)
+                .collect(),
             rules: Rules::new(view),
             configs: ElectionConfigs::new(view),
             trusted: BrokerList(own::value(view, TRUSTED_DISKS)),
@@ -51,15 +60,29 @@ impl<'a> Hold<'a> {
             && !self.configs.allows_unclean(topic)
     }
 
-    /// Whether the broker's replica, which is in no online directory, must stay offline.
-    fn applies(&self, found: FoundPartition<'_>, broker: NodeId) -> bool {
+    /// Why the report of this directory must wait.
+    fn refusal(
+        &self,
+        found: FoundPartition<'_>,
+        broker: &Broker,
+        directory: Uuid,
+    ) -> Option<Refusal> {
         let is_protected = |id: &i32| {
             self.rules.has_online_replica(found.2, *id)
                 && (!self.rules.image.is_blank(found, *id) || self.trusted.contains(*id))
         };
-        found.2.leader() < 0
-            && found.2.replicas().iter().any(is_protected)
-            && self.concerns(found, broker)
+        let (leader, is_new) = (
+            found.2.leader(),
+            self.comes_online(found.2, broker, directory),
+        );
+        let is_unknown = !is_reserved(directory) && !broker.has_online_dir(directory);
+        let is_early = (is_unknown && self.absent.contains(&broker.id.0))
+            || (is_new && self.absent.contains(&leader));
+        let why = match is_new && leader < 0 && found.2.replicas().iter().any(is_protected) {
+            true => Some(Refusal::CouldErase),
+            false => is_early.then_some(Refusal::Early),
+        };
+        why.filter(|_| self.concerns(found, broker.id))
     }
 
     /// For a broker that registers none of its previous directories: the changes that put its
@@ -72,23 +95,18 @@ impl<'a> Hold<'a> {
         let is_replaced = !new.iter().any(|it| old.directories.contains(it));
         let previous = old.directories.first().filter(|_| is_replaced);
         previous.into_iter().flat_map(move |previous| {
-            let image = self.rules.image;
-            let led = image.partitions_with_leader(old.id);
-            image
-                .partitions_without_leader()
-                .chain(led)
-                .filter_map(move |found| {
-                    let has_no_id = matches!(
-                        found.2.directory_of(old.id.0),
-                        Some(DIR_MIGRATING | DIR_UNASSIGNED)
-                    );
-                    let is_wanted = has_no_id && self.concerns(found, old.id);
-                    is_wanted.then(|| {
-                        self.change(found)
-                            .directory(old.id.0, *previous)
-                            .assignment_record()
-                    })?
-                })
+            let (image, start) = (self.rules.image, ScanPosition::default());
+            let without_id = image.partitions_in_directories_from(
+                old.id,
+                &[DIR_MIGRATING, DIR_UNASSIGNED],
+                start,
+            );
+            let wanted = without_id.filter(|it| self.concerns(it.1, old.id));
+            wanted.filter_map(|it| {
+                self.change(it.1)
+                    .directory(old.id.0, *previous)
+                    .assignment_record()
+            })
         })
     }
 
@@ -105,8 +123,8 @@ impl<'a> Hold<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refusal {
-    Held,
-    /// The directory may be that of a process that is not registered yet.
+    CouldErase,
+    /// The process may not be registered yet, or the leader seems dead.
     Early,
 }
 
@@ -132,29 +150,24 @@ impl NewDisks {
     }
 
     /// Notes the reported directory of a replica. Returns why the report must be refused.
-    /// `is_absent`: nothing shows that the registered process of the broker still runs.
     pub(super) fn refusal(
         &mut self,
         hold: &Hold<'_>,
         found: FoundPartition<'_>,
-        (broker, is_absent): (&Broker, bool),
+        broker: &Broker,
         directory: Uuid,
     ) -> Option<Refusal> {
         let key = (found.0.id(), found.1, broker.id);
         let is_new = found.2.leader() < 0 && hold.comes_online(found.2, broker, directory);
-        let is_unknown = !is_reserved(directory) && !broker.has_online_dir(directory);
-        let is_early = is_absent && is_unknown && hold.concerns(found, broker.id);
+        let refusal = hold.refusal(found, broker, directory);
         // With `*`, the replica waits for the next unfencing or periodic election, as in Kafka.
         let is_wanted = is_new && (hold.trusted.0 != Some("*") || self.reports.contains_key(&key));
-        if is_wanted || is_early {
+        if is_wanted || refusal.is_some() {
             self.reports.insert(key, (broker.epoch, directory));
         } else if found.2.directory_of(broker.id.0) != Some(directory) {
             self.reports.remove(&key);
         }
-        match is_new && hold.applies(found, broker.id) {
-            true => Some(Refusal::Held),
-            false => is_early.then_some(Refusal::Early),
-        }
+        refusal
     }
 
     /// A registration can end a hold, and the unfencing that follows must find the replicas online.
@@ -173,9 +186,13 @@ impl NewDisks {
         }
     }
 
-    /// Checks a slice of the reports. One whose hold has ended is written, and the next pass elects.
-    pub(in crate::controller) fn step(&mut self, view: &View<'_>) -> Vec<VersionedRecord> {
-        let (hold, now) = (Hold::new(view), view.now.instant);
+    /// Checks a slice of the reports. It writes those that may pass, and elects a round later.
+    pub(in crate::controller) fn step(
+        &mut self,
+        view: &View<'_>,
+        sessions: &Sessions,
+    ) -> Vec<VersionedRecord> {
+        let (hold, now) = (Hold::new(view, sessions), view.now.instant);
         let (mut records, mut done, mut changed) = (Vec::new(), Vec::new(), None);
         let mut reports = match self.next.1 {
             Some(from) => self.reports.range(from..),
@@ -191,7 +208,10 @@ impl NewDisks {
                             .directory(broker.id.0, directory)
                             .assignment_record()
                     };
-                    (!hold.applies(found, broker.id)).then(write).flatten()
+                    hold.refusal(found, broker, directory)
+                        .is_none()
+                        .then(write)
+                        .flatten()
                 }
                 Some((_, broker)) if broker.epoch == epoch && !broker.has_online_dir(directory) => {
                     None

@@ -95,7 +95,7 @@ pub(super) struct Soft {
     /// The failed directories of each broker that its registration still has.
     pub failed: BTreeMap<i32, Vec<kraftd::types::Uuid>>,
     /// The new directory that each broker has last reported for a partition.
-    pub held: BTreeMap<(i32, super::model::Key), kraftd::types::Uuid>,
+    pub reported: BTreeMap<(i32, super::model::Key), kraftd::types::Uuid>,
     pub evidence: BTreeMap<i32, Evidence>,
     /// The epoch and the time of each fencing for a crash, until a heartbeat.
     pub crashed: BTreeMap<i32, (i64, u64)>,

@@ -45,11 +45,13 @@ impl Found<'_> {
         self.may_hold(id, directory) && self.old.replicas.iter().any(has_kept)
     }
 
-    /// The directory can belong to the broker's next process.
+    /// The directory can belong to the broker's next process, or the leader can be dead.
     fn may_be_early(&self, id: i32, directory: Uuid) -> bool {
         let broker = model::broker(self.image, id);
         let is_unknown = broker.is_some_and(|it| !model::is_online(it, directory));
-        is_unknown && !is_reserved(directory) && self.is_guarded_from(id)
+        (is_unknown || (!self.is_online(id) && self.old.leader >= 0))
+            && !is_reserved(directory)
+            && self.is_guarded_from(id)
     }
 
     fn with_directory(&self, id: i32, directory: Uuid) -> State {
@@ -60,7 +62,7 @@ impl Found<'_> {
 
     /// The state after a refused assignment of this broker, if its hold may have ended.
     pub(super) fn released(&self, soft: &Soft, id: i32) -> Option<State> {
-        let &directory = soft.held.get(&(id, self.key))?;
+        let &directory = soft.reported.get(&(id, self.key))?;
         let is_over = model::broker(self.image, id)?
             .directories
             .contains(&directory)
@@ -69,12 +71,11 @@ impl Found<'_> {
         is_over.then(|| self.with_directory(id, directory))
     }
 
-    /// A replica without a directory id and without another leader stays in an old directory, if
-    /// its broker registers only new ones.
+    /// A replica without a directory id stays in an old directory, if its broker registers only
+    /// new ones.
     pub(super) fn pinned(&self, id: i32, new: &[Uuid]) -> Option<State> {
         let old = &model::broker(self.image, id)?.directories;
         let is_due = [DIR_MIGRATING, DIR_UNASSIGNED].contains(&self.old.directory(id)?)
-            && [model::NO_LEADER, id].contains(&self.old.leader)
             && self.old.replicas.len() > 1
             && new.iter().all(|it| !old.contains(it))
             && self.is_guarded_from(id);
@@ -104,9 +105,9 @@ pub(super) fn holds(
         let mut own = named.iter().filter(|it| it.0 == key);
         own.any(|it| !model::is_online(broker, it.1))
     };
-    let held = Code::LeaderNotAvailable.code();
+    let refusal = Code::LeaderNotAvailable.code();
     let codes: Vec<i16> = reply.map_or_else(
-        || vec![held; named.len()],
+        || vec![refusal; named.len()],
         |reply| {
             let topics = reply.directories.iter().flat_map(|it| &it.topics);
             topics
@@ -115,7 +116,7 @@ pub(super) fn holds(
                 .collect()
         },
     );
-    let are_all_held = !codes.is_empty() && codes.iter().all(|it| *it == held);
+    let are_all_held = !codes.is_empty() && codes.iter().all(|it| *it == refusal);
     law!(
         codes.len() == named.len() && (are_all_held && it.records.is_empty()) == reply.is_none(),
         "{request:?} gets {reply:?}"
@@ -128,21 +129,22 @@ pub(super) fn holds(
             None if topic.is_none() => Some((Code::UnknownTopicId, "directory of no topic")),
             None => Some((Code::UnknownTopicOrPartition, "directory of no partition")),
             Some(found) if found.old.replicas.contains(&id) => (found.must_hold(id, directory)
-                || (code == held
+                || (code == refusal
                     && (found.may_hold(id, directory) || found.may_be_early(id, directory))))
             .then_some((Code::LeaderNotAvailable, "replica on a new disk held back")),
             Some(_) => Some((Code::NotLeaderOrFollower, "directory of no replica")),
         };
-        if code == held
+        if code == refusal
             || (code == 0
                 && found
                     .as_ref()
                     .is_some_and(|it| it.old.directory(id) != Some(directory)))
         {
-            soft.held.insert((id, key), directory);
+            soft.reported.insert((id, key), directory);
         }
         let is_accepted = it.expect(due, code, &(key, request));
-        let Some(found) = found.filter(|_| is_accepted || (code == held && is_offline(key))) else {
+        let Some(found) = found.filter(|_| is_accepted || (code == refusal && is_offline(key)))
+        else {
             continue;
         };
         if is_offline(key) {

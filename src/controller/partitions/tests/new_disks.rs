@@ -11,7 +11,7 @@ use crate::keys::{BROKER, TRUSTED_DISKS};
 use crate::types::{ErrorCode, Uuid};
 
 const TOPIC: Uuid = Uuid::from_u128(0x70);
-const HELD: ErrorCode = ErrorCode::LeaderNotAvailable;
+const REFUSAL: ErrorCode = ErrorCode::LeaderNotAvailable;
 
 impl World {
     fn start_on(&mut self, id: i32, directory: Uuid) {
@@ -70,7 +70,7 @@ fn replaced(has_directory_ids: bool) -> World {
 fn whole_request_fails_only_if_all_replicas_are_held() {
     for mut world in [true, false].map(replaced) {
         assert_eq!(world.report_disk(1, 4), Ok(vec![5, 5, 5, 0]));
-        assert_eq!(world.report_disk(1, 3), Err(HELD));
+        assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
         world.work_for_a_moment();
         assert_eq!(world.led_by(-1), 3);
     }
@@ -86,7 +86,7 @@ fn each_end_of_a_hold_elects_without_another_report() {
     ];
     for end in ends {
         for mut world in [true, false].map(replaced) {
-            assert_eq!(world.report_disk(1, 3), Err(HELD));
+            assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
             world.work_for_a_moment();
             end(&mut world);
             world.work_for_a_moment();
@@ -117,7 +117,7 @@ fn blank_replica_is_not_protected_after_a_failover() {
 fn report_before_the_registration_waits_for_it() {
     let mut world = replaced(true);
     world.start_on(1, dir(1));
-    assert_eq!(world.report_disk(1, 4), Err(HELD));
+    assert_eq!(world.report_disk(1, 4), Err(REFUSAL));
     world.work_for_a_moment();
     world.start_on(1, dir(11));
     world.work_for_a_moment();
@@ -128,10 +128,10 @@ fn report_before_the_registration_waits_for_it() {
 #[test]
 fn report_is_dropped_when_the_old_disk_is_back() {
     let mut world = replaced(false);
-    assert_eq!(world.report_disk(1, 3), Err(HELD));
+    assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
     world.start_on(1, dir(1));
     world.config(BROKER, "", TRUSTED_DISKS, "1");
     world.work_for_a_moment();
-    let mut held = world.image.partitions().take(3);
-    assert!(held.all(|it| it.2.directory_of(1) == Some(dir(1))));
+    let mut offline = world.image.partitions().take(3);
+    assert!(offline.all(|it| it.2.directory_of(1) == Some(dir(1))));
 }
