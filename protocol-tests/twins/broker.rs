@@ -48,6 +48,8 @@ pub(crate) struct Broker {
     pub logged_lines: usize,
     /// The partitions whose directory the controller has yet to accept.
     pub unassigned: Vec<i32>,
+    /// The controller has failed over since the last report of them.
+    pub is_report_forgotten: bool,
     backoff: u32,
     has_stopped_cleanly: bool,
     lives: u64,
@@ -177,6 +179,7 @@ impl Broker {
             .with_broker_id(self.id.into())
             .with_broker_epoch(self.epoch)
             .with_directories(vec![directory.with_topics(vec![topic])]);
+        self.is_report_forgotten = false;
         let end = controller.end;
         let Ok(Reply::AssignReplicasToDirs(reply)) =
             controller.call(0, Request::AssignReplicasToDirs(request))

@@ -27,10 +27,10 @@ pub(crate) struct Fate {
     pub has_leader: bool,
     /// The heartbeat intervals without a leader that runs.
     pub outage: usize,
-    /// The messages of the replicas that were held for a reason, if there were such replicas.
+    /// The messages of the replicas that were held, if there were such replicas.
     pub on_hold: Option<Messages>,
     /// A replica was held, although no other one had kept its disk or the topic allows unclean
-    /// elections.
+    /// elections. A new controller may wait for the next report.
     pub is_held_in_vain: bool,
 }
 
@@ -177,6 +177,9 @@ impl Play<'_> {
 
     fn fail_over(&mut self) {
         self.controller.fail_over();
+        for broker in &mut self.brokers {
+            broker.is_report_forgotten = true;
+        }
         for broker in self.brokers.iter().filter(|it| it.serves()) {
             self.controller.soft.crashes.fetched(NodeId(broker.id));
         }
@@ -264,7 +267,7 @@ impl Play<'_> {
             for it in replicas().filter(|it| it.serves() && it.unassigned.contains(&index)) {
                 let is_candidate = candidates.iter().any(|ids| ids.contains(&it.id));
                 if is_candidate && partition.directory_of(it.id) != Some(it.directory()) {
-                    fate.is_held_in_vain |= !has_reason;
+                    fate.is_held_in_vain |= !has_reason && !it.is_report_forgotten;
                     fate.on_hold = Some(fate.on_hold.unwrap_or(0) | it.logs[at]);
                 }
             }
