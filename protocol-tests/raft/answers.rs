@@ -41,6 +41,7 @@ pub(crate) fn outcome(kind: &str, args: &Args) -> Result<PeerResponse, CallFault
                 diverging: args.text("diverging").map(end),
                 snapshot: args.text("snapshot").map(end),
                 records: Bytes::new(),
+                leader: Default::default(),
             },
             batches: batches(args),
         },

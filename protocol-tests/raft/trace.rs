@@ -351,6 +351,8 @@ pub(crate) fn input(input: &Input) -> String {
         Input::SnapshotFailed(id) => format!("snapshot {} failed", end(*id)),
         Input::SnapshotDiskFull(id) => format!("snapshot {} without space", end(*id)),
         Input::UpgradeKraftVersion(level) => format!("kraft.version {level}"),
+        Input::PreferLeading(is_on) => format!("prefer {is_on}"),
+        Input::CaughtUp => "caught up".to_owned(),
         Input::AvoidLeading(is_on) => format!("avoid {is_on}"),
         Input::Resign => "resign".to_owned(),
         Input::Shutdown => "shutdown".to_owned(),

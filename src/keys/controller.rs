@@ -177,8 +177,8 @@ pub(super) const KEYS: &[Key] = &[
         .about("More host names under which clients reach HTTP; `*` allows all"),
     key("kraftd.accept.lost.vote", Boolean, "false")
         .about("As `--accept-lost-vote`: a recovery gives up controllers that do not answer"),
-    key(LEADERSHIP, String, "normal").one_of(&["normal", "avoid"]).cluster_wide()
-        .about("`avoid`: this voter leads only while no other one can"),
+    key(LEADERSHIP, String, "normal").one_of(&["normal", "avoid", "prefer"]).cluster_wide()
+        .about("`avoid`: this voter leads only while no other one can; `prefer`: it takes over"),
     key(SHUTDOWN_GUARD, Int, "0").range(0, 240_000).cluster_wide()
         .about("Longest time for which an unsafe shutdown of a broker is held back; 0: never"),
     key(CRASH_DETECTION, Boolean, "true").cluster_wide()

@@ -21,7 +21,6 @@ use super::tail::Tail;
 use crate::controller::audit::Origin;
 use crate::controller::brokers::ports::Ports;
 use crate::controller::brokers::register_controller::Registration;
-use crate::controller::configs::own;
 use crate::controller::{self, Settings};
 use crate::disk::{Command, SnapshotPart};
 use crate::image::Image;
@@ -379,14 +378,7 @@ impl Node {
     pub(super) fn drive(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
         self.propose(now, effects);
         let mut outputs = Vec::new();
-        // After a loss, only this leader knows that it has to skip numbers.
-        let skips = self.raft.leads_unproven() && !matches!(self.leading, Leading::Active { .. });
-        let avoids = !skips && own::avoids_leading(&self.published.image, &self.settings);
-        if avoids != self.raft.avoids_leading() {
-            let mode = if avoids { "avoid" } else { "normal" };
-            tracing::info!("This node acts with kraftd.leadership={mode}");
-            (self.raft).handle(now, Input::AvoidLeading(avoids), &mut outputs);
-        }
+        self.apply_leadership(now, &mut outputs);
         self.raft.handle(now, input, &mut outputs);
         self.execute(now, outputs, effects);
     }

@@ -22,6 +22,7 @@ mod disk;
 mod elections;
 mod interface;
 mod leader;
+mod leadership;
 mod load;
 mod ports;
 mod register;

@@ -304,6 +304,7 @@ mod tests {
             diverging: None,
             snapshot: None,
             records: Bytes::new(),
+            leader: Default::default(),
         };
         for (records, is_valid) in [(Bytes::from_static(&[0; 80]), false), (Bytes::new(), true)] {
             let response = FetchResponse {

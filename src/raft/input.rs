@@ -66,6 +66,10 @@ pub enum Input {
     UpgradeKraftVersion(u16),
     /// Whether this node leads only if no other voter can. The default is `false`.
     AvoidLeading(bool),
+    /// Whether this node takes over from a leader without this preference. The default is `false`.
+    PreferLeading(bool),
+    /// The state machine has applied what the quorum had committed, so it could lead at once.
+    CaughtUp,
     /// The state machine cannot continue as leader. Another node takes over after a pause.
     Resign,
     /// Transfer leadership: the process is about to stop.

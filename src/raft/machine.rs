@@ -8,6 +8,7 @@ use super::calls::Calls;
 use super::calls::outages::Outages;
 use super::check::Invariants;
 use super::election::avoidance::Avoidance;
+use super::election::preference::Preference;
 use super::follower::state::Fetching;
 use super::input::Input;
 use super::log::Log;
@@ -50,6 +51,9 @@ pub struct Raft {
     pub(super) without_pre_vote: BTreeSet<NodeId>,
     pub(super) elections: FailedElections,
     pub(super) avoidance: Avoidance,
+    pub(super) preference: Preference,
+    /// The last epoch whose leader has connected to this process, and named it as a voter.
+    pub(super) announced_in: Option<Epoch>,
     /// Rejected claims of leadership.
     pub(super) false_leaders: u64,
     /// Static voters whose id two processes have used.
@@ -154,6 +158,8 @@ impl Raft {
             without_pre_vote: BTreeSet::new(),
             elections: FailedElections::default(),
             avoidance: Avoidance::default(),
+            preference: Preference::default(),
+            announced_in: None,
             false_leaders: 0,
             shared_ids: BTreeSet::new(),
             top_errors: 0,
@@ -226,6 +232,7 @@ impl Raft {
             .min(self.probe_deadline())
             .min(self.handover_deadline())
             .min(self.avoidance.deadline())
+            .min(self.preference.deadline())
             .min(shutdown.map_or(Instant::NEVER, |it| it.deadline))
     }
 
@@ -283,6 +290,8 @@ impl Raft {
             Input::SnapshotDiskFull(id) => self.snapshot_disk_full(id, step),
             Input::UpgradeKraftVersion(level) => self.upgrade_kraft_version(level, step),
             Input::AvoidLeading(is_on) => self.avoidance.is_on = is_on,
+            Input::PreferLeading(is_on) => self.preference.is_on = is_on,
+            Input::CaughtUp => self.preference.is_ready = true,
             Input::Resign => self.resign_without_successor(step),
             Input::Shutdown => self.shut_down(step),
         }
@@ -290,6 +299,7 @@ impl Raft {
 
     /// The only voter starts an election at once.
     fn start(&mut self, step: &mut Step) {
+        self.pause_after_crash(step.now.instant);
         self.check_recovery(step);
         let is_alone = self.is_eligible() && self.voters.is_only(self.config.node);
         if is_alone && !matches!(self.role, Role::Candidate(_)) {
@@ -353,6 +363,9 @@ impl Raft {
         self.check_voters_changed(step);
         if !self.writes.is_saving() {
             self.check_recovery(step);
+        }
+        if !self.writes.is_saving() && self.is_state_saved() {
+            self.check_takeover(step);
         }
         self.count_pre_votes(step);
         self.check_search(step);

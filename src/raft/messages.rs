@@ -58,6 +58,21 @@ pub struct VoteRequest {
     pub pre_vote: bool,
 }
 
+impl VoteRequest {
+    /// The candidate in a request that wants no vote. It is no voter, so that no receiver takes the
+    /// invented log for that of the sender.
+    pub(super) const NO_CANDIDATE: ReplicaKey = ReplicaKey {
+        id: NodeId(i32::MAX),
+        directory: UNKNOWN_DIRECTORY,
+    };
+
+    /// Whether it only prepares a takeover, and promises nothing.
+    pub fn is_poll(&self) -> bool {
+        let log = (self.last_epoch, self.last_offset);
+        !self.pre_vote && self.candidate == Self::NO_CANDIDATE && log == (Epoch(0), Offset::ZERO)
+    }
+}
+
 /// BeginQuorumEpoch (KIP-595).
 #[derive(Clone, Debug)]
 pub struct BeginQuorumEpochRequest {
@@ -273,7 +288,7 @@ pub struct VoteResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
     pub granted: bool,
-    /// Only from kraftd: for [`Request::Survey`], and with an unproven vote.
+    /// Only from kraftd: for [`Request::Survey`], for a poll, and with an unproven vote.
     pub own: Option<Box<OwnView>>,
 }
 
@@ -300,6 +315,14 @@ pub struct FetchResponse {
     pub snapshot: Option<OffsetAndEpoch>,
     /// Whole batches, as on disk. The driver reads them.
     pub records: Bytes,
+    pub leader: LeaderNote,
+}
+
+/// What a kraftd leader adds to its responses to the fetches of voters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LeaderNote {
+    /// No voter should take over from it.
+    pub stays: bool,
 }
 
 /// FetchSnapshot.
@@ -440,6 +463,7 @@ impl Response {
                 diverging: None,
                 snapshot: None,
                 records: Bytes::new(),
+                leader: LeaderNote::default(),
             }),
             Request::FetchSnapshot(fetch) => Self::FetchSnapshot(FetchSnapshotResponse {
                 error,

@@ -25,7 +25,7 @@
 //! (`lost_leader.rs`), and a candidate if its leader is silent and a majority grants the pre-vote
 //! (`silent_leader.rs`).
 //!
-//! A voter can avoid leading (`avoid.rs`).
+//! A voter can avoid leading (`avoid.rs`), or prefer it (`prefer.rs`).
 //!
 //! A voter that lost durable state follows the leader, but votes and counts only as far as its
 //! evidence allows (`recovery/`).
@@ -72,10 +72,10 @@ pub use machine::Raft;
 pub use messages::{
     AddVoterRequest, BeginQuorumEpochRequest, CallFault, ChangeVoterResponse, ControlRecord,
     DescribeQuorumRequest, DescribeQuorumResponse, EndQuorumEpochRequest, FetchRequest,
-    FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, FetchedBatch, LeaderHint, OwnView,
-    PeerRequest, PeerResponse, RaftError, RemoveVoterRequest, ReplicaState, Request, Response,
-    SimpleResponse, SnapshotSlice, UpdateVoterRequest, UpdateVoterResponse, VoteRequest,
-    VoteResponse, VoterNode, VoterView,
+    FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, FetchedBatch, LeaderHint,
+    LeaderNote, OwnView, PeerRequest, PeerResponse, RaftError, RemoveVoterRequest, ReplicaState,
+    Request, Response, SimpleResponse, SnapshotSlice, UpdateVoterRequest, UpdateVoterResponse,
+    VoteRequest, VoteResponse, VoterNode, VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
 pub use recovery::loss::ProvenLoss;

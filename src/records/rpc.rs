@@ -174,6 +174,12 @@ message! {
         notes: Vec<NotedBroker>, 0+, tag 7;
     }
 
+    /// kraftd's own tagged field in the response to Fetch. Further fields must be tagged.
+    pub struct LeaderNote {
+        /// No voter should take over from this leader.
+        stays: bool, 0+;
+    }
+
     /// A broker in [`OwnView`].
     pub struct HeldBroker {
         /// The broker.

@@ -80,5 +80,6 @@ fn respond(raft: &Raft, cluster_id: &str, successor: NodeId, request: &Request) 
         diverging: None,
         snapshot: None,
         records: bytes::Bytes::new(),
+        leader: Default::default(),
     })))
 }

@@ -21,10 +21,12 @@ pub fn value<'a>(view: &View<'a>, key: &str) -> Option<&'a str> {
     values.next().map(|(_, text)| text.trim())
 }
 
-/// `kraftd.leadership` of the node with these settings.
-pub fn avoids_leading(image: &Image, settings: &Settings) -> bool {
+/// `kraftd.leadership` of the node with these settings, and a different value in its file.
+pub fn leadership<'a>(image: &'a Image, settings: &'a Settings) -> (&'a str, Option<&'a str>) {
     let mut values = Layers::usable(image, settings).lookup(LEADERSHIP);
-    values.next().is_some_and(|(_, it)| it.trim() == "avoid")
+    let value = values.next().map_or("normal", |(_, it)| it.trim());
+    let in_file = settings.static_configs.get(LEADERSHIP).map(|it| it.trim());
+    (value, in_file.filter(|it| *it != value))
 }
 
 /// The default of all brokers, unchecked.

@@ -57,6 +57,7 @@ impl Bench {
             diverging: None,
             snapshot,
             records,
+            leader: Default::default(),
         };
         let outcome = Ok(PeerAnswer::Raft(Response::Fetch(response)));
         self.step(Event::Answered { call, outcome });

@@ -316,6 +316,7 @@ impl Bench {
             diverging: None,
             snapshot: None,
             records: Bytes::new(),
+            leader: Default::default(),
         }
     }
 }

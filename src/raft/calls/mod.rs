@@ -15,6 +15,8 @@ use super::output::PeerName;
 pub(super) enum CallKind {
     PreVote,
     Vote,
+    /// For the stage of a takeover that ends at this time.
+    Poll(Instant),
     BeginQuorumEpoch,
     EndQuorumEpoch,
     Fetch,

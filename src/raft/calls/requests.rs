@@ -239,6 +239,9 @@ impl Raft {
     fn response_received(&mut self, call: Call, response: PeerResponse, step: &mut Step) {
         match (call.kind, response) {
             (CallKind::Probe(_), response) => self.probe_answered(call, response, step),
+            (CallKind::Poll(_), PeerResponse::Response(Response::Vote(response))) => {
+                self.poll_answered(call, &response);
+            }
             (
                 CallKind::PreVote | CallKind::Vote,
                 PeerResponse::Response(Response::Vote(response)),
@@ -456,6 +459,7 @@ impl Raft {
             | CallKind::RemoveVoter
             | CallKind::Versions => self.voter_call_ended(call, Err(fault), step),
             CallKind::Probe(_)
+            | CallKind::Poll(_)
             | CallKind::BeginQuorumEpoch
             | CallKind::Fetch
             | CallKind::FetchSnapshot(..) => {}

@@ -3,6 +3,8 @@
 mod avoid;
 pub(super) mod avoidance;
 mod lost_leader;
+mod prefer;
+pub(super) mod preference;
 pub(super) mod silent_leader;
 pub(super) mod slow_rounds;
 pub(super) mod vote;
@@ -37,7 +39,7 @@ impl Raft {
             error: result.err().unwrap_or(RaftError::None),
             hint: self.hint(listener),
             granted,
-            own: has_doubt.then(|| Box::new(self.own_view(listener, step))),
+            own: (has_doubt || request.is_poll()).then(|| Box::new(self.own_view(listener, step))),
         }
     }
 
@@ -110,6 +112,9 @@ impl Raft {
             .check_announcement(request.cluster_id.as_deref(), (epoch, leader), step)
             .and_then(|()| self.learn_leader(epoch, leader, request.endpoints, step))
             .and_then(|()| self.check_receiver(request.voter));
+        if result.is_ok() && request.cluster_id.is_some() {
+            self.announced_in = Some(epoch);
+        }
         SimpleResponse {
             is_replicating: result.is_ok() && self.is_replicating(step.now.instant),
             ..SimpleResponse::new(RaftError::of(result), self.hint(listener))
@@ -280,7 +285,7 @@ impl Raft {
     fn check_leader_timers(&mut self, step: &mut Step) {
         if let Role::Leader(leader) = &mut self.role {
             for waiter in leader.waiters.take_due(step.now.instant) {
-                let response = self.fetch_response(&waiter.listener, RaftError::None);
+                let response = self.fetch_response(&waiter, RaftError::None);
                 step.reply(waiter.ticket, Response::Fetch(response));
             }
         }

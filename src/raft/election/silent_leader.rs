@@ -30,8 +30,9 @@ const FETCH_WAIT_MS: u16 = 500;
 const FETCH_WAIT_MS_SHORT: u16 = 200;
 
 /// The same for an observer without listeners while it has uncommitted records. It exists to show
-/// commits, and before KIP-1166 a new high watermark does not end a waiting fetch.
-const FETCH_WAIT_MS_UNCOMMITTED: u16 = 5;
+/// commits, and before KIP-1166 a new high watermark does not end a waiting fetch. Also for a
+/// voter that is about to take over.
+const FETCH_WAIT_MS_URGENT: u16 = 5;
 
 /// A longer delay of a timer means that this node itself was paused or overloaded. Then a response
 /// may have arrived that it has not read yet.
@@ -48,8 +49,9 @@ fn new_votes(own: NodeId, leader: NodeId) -> Votes {
 impl Raft {
     /// `maxWaitMs` of the next fetch.
     pub(in crate::raft) fn fetch_wait_ms(&self) -> u16 {
-        if self.config.endpoints.is_empty() && self.high_watermark < Some(self.log.end) {
-            return FETCH_WAIT_MS_UNCOMMITTED;
+        let awaits_commit = self.only_observes() && self.high_watermark < Some(self.log.end);
+        if awaits_commit || self.preference.is_urgent() {
+            return FETCH_WAIT_MS_URGENT;
         }
         let mut others = self.voters.others(self.config.node.id);
         let can_vote_early = others.all(|node| self.with_pre_vote.contains(&node.key.id));

@@ -147,6 +147,7 @@ impl Raft {
                     self.calls.reset_pause(call.peer);
                 }
                 self.leader_responded(step);
+                self.continue_takeover(response, step);
             }
             Err(why) => self.reject(call.peer, why, step),
         }

@@ -10,7 +10,7 @@ use crate::raft::log::Comparison;
 use crate::raft::machine::{Raft, Step};
 use crate::raft::messages::{
     DescribeQuorumResponse, FetchRequest, FetchResponse, FetchSnapshotRequest,
-    FetchSnapshotResponse, LeaderHint, RaftError, Response,
+    FetchSnapshotResponse, LeaderHint, LeaderNote, RaftError, Response,
 };
 use crate::raft::output::Output;
 use crate::raft::roles::Role;
@@ -172,13 +172,11 @@ impl Raft {
     }
 
     fn respond_to_fetch(&self, waiter: Waiter, result: Result<Found, RaftError>, step: &mut Step) {
-        let Waiter {
-            ticket,
-            listener,
-            request,
-        } = waiter;
         let error = result.as_ref().err().copied().unwrap_or(RaftError::None);
-        let mut response = self.fetch_response(&listener, error);
+        let mut response = self.fetch_response(&waiter, error);
+        let Waiter {
+            ticket, request, ..
+        } = waiter;
         match result {
             Ok(Found::Records) => {
                 return step.external.push(Output::ServeFetch {
@@ -270,7 +268,7 @@ impl Raft {
 
     pub(in crate::raft) fn fetch_response(
         &self,
-        listener: &str,
+        waiter: &Waiter,
         error: RaftError,
     ) -> FetchResponse {
         let high_watermark = match error {
@@ -279,12 +277,24 @@ impl Raft {
         };
         FetchResponse {
             error,
-            hint: self.hint(listener),
+            hint: self.hint(&waiter.listener),
             high_watermark: high_watermark.map_or(-1, |offset| offset.0),
             log_start: self.log.start,
             diverging: None,
             snapshot: None,
             records: Bytes::new(),
+            leader: self.note_for(&waiter.request),
+        }
+    }
+
+    /// Brokers get exactly Kafka's response. A fetch without an id may be that of a voter.
+    fn note_for(&self, request: &FetchRequest) -> LeaderNote {
+        let is_voter = self.voters.find(request.replica).is_some();
+        if !self.is_leader() || !(is_voter || request.replica.id == NodeId::NONE) {
+            return LeaderNote::default();
+        }
+        LeaderNote {
+            stays: self.wants_to_stay(),
         }
     }
 

@@ -18,6 +18,8 @@ pub(in crate::raft) struct Writes {
     cuts: VecDeque<Token>,
     /// The last completion, or the start of a write on an idle disk.
     progressed_at: Instant,
+    /// How long the disk needed for its last write.
+    pub(in crate::raft) last_ms: u64,
 }
 
 /// A write that became durable.
@@ -64,6 +66,7 @@ impl Writes {
     }
 
     pub(in crate::raft) fn complete(&mut self, token: Token, now: Instant) -> Completed {
+        self.last_ms = now.since(self.progressed_at);
         self.progressed_at = now;
         if let Some((_, state, began)) = self.saving.take_if(|it| it.0 == token) {
             self.saved = Some(state);

@@ -95,7 +95,7 @@ impl Raft {
     /// The replica in fetches.
     pub(super) fn replica_key(&self) -> ReplicaKey {
         match (self.recovery.bar(), self.recovery.unchecked_end) {
-            (Some(_), None) => self.config.node,
+            (Some(_), None) if !self.preference.is_hiding() => self.config.node,
             _ => ReplicaKey {
                 id: NodeId::NONE,
                 directory: UNKNOWN_DIRECTORY,

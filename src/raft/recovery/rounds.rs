@@ -14,9 +14,9 @@ use super::state::{OpenRound, Rounds};
 use super::survey::{Answer, Obstacle, Round, Survey};
 use crate::raft::calls::{Call, Probe};
 use crate::raft::machine::{Raft, Step};
-use crate::raft::messages::{CallFault, Request, UNKNOWN_DIRECTORY, VoteRequest, VoteResponse};
+use crate::raft::messages::{CallFault, Request, VoteRequest, VoteResponse};
 use crate::raft::output::{Peer, PeerName};
-use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey};
+use crate::types::{ErrorCode, Instant, ReplicaKey};
 
 /// An option gives up controllers that have not answered for this time.
 const GIVE_UP_MS: u64 = 5_000;
@@ -26,13 +26,6 @@ const HEARD_TIMEOUTS: u64 = 10;
 
 /// Limits the memory for invented ids.
 const HEARD_MAX: usize = 1_000;
-
-/// The candidate in the request. It is no voter, so that no receiver takes the invented log for
-/// that of this node.
-const SURVEYOR: ReplicaKey = ReplicaKey {
-    id: NodeId(i32::MAX),
-    directory: UNKNOWN_DIRECTORY,
-};
 
 impl Rounds {
     /// The next survey needs two new rounds.
@@ -168,7 +161,7 @@ impl Raft {
             let request = Request::Survey(VoteRequest {
                 cluster_id: self.cluster_id(),
                 voter,
-                candidate: SURVEYOR,
+                candidate: VoteRequest::NO_CANDIDATE,
                 epoch: self.epoch,
                 last_epoch,
                 last_offset,

@@ -62,7 +62,7 @@ impl Recovery {
         }
     }
 
-    pub(super) fn is_active(&self) -> bool {
+    pub(in crate::raft) fn is_active(&self) -> bool {
         self.loss.is_some() || self.unchecked_end.is_some()
     }
 

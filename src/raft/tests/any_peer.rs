@@ -270,6 +270,7 @@ impl RandomPeers {
                     diverging: self.chance(4).then(|| self.end()),
                     snapshot: self.chance(4).then(|| self.end()),
                     records: Bytes::new(),
+                    leader: Default::default(),
                 },
             },
         }

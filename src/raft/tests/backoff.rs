@@ -29,6 +29,7 @@ fn error(error: RaftError) -> Outcome {
         diverging: None,
         snapshot: None,
         records: Bytes::new(),
+        leader: Default::default(),
     };
     Ok(PeerResponse::Response(Response::Fetch(response)))
 }

@@ -168,6 +168,7 @@ impl FetchAnswer {
                 diverging: self.diverging,
                 snapshot: self.snapshot,
                 records: Bytes::new(),
+                leader: Default::default(),
             },
             batches: self.batches,
         }

@@ -27,6 +27,7 @@ fn fetch_response(error: RaftError, hint: LeaderHint) -> FetchResponse {
         diverging: None,
         snapshot: None,
         records: Bytes::new(),
+        leader: Default::default(),
     }
 }
 

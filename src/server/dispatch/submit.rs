@@ -138,6 +138,7 @@ mod tests {
             diverging: None,
             snapshot: None,
             records: Bytes::from(vec![1; BYTES]),
+            leader: Default::default(),
         };
         Answer::Raft(raft::Response::Fetch(response))
     }

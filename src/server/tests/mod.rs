@@ -96,5 +96,6 @@ fn records(bytes: &'static [u8]) -> Answer {
         diverging: None,
         snapshot: None,
         records: Bytes::from_static(bytes),
+        leader: Default::default(),
     }))
 }

@@ -288,6 +288,7 @@ fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
             diverging: None,
             snapshot: None,
             records: Bytes::new(),
+            leader: raft::LeaderNote::default(),
         })));
     }
     let nodes = message.node_endpoints;
@@ -311,6 +312,7 @@ fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
         diverging: position(diverging.end_offset, diverging.epoch)?,
         snapshot: position(snapshot.end_offset, snapshot.epoch)?,
         records: records.unwrap_or_default(),
+        leader: own_view::note_from_fields(&message.unknown_tagged_fields),
     };
     Ok(PeerAnswer::Raft(Response::Fetch(response)))
 }

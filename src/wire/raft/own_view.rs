@@ -1,13 +1,13 @@
 //! kraftd's addition to DescribeQuorum and Vote. A request with [`TAG`] gets the node's own view
 //! under the same tag, and an unproven vote carries it. In the response to BeginQuorumEpoch, the
-//! tag alone means that the follower replicates, and in Fetch that it does not want to lead. Java
-//! ignores unknown tags (KIP-482).
+//! tag alone means that the follower replicates, and in Fetch that it does not want to lead. The
+//! response to Fetch has the leader's note there. Java ignores unknown tags (KIP-482).
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::raft::{LeaderHint, Mark, OwnView, VoterView};
+use crate::raft::{LeaderHint, LeaderNote, Mark, OwnView, VoterView};
 use crate::records::rpc;
 use crate::records::wire::{Format, Reader, Wire as _};
 use crate::types::{BrokerNote, Epoch, NodeId, NoteKind, ReplicaKey, Timestamp, Uuid};
@@ -41,6 +41,28 @@ pub(super) fn to_fields(view: Option<&OwnView>) -> BTreeMap<i32, Bytes> {
 /// The view in the tagged fields of a response.
 pub(super) fn from_fields(fields: &BTreeMap<i32, Bytes>) -> Option<Box<OwnView>> {
     decode(fields.get(&TAG)?).map(Box::new)
+}
+
+/// The tagged fields of a response to Fetch.
+pub(super) fn note_to_fields(note: LeaderNote) -> BTreeMap<i32, Bytes> {
+    let message = rpc::LeaderNote {
+        stays: note.stays,
+        ..Default::default()
+    };
+    let mut out = Vec::new();
+    match note != LeaderNote::default() && message.put(&mut out, FORMAT).is_ok() {
+        true => [(TAG, out.into())].into(),
+        false => BTreeMap::new(),
+    }
+}
+
+pub(super) fn note_from_fields(fields: &BTreeMap<i32, Bytes>) -> LeaderNote {
+    let take = |bytes: &Bytes| rpc::LeaderNote::take(&mut Reader::new(bytes), FORMAT).ok();
+    let note = fields
+        .get(&TAG)
+        .and_then(take)
+        .map(|it| LeaderNote { stays: it.stays });
+    note.unwrap_or_default()
 }
 
 fn encode(view: &OwnView) -> Option<Bytes> {

@@ -6,6 +6,19 @@ use super::change::{calls, dynamic};
 use crate::raft::tests::*;
 use crate::types::CallId;
 
+fn empty_fetch() -> FetchResponse {
+    FetchResponse {
+        error: RaftError::None,
+        hint: hint(),
+        high_watermark: -1,
+        log_start: Offset::ZERO,
+        diverging: None,
+        snapshot: None,
+        records: Bytes::new(),
+        leader: Default::default(),
+    }
+}
+
 /// A follower of node 2, until it may send its first update.
 fn follower(mut rig: Rig) -> (Rig, Vec<Output>) {
     let mut outputs = rig.drive(request(1, begin_quorum_epoch(2, 1)));
@@ -55,15 +68,7 @@ impl Rig {
             } => Some(*call),
             _ => None,
         });
-        let response = FetchResponse {
-            error: RaftError::None,
-            hint: hint(),
-            high_watermark: -1,
-            log_start: Offset::ZERO,
-            diverging: None,
-            snapshot: None,
-            records: Bytes::new(),
-        };
+        let response = empty_fetch();
         let call = call.unwrap_or_else(|| panic!("no fetch in {outputs:?}"));
         let batches = Vec::new();
         let outcome = Ok(PeerResponse::Fetch { response, batches });
@@ -157,7 +162,7 @@ fn observer_without_listeners_finds_the_endpoint_of_the_leader() {
         let outputs = rig.drive(Input::WakeUp);
         let outputs = rig.answer_fetch(&outputs);
         assert_eq!(rig.raft.leader_peer().map(|it| it.port), port_at_start);
-        let mut response = rig.raft.fetch_response("B", RaftError::None);
+        let mut response = empty_fetch();
         response.hint.endpoint = Some(("two".into(), 2));
         rig.respond(calls(&outputs)[0].0, Response::Fetch(response));
         assert_eq!(rig.raft.leader_peer().map(|it| it.port), Some(2));

@@ -85,6 +85,7 @@ fn fetch_response_has_endpoints_since_version_17() {
         diverging: None,
         snapshot: None,
         records: Bytes::new(),
+        leader: Default::default(),
     };
     for version in 13..=18 {
         let message = received(&responses::fetch(&response, version), version);
