@@ -1,6 +1,6 @@
 //! A message contains only a durable epoch, and a granted or requested vote is durable. In an epoch
 //! a node votes for at most one candidate, over all its processes, and the epoch on its disk never
-//! decreases.
+//! decreases. Only the poll before a takeover may name the next epoch.
 
 use std::collections::BTreeMap;
 

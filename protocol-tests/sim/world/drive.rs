@@ -201,6 +201,8 @@ impl World {
             return;
         };
         let epoch = match request {
+            // A poll promises nothing; `elections_won.rs` limits its epoch.
+            Request::Vote(vote) if vote.is_poll() => return,
             Request::Vote(vote) | Request::Survey(vote) => vote.epoch,
             Request::BeginQuorumEpoch(begin) => begin.epoch,
             Request::EndQuorumEpoch(end) => end.epoch,

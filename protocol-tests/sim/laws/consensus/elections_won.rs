@@ -3,6 +3,8 @@
 //! * A node asks only its voters for votes, in its own epoch and with its own log.
 //! * It becomes a candidate of the next epoch only with the pre-votes of a majority, or if a voter
 //!   does not support them. It must be a voter, or its removal must be uncommitted.
+//! * A voter that prefers to lead needs no pre-votes after a poll for the next epoch, or if it has
+//!   only one other voter. It polls only followers, and never while it recovers.
 //! * It leads only with the votes of a majority of the voters of its log, and then it must lead.
 //! * The first record of its epoch names it, its voters, and only voters that voted for it.
 //! * Only the winner of an epoch announces this epoch or its end.
@@ -26,6 +28,8 @@ pub(super) struct Elections {
     votes: BTreeSet<(Epoch, NodeId)>,
     /// The last epoch in which a voter did not support the pre-vote.
     unsupported_in: Option<Epoch>,
+    /// It has sent a poll for the next epoch since it last stood.
+    has_detached: bool,
 }
 
 fn has_majority(node: &Node<'_>, grants: &BTreeSet<(Epoch, NodeId)>, epoch: Epoch) -> bool {
@@ -43,6 +47,19 @@ impl Law for Elections {
     fn sends(&mut self, node: &mut Node<'_>, (to, request): &Sent) {
         let (saved, own) = (&node.facts.saved, node.key);
         match request {
+            Request::Vote(poll) if poll.is_poll() => {
+                law!(
+                    node.raft.prefers_leading()
+                        && may_stand(node)
+                        && saved.loss.is_none()
+                        && saved
+                            .leader
+                            .is_some_and(|id| id != own.id && *to != PeerName::Node(id))
+                        && (saved.epoch..=saved.epoch.next()).contains(&poll.epoch),
+                    "{own:?} with {saved:?} sends {to} {poll:?}"
+                );
+                self.has_detached |= poll.epoch > saved.epoch;
+            }
             // A node with an empty disk probes with pre-votes.
             Request::Vote(vote) if !vote.pre_vote || saved.loss.is_none() => {
                 let is_voter = vote.voter.is_some_and(|key| {
@@ -78,6 +95,7 @@ impl Law for Elections {
             return;
         };
         match result {
+            _ if vote.is_poll() => {}
             Ok(Response::Vote(it)) if it.granted && it.error == RaftError::None => {
                 match vote.pre_vote {
                     true => self.pre_votes.insert((vote.epoch, *id)),
@@ -108,8 +126,14 @@ impl Law for Elections {
                 Some(_) => Epoch(state.epoch.0 - 1),
                 None => old.epoch.max(node.disk.view.last().epoch),
             };
-            let is_supported =
-                has_majority(node, &self.pre_votes, before) || self.unsupported_in == Some(before);
+            let takes_over = std::mem::take(&mut self.has_detached)
+                || (node.raft.prefers_leading() && voters.keys.len() == 2);
+            if takes_over {
+                node.count("preferred voter stands");
+            }
+            let is_supported = takes_over
+                || has_majority(node, &self.pre_votes, before)
+                || self.unsupported_in == Some(before);
             law!(
                 state.epoch == before.next() && is_supported && may_stand(node),
                 "node {own} stands in {} after {old:?} with {:?} of {voters:?}",
