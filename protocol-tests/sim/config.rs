@@ -6,7 +6,7 @@ use kraftd::types::SplitMix;
 
 use crate::chance::{Chance, Span, pick, rate};
 use crate::cluster::Cluster;
-use crate::scenarios::{Episode, Failover, Scenario, Story};
+use crate::scenarios::{Episode, Failover, Scenario, Story, Takeover};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -200,7 +200,17 @@ impl Config {
             config.fix_times(rng, failover);
         }
         if let Kind::Script(Scenario::Sick(episode)) = kind {
-            config.use_defaults(rng, episode);
+            config.use_defaults(rng);
+            if episode == Episode::SlowLink {
+                config.snapshots.bytes_between = u64::MAX;
+            }
+        }
+        if let Kind::Script(Scenario::Takeover(scene)) = kind {
+            config.use_defaults(rng);
+            config.snapshots.retention.bytes_max = None;
+            if scene == Takeover::BacksOff {
+                (config.voters, config.observers) = (3, 0);
+            }
         }
         if config.faults.damage > 0 {
             config.select_losses(rng);
@@ -267,7 +277,7 @@ impl Config {
     }
 
     /// Timeouts and sizes as operators have them, so that times can be laws.
-    fn use_defaults(&mut self, rng: &mut SplitMix, episode: Episode) {
+    fn use_defaults(&mut self, rng: &mut SplitMix) {
         (self.voters, self.observers) = (pick(rng, &[3, 3, 5]), self.observers.min(1));
         let setup = Setup {
             timers: DEFAULT_TIMERS,
@@ -277,9 +287,6 @@ impl Config {
         self.setups = vec![setup; self.nodes()];
         (self.fetch_bytes, self.piece_bytes, self.segment_bytes) = (1 << 20, 1 << 20, 1 << 20);
         (self.propose_every, self.retry_backoff_ms) = (Span(100, 400), pick(rng, &[20, 150]));
-        if episode == Episode::SlowLink {
-            self.snapshots.bytes_between = u64::MAX;
-        }
     }
 
     fn select_losses(&mut self, rng: &mut SplitMix) {

@@ -21,6 +21,37 @@ pub(crate) enum Scenario {
     Failover(Failover),
     Study(Study),
     Sick(Episode),
+    Takeover(Takeover),
+}
+
+/// A voter prefers to lead; see `world/takeovers.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Takeover {
+    UnderWrites,
+    BacksOff,
+    Sick,
+    BareMajority,
+    Rivals,
+}
+
+impl Takeover {
+    const ALL: [Self; 5] = [
+        Self::UnderWrites,
+        Self::BacksOff,
+        Self::Sick,
+        Self::BareMajority,
+        Self::Rivals,
+    ];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::UnderWrites => "a preferred voter takes over under writes",
+            Self::BacksOff => "a preferred voter backs off after short leaderships",
+            Self::Sick => "a sick preferred voter does not try",
+            Self::BareMajority => "a preferred voter leaves a bare majority alone",
+            Self::Rivals => "two preferred voters do not take turns",
+        }
+    }
 }
 
 /// Faults that last; see `world/episodes.rs`.
@@ -202,6 +233,7 @@ impl Scenario {
             .chain(Episode::ALL.map(Self::Sick))
             .chain(Mishap::ALL.map(Self::Mishap))
             .chain(studies)
+            .chain(Takeover::ALL.map(Self::Takeover))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.
@@ -256,6 +288,7 @@ impl Scenario {
             Self::Study(study) => study.name(),
             Self::Failover(failover) => failover.name(),
             Self::Sick(episode) => episode.name(),
+            Self::Takeover(scene) => scene.name(),
         }
     }
 
@@ -274,7 +307,11 @@ impl Scenario {
             | Self::IgnoresAnImpostor
             | Self::ElectsANewLeaderAfterTheLeaderWasCutOff => 3,
             Self::ElectsANewLeaderAfterTheLeaderStopped | Self::Restore(Story::RemovedVoter) => 4,
-            Self::Restore(_) | Self::Mishap(_) | Self::Failover(_) | Self::Sick(_) => 3,
+            Self::Restore(_)
+            | Self::Mishap(_)
+            | Self::Failover(_)
+            | Self::Sick(_)
+            | Self::Takeover(_) => 3,
         }
     }
 }

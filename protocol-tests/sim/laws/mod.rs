@@ -16,6 +16,7 @@ pub(crate) mod gaps_complete;
 pub(crate) mod images_equal;
 pub(crate) mod leaders_valid;
 pub(crate) mod leadership_avoided;
+pub(crate) mod leadership_preferred;
 pub(crate) mod liveness;
 pub(crate) mod log_matching;
 pub(crate) mod loss_admitted;

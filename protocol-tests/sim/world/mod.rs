@@ -37,6 +37,7 @@ mod script;
 mod sickness;
 mod storage;
 mod study_setup;
+mod takeovers;
 mod traffic;
 mod wall_clock;
 mod watch;
@@ -93,6 +94,8 @@ pub(crate) struct World {
     wall_clock: WallClock,
     /// The nodes with `kraftd.leadership=avoid` in their files.
     avoiders: Vec<usize>,
+    /// The same with `prefer`.
+    preferrers: Vec<usize>,
     pub trace: Trace,
     pub laws: Laws,
     hosts: Vec<Host<Event>>,
@@ -172,6 +175,7 @@ impl World {
             rng,
             file_faults: FileFaults::new(seed, &config),
             avoiders: own_draws::avoiders(seed, &config),
+            preferrers: own_draws::preferrers(seed, &config),
             wall_clock: WallClock::new(seed, &config),
             trace: Trace::new(print),
             laws,

@@ -64,3 +64,13 @@ pub(super) fn avoiders(seed: u64, config: &Config) -> Vec<usize> {
     let all = (0..config.setups.len()).filter(|at| is_on && !config.setups[*at].is_java);
     all.filter(|_| Chance(550).hits(&mut rng)).collect()
 }
+
+/// See `takeovers.rs`.
+pub(super) fn preferrers(seed: u64, config: &Config) -> Vec<usize> {
+    let mut rng = SplitMix::new(seed ^ u64::from_be_bytes(*b"preferit"));
+    let is_on = config.kind == Kind::Random && Chance(250).hits(&mut rng);
+    let avoiders = avoiders(seed, config);
+    let all = (0..config.voters).filter(|at| is_on && !config.setups[*at].is_java);
+    all.filter(|at| Chance(550).hits(&mut rng) && !avoiders.contains(at))
+        .collect()
+}

@@ -73,9 +73,11 @@ impl World {
             only_observes: at > self.config.listed,
             image,
         };
-        if self.avoiders.contains(&at) {
-            let file = &mut start.settings.static_configs;
-            file.insert(kraftd::keys::LEADERSHIP.to_owned(), "avoid".to_owned());
+        for (nodes, mode) in [(&self.avoiders, "avoid"), (&self.preferrers, "prefer")] {
+            if nodes.contains(&at) {
+                let file = &mut start.settings.static_configs;
+                file.insert(kraftd::keys::LEADERSHIP.to_owned(), mode.to_owned());
+            }
         }
         if opened.recovered.torn_bytes > 0 {
             *self.counts.entry("torn tail removed").or_default() += 1;

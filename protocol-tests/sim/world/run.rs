@@ -37,6 +37,7 @@ impl World {
         self.until_progress("after the faults", 20);
         self.until_recovered();
         self.check_avoiders();
+        self.check_preferrers();
         self.heal_cluster();
         self.follow_advice();
         self.rest();
@@ -91,7 +92,7 @@ impl World {
     /// An observer may have a later epoch than the quorum, after an election of former voters
     /// without the pre-vote, or after a jump. It waits until the quorum reaches this epoch, like in
     /// Kafka.
-    fn is_ahead(&self, host: &Host<Event>) -> bool {
+    pub(super) fn is_ahead(&self, host: &Host<Event>) -> bool {
         let (Some(leader), Some(raft)) = (self.hosts[self.leader_now()].raft(), host.raft()) else {
             return false;
         };

@@ -139,6 +139,7 @@ impl Scenario {
             Self::Mishap(mishap) => world.mishap(mishap),
             Self::Failover(failover) => world.failover(failover),
             Self::Sick(episode) => world.episode(episode),
+            Self::Takeover(scene) => world.takeover(scene),
             Self::Study(study) => world.study(study),
             Self::Recovery(example) => world.counterexample(example),
             Self::ElectsANewLeaderAfterTheLeaderFailed => {
