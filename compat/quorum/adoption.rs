@@ -1,6 +1,6 @@
 //! The steps of the README beside Java: observe a broker's directory, rehearse, run a voter that
 //! avoids leading, let it lead, and go back. `ADOPTION_SECONDS` selects the long form: at least
-//! that time, and 30 lost leaders.
+//! that time, and 30 lost leaders. `KAFKA` selects the release.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{Cluster, JAVA};
+use super::Cluster;
 use crate::harness::{
-    BROKER, Kind, Quorum, SMALL_FETCHES, Server, Voters, free_port, kraftd, now, run, run_java,
-    until,
+    BROKER, Kind, Quorum, SMALL_FETCHES, Server, Voters, free_port, kraftd, now, release, run,
+    run_java, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -149,7 +149,7 @@ impl Cluster {
         );
         let words = [&address, "--entity-type=brokers", "--entity-name=1"];
         let words = [&words[..], action].concat();
-        let ended = run_java("4.4.0", "org.apache.kafka.tools.ConfigCommand", &words);
+        let ended = run_java(release(), "org.apache.kafka.tools.ConfigCommand", &words);
         assert_eq!(ended.code, Some(0), "{ended:?}");
         ended.out
     }
@@ -199,13 +199,39 @@ impl Cluster {
         self.quorum.network.heal();
     }
 
-    fn restart_without_the_setting(&mut self) {
+    fn restart_with(&mut self, mode: &str) {
+        let line = format!("kraftd.leadership={mode}");
         self.quorum.stop(OWN);
-        // The last line of a key counts, and this value is the default.
-        self.quorum.add_line("kraftd.leadership=normal");
+        // The last line of a key counts.
+        self.quorum.add_line(&line);
         self.quorum.spawn(OWN, Kind::Kraftd);
+        self.quorum
+            .server(OWN)
+            .until_says(&format!("acts with {line}"));
         self.quorum.until_caught_up();
-        assert_eq!(self.quorum.server(OWN).lines_with("acts with"), [""; 0]);
+    }
+
+    fn lead_and_go_back(&mut self) {
+        for (mode, followers) in [
+            ("prefer", &[2, 3][..]),
+            ("avoid", &[OWN]),
+            ("prefer", &[2, 3]),
+        ] {
+            self.restart_with(mode);
+            self.quorum.until_led(followers);
+            self.until_more_work(2);
+        }
+    }
+
+    /// With a dynamic setting, the way back has no effect, and the node says so.
+    fn override_the_file(&mut self) {
+        self.configs(&["--alter", "--add-config", "kraftd.leadership=prefer"]);
+        self.restart_with("avoid");
+        self.quorum
+            .server(OWN)
+            .until_says("overrides \"avoid\" in the file");
+        self.quorum.until_led(&[2, 3]);
+        self.until_more_work(1);
     }
 
     /// Ends the leader, waits for another Java leader, and starts the old one again.
@@ -226,7 +252,11 @@ impl Cluster {
 fn steps_lead_from_a_directory_to_a_leader_and_back() {
     let seconds = std::env::var("ADOPTION_SECONDS").map_or(0, |it| it.parse().expect("a number"));
     let start = now();
-    let mut quorum = Quorum::new(Voters::Dynamic, &[JAVA; 3], &[super::LINES]);
+    let mut quorum = Quorum::new(
+        Voters::Dynamic,
+        &[Kind::Java(release()); 3],
+        &[super::LINES],
+    );
     // While the only broker restarts.
     quorum.tolerated = Some("InvalidReplicationFactorException");
     quorum.start_all(&[]);
@@ -235,7 +265,7 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
         "internal.metadata.log.segment.bytes={}",
         12_288 + 30 * seconds
     );
-    quorum.start_broker_with("4.4.0", &[&SMALL_LOG[..], &[&segment]].concat());
+    quorum.start_broker_with(release(), &[&SMALL_LOG[..], &[&segment]].concat());
     let mut driver = quorum.start_driver();
     quorum.start_load(&mut driver, if seconds > 0 { 500 } else { 50 });
     let mut cluster = Cluster { quorum, driver };
@@ -249,14 +279,7 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
         .arg(config));
     assert_eq!(rehearsed.code, Some(0), "{rehearsed:?}");
 
-    cluster.quorum.stop(OWN);
-    cluster.quorum.add_line("kraftd.leadership=avoid");
-    cluster.quorum.spawn(OWN, Kind::Kraftd);
-    cluster
-        .quorum
-        .server(OWN)
-        .until_says("acts with kraftd.leadership=avoid");
-    cluster.quorum.until_caught_up();
+    cluster.restart_with("avoid");
     let described = cluster.configs(&["--describe", "--all"]);
     assert!(
         described.contains(" kraftd.leadership=avoid "),
@@ -267,7 +290,7 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
         cluster.lose_java_leader(rounds % 2 == 1);
         if rounds % 5 == 4 {
             cluster.quorum.broker.take().expect("a broker").stop();
-            let mut broker = cluster.quorum.spawn_broker(BROKER, "4.4.0");
+            let mut broker = cluster.quorum.spawn_broker(BROKER, release());
             broker.until_says("Kafka Server started");
             cluster.quorum.broker = Some(broker);
             cluster.expect_image_of_broker();
@@ -277,12 +300,11 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
 
     eprintln!("{rounds} lost leaders");
     cluster.leave_records_to_kraftd();
-    cluster.configs(&["--alter", "--add-config", "kraftd.leadership=normal"]);
-    cluster.until_leads(Kind::Kraftd);
+    cluster.lead_and_go_back();
+    cluster.override_the_file();
     cluster.hand_over_to_slow_voter();
-    cluster.restart_without_the_setting();
     cluster.quorum.stop(OWN);
-    cluster.quorum.spawn(OWN, JAVA);
+    cluster.quorum.spawn(OWN, Kind::Java(release()));
     let committed = cluster.quorum.until_caught_up();
     cluster.until_more_work(10);
     cluster.expect_image_of_broker();

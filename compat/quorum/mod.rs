@@ -13,6 +13,7 @@ mod power_cut;
 mod recovery;
 mod rolling;
 mod snapshots;
+mod takeover;
 mod verify;
 mod ways_back;
 
