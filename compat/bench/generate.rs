@@ -294,6 +294,7 @@ fn write_state(
 ) -> Result<()> {
     let state = QuorumState {
         loss: None,
+        split: None,
         epoch: EPOCH,
         leader: None,
         voted,

@@ -13,8 +13,8 @@ use serde_json::Value;
 
 use super::Cluster;
 use crate::harness::{
-    BROKER, Kind, Quorum, SMALL_FETCHES, Server, Voters, free_port, kraftd, now, release, run,
-    run_java, until,
+    BROKER, Kind, OLDEST, Quorum, SMALL_FETCHES, Server, Voters, free_port, kraftd, now, release,
+    run, run_java, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -257,8 +257,11 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
         &[Kind::Java(release()); 3],
         &[super::LINES],
     );
-    // While the only broker restarts.
-    quorum.tolerated = Some("InvalidReplicationFactorException");
+    // While the only broker restarts. A controller of 3.9 that starts assumes metadata.version 3.0.
+    quorum.tolerated = Some(match release() {
+        OLDEST => "InvalidReplicationFactorException|UnsupportedVersionException",
+        _ => "InvalidReplicationFactorException",
+    });
     quorum.start_all(&[]);
     // A segment must hold the changes of all partitions.
     let segment = format!(

@@ -49,6 +49,7 @@ pub(super) fn open(memory: &Memory) -> Result<Opened<Store>, StorageFault> {
             has_peers: true,
             has_certain_peers: true,
             accept_lost_log: false,
+            keep_history: None,
         },
     })
 }

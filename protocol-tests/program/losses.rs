@@ -472,3 +472,75 @@ fn stopped_leader_in_a_pod_names_its_successor() {
         assert!(!log.contains("Redirecting"), "{log}");
     }
 }
+
+impl Quorum {
+    /// The only voter commits a broker. Two new voters start without it, and commit another.
+    fn with_two_histories() -> (Self, [Broker; 2]) {
+        let mut quorum = Self::configure(3, |ports| static_voters(1, ports));
+        (1..=3).for_each(|id| quorum.format(id, &[]));
+        quorum.nodes[&1].configure_as(1, &static_voters(1, &[quorum.nodes[&1].port]));
+        quorum.start(&[1], &[]);
+        let old = quorum.register(7);
+        quorum.kill(&[1]);
+        quorum.start(&[2, 3], &[]);
+        let new = quorum.register(8);
+        quorum.nodes[&1].configure_as(1, &quorum.lines);
+        quorum.start(&[1], &[]);
+        (1..=3).for_each(|id| quorum.await_line(id, "have different histories"));
+        (quorum, [old, new])
+    }
+
+    /// The values of `--keep-history` that a command prints, once all voters know them.
+    fn choices(&self, command: &str) -> Vec<String> {
+        let at = format!("--bootstrap-controller={HOST}:{}", self.nodes[&3].port);
+        self.until("two choices", || {
+            let ended = output(&[command, &at]);
+            let lines = ended.out.lines().map(str::trim);
+            let values = lines
+                .filter_map(|it| it.strip_prefix("kraftd start SERVER_PROPERTIES --keep-history "));
+            let values = Vec::from_iter(values.map(str::to_owned));
+            let is_known = values.len() == 2 && (1..=3).all(|id| self.log(id).contains(&values[0]));
+            let has_sides = ended.out.matches("has 0 topics").count() >= 2;
+            (is_known && has_sides && ended.code == Some(2)).then_some(values)
+        })
+    }
+}
+
+#[test]
+fn two_histories_outlast_restarts_until_the_option_keeps_the_old_one() {
+    let (mut quorum, [old, _]) = Quorum::with_two_histories();
+    let choices = quorum.choices("quorum");
+    quorum.kill(&[1, 2, 3]);
+    let fsck = output(&["fsck", quorum.nodes[&2].root()]);
+    assert!(fsck.out.contains("different histories"), "{fsck:?}");
+    // The value of another incident.
+    quorum.start(&[1, 2, 3], &["--keep-history", "1@1"]);
+    assert_eq!(quorum.choices("quorum"), choices);
+    let codes = Vec::from_iter(quorum.call_all(4, &registration(9)).map(|it| it.error_code));
+    assert_eq!(codes, [ErrorCode::NotController.code(); 3]);
+    quorum.kill(&[1, 2, 3]);
+    quorum.start(&[1, 2, 3], &["--keep-history", &choices[0]]);
+    quorum.await_voters(3);
+    quorum.block(old);
+}
+
+#[test]
+fn variable_keeps_the_new_history_and_may_stay_set() {
+    let (mut quorum, [_, new]) = Quorum::with_two_histories();
+    let choices = quorum.choices("status");
+    for line in [RECOVERED, "has no effect"] {
+        for id in 1..=3 {
+            quorum.kill(&[id]);
+            let server = serve(
+                quorum.nodes[&id]
+                    .start()
+                    .env("KRAFTD_KEEP_HISTORY", &choices[1]),
+            );
+            quorum.running.insert(id, server);
+        }
+        (1..=3).for_each(|id| quorum.await_line(id, line));
+        quorum.block(new);
+    }
+    let aside = |number| quorum.nodes[&1].path(format!("__cluster_metadata-0/damaged-{number}"));
+    assert!(aside(1).exists() && !aside(2).exists());
+}

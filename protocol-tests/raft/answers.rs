@@ -124,6 +124,7 @@ fn batches(args: &Args) -> Vec<FetchedBatch> {
             let (first, end) = (Offset(number(first)), Offset(number(end)));
             let here = set.iter().filter(|(at, _)| (first..end).contains(at));
             FetchedBatch {
+                time: kraftd::types::Timestamp(0),
                 first,
                 end,
                 epoch: Epoch(number(epoch)),

@@ -51,6 +51,7 @@ fn quorum_state(text: &str, kraft_version: u16, voters: &[VoterNode]) -> QuorumS
             _ => Vec::new(),
         },
         kraft_version,
+        split: None,
         loss: fields
             .get("lost")
             .map(|it| Loss::Records(end(it).epoch, end(it).offset)),

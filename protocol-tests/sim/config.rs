@@ -212,6 +212,9 @@ impl Config {
                 (config.voters, config.observers) = (3, 0);
             }
         }
+        if kind == Kind::Script(Scenario::TwoHistories) {
+            config.use_defaults(rng);
+        }
         if config.faults.damage > 0 {
             config.select_losses(rng);
         }

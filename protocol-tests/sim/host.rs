@@ -69,6 +69,7 @@ impl<Event> Host<Event> {
                 has_peers: config.listed > 1 || at > 0,
                 has_certain_peers: config.listed > 1,
                 accept_lost_log: false,
+                keep_history: None,
             },
         };
         Self {

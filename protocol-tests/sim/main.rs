@@ -40,6 +40,7 @@ mod cluster;
 mod config;
 mod describe;
 mod disk;
+mod histories;
 mod host;
 mod hostile;
 mod journal;

@@ -22,6 +22,7 @@ pub(crate) enum Scenario {
     Study(Study),
     Sick(Episode),
     Takeover(Takeover),
+    TwoHistories,
 }
 
 /// A voter prefers to lead; see `world/takeovers.rs`.
@@ -234,6 +235,7 @@ impl Scenario {
             .chain(Mishap::ALL.map(Self::Mishap))
             .chain(studies)
             .chain(Takeover::ALL.map(Self::Takeover))
+            .chain([Self::TwoHistories])
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.
@@ -288,6 +290,7 @@ impl Scenario {
             Self::Study(study) => study.name(),
             Self::Failover(failover) => failover.name(),
             Self::Sick(episode) => episode.name(),
+            Self::TwoHistories => "two histories stay apart until the operator chooses",
             Self::Takeover(scene) => scene.name(),
         }
     }
@@ -311,7 +314,8 @@ impl Scenario {
             | Self::Mishap(_)
             | Self::Failover(_)
             | Self::Sick(_)
-            | Self::Takeover(_) => 3,
+            | Self::Takeover(_)
+            | Self::TwoHistories => 3,
         }
     }
 }

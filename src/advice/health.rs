@@ -263,6 +263,9 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
     if let Some(ms) = status.disk_overdue_ms {
         return Some(slow_disk("this node", ms));
     }
+    if let Some(split) = status.split {
+        return Some(format!("{split}. `kraftd quorum` shows the choices."));
+    }
     // A rolling restart must wait for it: the quorum has one voter less.
     let recovering = status
         .loss

@@ -11,6 +11,7 @@ mod counts;
 pub mod explain;
 mod finding;
 pub mod health;
+pub mod histories;
 pub mod json;
 mod layout;
 mod moves;

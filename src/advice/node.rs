@@ -2,6 +2,7 @@
 
 use super::finding::{Finding, Severity};
 use super::health::{self, Applied};
+use super::histories::{self, Side};
 use super::quorum::{Contact, Member, QuorumView};
 use super::remedy::Action;
 use super::timeline::Since;
@@ -86,6 +87,15 @@ fn no_leader(status: &Status, now: Timestamp) -> String {
 
 /// The worst first.
 pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
+    if let Some(split) = status.split {
+        let own = Side {
+            log_end: status.log_end,
+            topics: status.topics,
+        };
+        return vec![histories::finding(split, |id| {
+            (id == status.node_id).then_some(own)
+        })];
+    }
     let mut found = Vec::new();
     if let Some(ms) = status
         .disk_overdue_ms

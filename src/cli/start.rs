@@ -9,6 +9,7 @@ use super::{configuration, logging, report};
 use crate::config::Finding;
 use crate::raft::RecoveryOptions;
 use crate::runtime::{self, HTTP_KEY};
+use crate::types::split::Choice;
 
 /// What a way to start adds to the messages.
 #[derive(Default)]
@@ -93,9 +94,19 @@ fn run_logged(args: &StartArgs, platform: &Platform, all: fn() -> clap::Command)
         accept_lost_log: args.accept_lost_log,
         accepted_log: None,
         is_restored: args.restored,
+        keep_history: args.keep_history.or_else(choice_in_variable),
     };
     match runtime::run(&loaded.config, secured, file, recovery, levels) {
         Ok(()) => ExitCode::SUCCESS,
         Err(reason) => report::refuse(&reason),
     }
+}
+
+/// An invalid value is no reason to refuse: only a node that runs can report the right one.
+fn choice_in_variable() -> Option<Choice> {
+    let text = std::env::var(Choice::VARIABLE)
+        .ok()
+        .filter(|it| !it.is_empty())?;
+    let warn = |why: &&str| tracing::warn!("{} has no effect: {why}", Choice::VARIABLE);
+    text.parse().inspect_err(warn).ok()
 }

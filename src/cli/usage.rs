@@ -8,6 +8,7 @@ use clap::Args;
 use super::report;
 use super::variables::BOOTSTRAP;
 use crate::observe::tree::distance;
+use crate::types::split::Choice;
 
 /// Parses an argument of `--override`. Java accepts a key without `=` and sets it to an empty
 /// value; here it is an error, since it is always a mistake.
@@ -42,6 +43,10 @@ pub(super) struct StartArgs {
     /// The directory was restored from a backup: catch up with the other voters before voting.
     #[arg(long)]
     pub(super) restored: bool,
+    /// Of two histories, keep the one of this voter; `kraftd quorum` prints the values.
+    /// KRAFTD_KEEP_HISTORY sets it, too. Loses the other history.
+    #[arg(long, value_name = "NODE@ID")]
+    pub(super) keep_history: Option<Choice>,
     #[command(flatten)]
     pub(super) logs: LogArgs,
 }

@@ -214,6 +214,8 @@ pub struct Recovered {
     pub control: Vec<(Offset, ControlRecord)>,
     /// The voters that the node knew before a repair shortened its log.
     pub former_voters: Vec<VoterNode>,
+    /// The time of each leader change in the log, by epoch.
+    pub births: Vec<(Epoch, Timestamp)>,
     /// The time of the newest record; 0 without one.
     pub written: Timestamp,
     /// Bytes of the torn tail that was removed.
@@ -230,6 +232,7 @@ impl Recovered {
             epochs: self.epochs.clone(),
             snapshots: self.snapshots.clone(),
             control: self.control.clone(),
+            births: self.births.clone(),
             former_voters: self.former_voters.clone(),
             written: self.written,
             commit: self.commit,

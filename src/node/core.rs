@@ -458,6 +458,7 @@ impl Node {
             && let Some(own) = &mut described.own
         {
             own.notes = self.notes(now);
+            own.topics = self.topics_of_split();
         }
         self.audit.raft_responded(ticket);
         let answer = Answer::Raft(response);

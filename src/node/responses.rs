@@ -117,6 +117,7 @@ fn next_batch(
         first,
         end: batch.end_offset(),
         epoch,
+        time: batch.max_timestamp(),
         control,
         bytes: batch.into_bytes(),
     }))

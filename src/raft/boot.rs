@@ -57,6 +57,8 @@ pub struct Boot {
     /// Control records of the newest snapshot (offset -1 for the bootstrap snapshot) and of the
     /// log after it, ascending.
     pub control: Vec<(Offset, ControlRecord)>,
+    /// The time of each leader change in the log, by epoch.
+    pub births: Vec<(Epoch, Timestamp)>,
     /// The voters that the node knew before a repair shortened its log.
     pub former_voters: Vec<VoterNode>,
     /// The time of the newest record; 0 without one.

@@ -126,11 +126,13 @@ impl Raft {
     /// `next_wakeup` returns `now` until the first [`Self::handle`].
     pub fn new(config: RaftConfig, boot: Boot, now: Instant) -> Self {
         let epochs = Epochs::new(boot.epochs);
-        let log = Log::new(boot.log_start, boot.log_end, epochs, boot.snapshots);
+        let mut log = Log::new(boot.log_start, boot.log_end, epochs, boot.snapshots);
+        log.births.extend(boot.births);
         let stored_high_watermark = boot.commit.map(|commit| commit.offset);
         let loss = boot.quorum_state.as_ref().and_then(|state| state.loss);
         let recover = |options| Recovery::new(loss, options, log.end, now);
         let mut recovery = boot.recovery.map(recover).unwrap_or_default();
+        recovery.split = boot.quorum_state.as_ref().and_then(|state| state.split);
         recovery.former_voters = boot.former_voters;
         recovery.clocks.written = boot.written;
         recovery.stamp = config.seed.cast_signed();
@@ -172,22 +174,26 @@ impl Raft {
         if boot.recovery.is_none() {
             raft.writes.saved.clone_from(&boot.quorum_state);
         }
-        let mut disk = boot.quorum_state.unwrap_or_default();
+        raft.resume(boot.quorum_state.unwrap_or_default(), now);
+        raft
+    }
+
+    /// Takes the first epoch and role from the stored state.
+    fn resume(&mut self, mut disk: QuorumState, now: Instant) {
         disk.epoch = disk.epoch.max(Epoch(0));
         // Whether the node is eligible depends on the epoch.
-        raft.epoch = disk.epoch.max(raft.log.last_epoch());
-        let election_deadline = raft.election_deadline(now);
+        self.epoch = disk.epoch.max(self.log.last_epoch());
+        let election_deadline = self.election_deadline(now);
         let start = Start {
-            own: raft.config.node,
-            log: &raft.log,
-            voters: &raft.voters,
-            is_eligible: raft.is_eligible(),
+            own: self.config.node,
+            log: &self.log,
+            voters: &self.voters,
+            is_eligible: self.is_eligible(),
             election_deadline,
-            fetch_deadline: raft.fetch_deadline(now),
-            resigned_deadline: raft.resigned_deadline(election_deadline, now),
+            fetch_deadline: self.fetch_deadline(now),
+            resigned_deadline: self.resigned_deadline(election_deadline, now),
         };
-        (raft.epoch, raft.role) = start.role(disk);
-        raft
+        (self.epoch, self.role) = start.role(disk);
     }
 
     /// Handles one input. See [the contract](super) for the execution of the outputs.
@@ -224,7 +230,13 @@ impl Raft {
         if self.writes.is_saving() {
             return Instant::NEVER;
         }
-        let shutdown = self.shutdown.as_ref();
+        let shutdown = self
+            .shutdown
+            .as_ref()
+            .map_or(Instant::NEVER, |it| it.deadline);
+        if self.is_frozen() {
+            return self.calls.deadline().min(shutdown);
+        }
         self.role
             .deadline()
             .min(self.calls.deadline())
@@ -233,7 +245,7 @@ impl Raft {
             .min(self.handover_deadline())
             .min(self.avoidance.deadline())
             .min(self.preference.deadline())
-            .min(shutdown.map_or(Instant::NEVER, |it| it.deadline))
+            .min(shutdown)
     }
 
     fn report_quorum(&mut self, outputs: &mut Vec<Output>) {
@@ -273,6 +285,7 @@ impl Raft {
                 listener,
                 request,
             } => self.request(ticket, listener, request, step),
+            Input::WakeUp if self.is_frozen() => self.expire_calls(step),
             Input::WakeUp => self.check_timers(step),
             Input::Written(token) => self.written(token, step),
             Input::Propose(proposal) => self.propose(proposal, step),
@@ -299,6 +312,7 @@ impl Raft {
 
     /// The only voter starts an election at once.
     fn start(&mut self, step: &mut Step) {
+        self.log_split("this node has stored the proof");
         self.pause_after_crash(step.now.instant);
         self.check_recovery(step);
         let is_alone = self.is_eligible() && self.voters.is_only(self.config.node);
@@ -330,7 +344,8 @@ impl Raft {
     }
 
     fn request(&mut self, ticket: Ticket, listener: Arc<str>, request: Request, step: &mut Step) {
-        let response = match request {
+        let mut response = match request {
+            _ if let Some(refusal) = self.refusal(&request) => refusal,
             Request::Vote(vote) => Response::Vote(self.vote(&listener, vote, step)),
             Request::Survey(vote) => Response::Vote(self.answer_survey(&listener, &vote, step)),
             Request::BeginQuorumEpoch(begin) => {
@@ -355,6 +370,7 @@ impl Raft {
             Request::AddVoter(add) => return self.add_voter(ticket, add, step),
             Request::RemoveVoter(remove) => return self.remove_voter(ticket, remove, step),
         };
+        self.add_mark(&mut response, &listener, step);
         step.reply(ticket, response);
     }
 
@@ -377,7 +393,9 @@ impl Raft {
             {
                 self.begin_epoch(step);
             }
-            if self.is_state_saved() {
+            if self.is_frozen() {
+                self.request_marks(step);
+            } else if self.is_state_saved() {
                 self.send_probes(step);
                 self.send_requests(step);
             }
@@ -430,6 +448,7 @@ impl Raft {
     pub(super) fn is_eligible(&self) -> bool {
         self.recovery.supports(self.log.position())
             && !self.is_stopping()
+            && !self.is_frozen()
             && self.epoch.has_next()
             && (self.voters.find(self.config.node).is_some() || self.is_removal_uncommitted())
     }
@@ -484,6 +503,7 @@ impl Raft {
             voters,
             kraft_version,
             loss: self.recovery.loss,
+            split: self.recovery.split,
         }
     }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::recovery::loss::Mark;
 use crate::types::BrokerNote;
+use crate::types::split::Split;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
 /// Listener name, host and port.
@@ -221,6 +222,7 @@ pub struct FetchedBatch {
     /// Exclusive.
     pub end: Offset,
     pub epoch: Epoch,
+    pub time: Timestamp,
     /// The control records in [`ControlRecord`], if it is a control batch.
     pub control: Vec<(Offset, ControlRecord)>,
     pub bytes: Bytes,
@@ -288,7 +290,7 @@ pub struct VoteResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
     pub granted: bool,
-    /// Only from kraftd: for [`Request::Survey`], for a poll, and with an unproven vote.
+    /// Only from kraftd: for [`Request::Survey`], for a poll, and with an unproven vote or a split.
     pub own: Option<Box<OwnView>>,
 }
 
@@ -299,6 +301,8 @@ pub struct SimpleResponse {
     pub hint: LeaderHint,
     /// Only from kraftd: the follower still receives or writes the response to its last fetch.
     pub is_replicating: bool,
+    /// Only from kraftd, if it has an [`OwnView::split`].
+    pub own: Option<Box<OwnView>>,
 }
 
 /// Fetch.
@@ -323,6 +327,8 @@ pub struct FetchResponse {
 pub struct LeaderNote {
     /// No voter should take over from it.
     pub stays: bool,
+    /// When the epoch of the replica's last record began, if the leader's log shows that.
+    pub birth: Option<Timestamp>,
 }
 
 /// FetchSnapshot.
@@ -387,6 +393,10 @@ pub struct OwnView {
     pub notes: Vec<BrokerNote>,
     /// See [`super::Raft::disk_overdue_ms`].
     pub disk_overdue_ms: Option<u64>,
+    /// See [`super::Raft::split`].
+    pub split: Option<Split>,
+    /// The number of topics in its log, while it has that mark. The node adds it.
+    pub topics: Option<usize>,
 }
 
 /// A voter as another node sees it.
@@ -487,6 +497,7 @@ impl SimpleResponse {
             error,
             hint,
             is_replicating: false,
+            own: None,
         }
     }
 }

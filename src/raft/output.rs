@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::messages::{ControlRecord, FetchResponse, FetchSnapshotResponse, PeerRequest, Response};
 use super::recovery::loss::Loss;
+use crate::types::split::Split;
 use crate::types::{
     CallId, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Timestamp, Token,
 };
@@ -79,8 +80,8 @@ pub enum Output {
         epoch: Epoch,
         leader: Option<NodeId>,
     },
-    /// Two nodes lead this epoch, so their logs can differ where no fetch shows it. The process
-    /// must stop, without the outputs after this one.
+    /// Two nodes lead this epoch, so their logs can differ where no fetch shows it, and no
+    /// voter has proven that. The process must stop, without the outputs after this one.
     TwoLeaders {
         epoch: Epoch,
         leaders: [NodeId; 2],
@@ -162,4 +163,6 @@ pub struct QuorumState {
     pub kraft_version: u16,
     /// Only in the second copy, `kraftd-vote`.
     pub loss: Option<Loss>,
+    /// Only there, too.
+    pub split: Option<Split>,
 }

@@ -56,6 +56,8 @@ impl Raft {
             log_end: self.log.end.0,
             last_epoch: self.log.last_epoch(),
             voters: voters.collect(),
+            split: self.split(),
+            topics: None,
             notes: Vec::new(),
             disk_overdue_ms: self.disk_overdue_ms(step.now.instant),
         }

@@ -172,12 +172,32 @@ message! {
         wall_ms: i64, 0+, tag 6;
         /// What else only the active controller knows of brokers.
         notes: Vec<NotedBroker>, 0+, tag 7;
+        /// Its mark of two histories, if it has one.
+        splits: Vec<ViewedSplit>, 0+, tag 8;
+    }
+
+    /// A mark in [`OwnView`].
+    pub struct ViewedSplit {
+        /// The epoch of the proof.
+        epoch: i32, 0+;
+        /// Its time, in milliseconds since 1970.
+        found_ms: i64, 0+;
+        /// A voter with one history.
+        first: i32, 0+;
+        /// A voter with the other.
+        second: i32, 0+;
+        /// The chosen one, or -1.
+        kept: i32, 0+;
+        /// The number of topics in the log of the responding node, or -1.
+        topics: i32, 0+;
     }
 
     /// kraftd's own tagged field in the response to Fetch. Further fields must be tagged.
     pub struct LeaderNote {
         /// No voter should take over from this leader.
         stays: bool, 0+;
+        /// When the epoch of the replica's last record began, in milliseconds since 1970, or -1.
+        birth_ms: i64, 0+;
     }
 
     /// A broker in [`OwnView`].

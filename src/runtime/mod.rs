@@ -86,6 +86,7 @@ pub fn run(
         has_peers: config.has_peers(),
         has_certain_peers: config.has_certain_peers(),
         accept_lost_log: recovery.accept_lost_log,
+        keep_history: recovery.keep_history,
     };
     shell::run(
         |Shell {

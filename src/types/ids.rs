@@ -78,6 +78,13 @@ impl Epoch {
         }
     }
 
+    /// The lowest epoch that counts as a [jump](Self::jump) from this one. A recovery waits five
+    /// seconds before it gives up a voter, so even a second jump goes that far.
+    #[must_use]
+    pub fn least_jump(self) -> Self {
+        Self::JUMP.max(Self(self.0.saturating_add(5)))
+    }
+
     /// The time at which [`Self::jump`] reaches this epoch.
     pub const fn time(self) -> Timestamp {
         Timestamp(Timestamp::ORIGIN.0 + self.0 as i64 * 1_000)

@@ -16,6 +16,7 @@ pub mod scram;
 pub mod security_protocol;
 pub mod shell;
 pub mod silence;
+pub mod split;
 pub mod ticket;
 pub mod time;
 pub mod topic_name;

@@ -13,7 +13,7 @@ use super::status::{CONFIGS, eventually, status};
 use crate::harness::{Kind, OLDEST, kraftd, now, release, run, shell, tool_script, until};
 
 /// The kinds that other tests execute.
-const ELSEWHERE: [&str; 7] = [
+const ELSEWHERE: [&str; 8] = [
     // `undo.rs`
     "create-topic",
     "set-quota",
@@ -23,6 +23,8 @@ const ELSEWHERE: [&str; 7] = [
     "compare-controllers",
     "unregister-controller",
     "replace-voter",
+    // `quorum/histories.rs`
+    "keep-history",
 ];
 
 struct Drill {

@@ -13,6 +13,7 @@ pub(crate) mod cuts_admitted;
 pub(crate) mod epoch_stable;
 pub(crate) mod epochs_last;
 pub(crate) mod gaps_complete;
+pub(crate) mod histories_apart;
 pub(crate) mod images_equal;
 pub(crate) mod leaders_valid;
 pub(crate) mod leadership_avoided;

@@ -67,6 +67,7 @@ impl World {
             accept_lost_log: choice & 2 > 0,
             accepted_log: None,
             is_restored: choice == 4,
+            keep_history: None,
         };
         let is_for_all = self.rng.faults.below(2) == 0;
         for (other, host) in self.hosts.iter_mut().enumerate() {

@@ -75,6 +75,11 @@ impl World {
         if process.node.raft().proven_loss().is_some() && !self.has_hostile_peers {
             self.laws.losses.is_proven(at);
         }
+        let split = process.node.raft().split();
+        law!(
+            split.is_none(),
+            "{at} has {split:?}, but each loss was accepted"
+        );
         let earlier_bar = process.surveys.bar;
         if process.node.raft().survey() != process.surveys.survey.as_ref() {
             self.survey_changed(at);

@@ -105,6 +105,9 @@ impl Remedy {
             Action::UpgradeFeature(name, level) => at
                 .tool("kafka-features.sh", &["upgrade"])?
                 .option("--feature", format!("{name}={level}")),
+            Action::KeepHistory(choice) => {
+                CommandLine::new("kraftd start SERVER_PROPERTIES").option("--keep-history", choice)
+            }
             Action::CompareControllers(address) => at.at_controller("kraftd quorum", address),
             Action::UnregisterController(address, id) => at
                 .at_controller("kafka-cluster.sh unregister-controller", address)

@@ -5,6 +5,7 @@ mod commands;
 
 use crate::advice::survey::PartitionName;
 use crate::image::{Acl, ConfigResource, QuotaEntity};
+use crate::types::split::Choice;
 use crate::types::{NodeId, ReplicaKey};
 
 pub use self::bootstrap::{Bootstrap, Connection, Login};
@@ -71,6 +72,8 @@ pub enum Action {
     RemoveAcl(Acl),
     UnregisterBroker(i32),
     UpgradeFeature(&'static str, i16),
+    /// On every voter.
+    KeepHistory(Choice),
     // The others have the address of a controller that works.
     CompareControllers(String),
     UnregisterController(String, NodeId),
@@ -100,14 +103,14 @@ names! {
     DeleteConfigs "delete-configs" SetQuota "set-quota" AddAcl "add-acl" RemoveAcl "remove-acl"
     UnregisterBroker "unregister-broker" UpgradeFeature "upgrade-feature"
     CompareControllers "compare-controllers" UnregisterController "unregister-controller"
-    ReplaceVoter "replace-voter"
+    ReplaceVoter "replace-voter" KeepHistory "keep-history"
 }
 
 impl From<Action> for Remedy {
     fn from(action: Action) -> Self {
         let may_lose = match action {
             Action::ElectUnclean(..) => MayLose::Messages,
-            Action::Abandon(..) => MayLose::All,
+            Action::Abandon(..) | Action::KeepHistory(_) => MayLose::All,
             _ => MayLose::Nothing,
         };
         Self {

@@ -12,6 +12,7 @@ use self::counters::Counters;
 use super::load::incomplete::Incomplete;
 use crate::disk::StoredSnapshot;
 use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState};
+use crate::types::split::Split;
 use crate::types::{BrokerNote, Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
 /// The state of a node at one time.
@@ -88,6 +89,10 @@ pub struct Status {
     /// What this node is recovering from.
     pub loss: Option<Loss>,
     pub proven_loss: Option<ProvenLoss>,
+    /// Set while this node waits for the choice of a history.
+    pub split: Option<Split>,
+    /// The number of topics in its own history then.
+    pub topics: Option<usize>,
     pub counters: Counters,
     /// Of an observer that reads the files of another node. It knows nothing else of the quorum
     /// than `leader`, `epoch` and `kraft_version`.

@@ -69,6 +69,8 @@ impl Node {
             incomplete,
             loss: raft.loss(),
             proven_loss: raft.proven_loss(),
+            split: raft.split().filter(|_| raft.is_frozen()),
+            topics: self.topics_of_split(),
             counters,
             ..Status::default()
         };
@@ -86,8 +88,9 @@ impl Node {
             let is_recent = now.instant.since(contact.last) < LEADER_LOST_MS;
             contact.epoch == raft.epoch() && (is_recent || self.snapshots.is_loading)
         });
-        raft.leader()
-            .filter(|id| raft.is_leader() || (responds && *id != raft.key().id))
+        raft.leader().filter(|id| {
+            raft.is_leader() || (responds && !raft.is_frozen() && *id != raft.key().id)
+        })
     }
 
     /// The quorum makes progress if its leader has committed a record of its own epoch, and either
@@ -153,6 +156,15 @@ impl Node {
             Leading::Active { soft, .. } => soft.notes(&self.view(now, &[])),
             _ => Vec::new(),
         }
+    }
+
+    /// After a start, only the check of the log has replayed the records after the snapshot.
+    pub(in crate::node) fn topics_of_split(&self) -> Option<usize> {
+        let checked = self.checked.as_ref().map(|it| &it.state);
+        let newest = checked
+            .filter(|it| it.end > self.committed.end)
+            .unwrap_or(&self.committed);
+        self.raft.split().map(|_| newest.image.topic_count())
     }
 
     fn heartbeat_ages(&self, now: Now) -> BTreeMap<NodeId, u64> {

@@ -61,6 +61,7 @@ impl Bench {
             let outcome = Ok(PeerAnswer::Raft(Response::BeginQuorumEpoch(
                 SimpleResponse {
                     is_replicating: false,
+                    own: None,
                     error: RaftError::None,
                     hint: LeaderHint {
                         epoch: self.node.raft().epoch(),

@@ -43,6 +43,8 @@ pub(super) enum Probe {
     Empty,
     /// What this node acknowledged to the leader: DescribeQuorum.
     Acknowledged,
+    /// Which mark of two histories a voter has.
+    Split,
 }
 
 /// An open request.

@@ -204,7 +204,10 @@ impl Raft {
         match outcome {
             Ok(response) => {
                 self.calls.succeeded(call.peer);
-                self.response_received(call, response, step);
+                self.compare_marks(call, &response, step);
+                if !self.is_frozen() {
+                    self.response_received(call, response, step);
+                }
             }
             Err(fault) => {
                 self.call_failed(call, fault, step);
@@ -334,8 +337,8 @@ impl Raft {
             return false;
         }
         let before = (self.epoch, std::mem::discriminant(&self.role));
-        self.adopt_leader(hint, step);
-        if before != (self.epoch, std::mem::discriminant(&self.role)) {
+        self.adopt_leader(call.peer, hint, step);
+        if self.is_frozen() || before != (self.epoch, std::mem::discriminant(&self.role)) {
             // The next request may go to the same node: no backoff.
             return false;
         }
@@ -375,7 +378,7 @@ impl Raft {
         );
     }
 
-    fn adopt_leader(&mut self, hint: &LeaderHint, step: &mut Step) {
+    fn adopt_leader(&mut self, from: PeerName, hint: &LeaderHint, step: &mut Step) {
         // A node that this node chose to contact may be far ahead, but no election could follow
         // `Epoch::END`.
         if hint.epoch < self.epoch || hint.epoch >= Epoch::END {
@@ -387,7 +390,9 @@ impl Raft {
                 let listener = self.peer_listener().to_owned();
                 let endpoint = hint.endpoint.clone();
                 let endpoint = endpoint.map(|(host, port)| (listener, host, port));
-                self.stop_for_second_leader(hint.epoch, leader, step);
+                // A response has no directory id, which a voter of a dynamic quorum needs.
+                let is_of_voter = matches!(from, PeerName::Node(_)) && self.kraft_version() == 0;
+                self.check_second_leader((hint.epoch, leader), is_of_voter, step);
                 let _ = self.learn_leader(hint.epoch, leader, endpoint.into_iter().collect(), step);
             }
             None if hint.epoch > self.epoch => {

@@ -16,7 +16,6 @@ use super::messages::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, Endpoint, RaftError, Response, SimpleResponse,
     VoteRequest, VoteResponse,
 };
-use super::output::Output;
 use super::roles::{LeaderState, Role};
 use super::transition::Transition;
 use crate::types::{Epoch, ErrorCode, Instant, NodeId, Offset, ReplicaKey};
@@ -71,6 +70,7 @@ impl Raft {
         // A vote for another node with this node's id would look like a vote for this node after a
         // restart, and this node would lead an epoch without a majority.
         let granted = self.recovery.allows_vote(log, request.pre_vote)
+            && self.is_chosen(request.candidate.id, request.last_epoch)
             && request.candidate.id != self.config.node.id
             && vote::is_granted(state, request.pre_vote, request.candidate, up_to_date)
             && !(request.pre_vote && self.awaits_winner(request.candidate.id, now));
@@ -152,7 +152,7 @@ impl Raft {
     /// Checks BeginQuorumEpoch or EndQuorumEpoch. Every controller sends its cluster id, so a
     /// request without one is no evidence of a second leader.
     fn check_announcement(
-        &self,
+        &mut self,
         cluster_id: Option<&str>,
         (epoch, leader): (Epoch, NodeId),
         step: &mut Step,
@@ -160,20 +160,13 @@ impl Raft {
         self.check_cluster(cluster_id)?;
         self.check_epoch_and_id(epoch, leader)?;
         if cluster_id.is_some() {
-            self.stop_for_second_leader(epoch, leader, step);
+            self.check_second_leader((epoch, leader), true, step);
+        }
+        // Java's controller would exit after INVALID_REQUEST.
+        if self.is_frozen() {
+            return Err(RaftError::Top(ErrorCode::BrokerNotAvailable));
         }
         Ok(())
-    }
-
-    /// A controller of this cluster names the leader of an epoch.
-    pub(super) fn stop_for_second_leader(&self, epoch: Epoch, leader: NodeId, step: &mut Step) {
-        if let Some(known) = self
-            .leader()
-            .filter(|id| epoch == self.epoch && *id != leader)
-        {
-            let leaders = [known, leader];
-            step.local.push(Output::TwoLeaders { epoch, leaders });
-        }
     }
 
     /// Another node names the leader of an epoch that is not below the current one. A claim that
@@ -190,14 +183,17 @@ impl Raft {
         // Without a known leader, only this node itself would know that it leads.
         if known.map_or(leader == own, |known| known != leader) {
             self.false_leaders += 1;
-            tracing::warn!(
-                epoch = epoch.0,
-                leader = leader.0,
-                own_epoch = self.epoch.0,
-                own_leader = known.map(|id| id.0),
-                count = self.false_leaders,
-                "Rejected a contradicting claim of leadership"
-            );
+            // It may repeat with each fetch.
+            if self.false_leaders.is_power_of_two() {
+                tracing::warn!(
+                    epoch = epoch.0,
+                    leader = leader.0,
+                    own_epoch = self.epoch.0,
+                    own_leader = known.map(|id| id.0),
+                    count = self.false_leaders,
+                    "Rejected a contradicting claim of leadership"
+                );
+            }
             return Err(RaftError::Partition(ErrorCode::InvalidRequest));
         }
         if leader == own {

@@ -133,11 +133,13 @@ impl Raft {
         let is_plain = response.diverging.is_none() && response.snapshot.is_none();
         let lacks_records =
             is_plain && batches.is_empty() && response.high_watermark > self.log.end.0;
-        let result = match (response.diverging, response.snapshot) {
-            (Some(end), _) => self.truncate_diverging(end, step),
-            (None, Some(id)) => self.snapshot_offered(id),
-            (None, None) => self.append_fetched(response.high_watermark, batches, step),
-        };
+        let result = self.check_history(response).and_then(|()| {
+            match (response.diverging, response.snapshot) {
+                (Some(end), _) => self.truncate_diverging(end, step),
+                (None, Some(id)) => self.snapshot_offered(id),
+                (None, None) => self.append_fetched(response.high_watermark, batches, step),
+            }
+        });
         match result {
             Ok(()) => {
                 // The leader has no memory for the records now.
@@ -149,7 +151,12 @@ impl Raft {
                 self.leader_responded(step);
                 self.continue_takeover(response, step);
             }
-            Err(why) => self.reject(call.peer, why, step),
+            Err(why) => {
+                self.check_rejection(why, response, step);
+                if !self.is_frozen() {
+                    self.reject(call.peer, why, step);
+                }
+            }
         }
     }
 
@@ -299,6 +306,7 @@ impl Raft {
                 (first, epoch) = (end, batch.epoch);
             }
             for (offset, record) in batch.control {
+                self.log.note_control(epoch, batch.time, &record);
                 self.voters.apply(offset, record);
             }
             end = batch.end;

@@ -65,6 +65,20 @@ impl Raft {
             && !claim.is_some_and(|it| it.counts() && it.directory == key.directory)
     }
 
+    /// Whether `key` is certainly another voter: unlike for a commit, no presumption counts.
+    pub(in crate::raft) fn is_confirmed(&self, key: ReplicaKey) -> bool {
+        let (Role::Leader(leader), Some(voter)) = (&self.role, self.voters.find(key)) else {
+            return false;
+        };
+        let claim = leader.identities.0.get(&key.id);
+        let is_at_address =
+            claim.is_some_and(|it| it.is_confirmed && it.directory == key.directory);
+        // Any controller confirms a missing directory id.
+        key.id != self.config.node.id
+            && !key.directory.is_nil()
+            && (voter.key == key || is_at_address)
+    }
+
     /// The node at the address of voter `id` accepted BeginQuorumEpoch.
     pub(in crate::raft) fn begin_accepted(
         &mut self,

@@ -103,6 +103,7 @@ impl Raft {
         let first = self.log.end;
         let mut end = first;
         for record in &records {
+            self.log.note_control(self.epoch, step.now.wall, record);
             self.voters.apply(end, record.clone());
             end = end.next();
         }

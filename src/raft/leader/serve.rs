@@ -121,11 +121,11 @@ impl Raft {
         let offset = Offset(request.fetch_offset);
         match self.log.compare(offset, Epoch(request.last_fetched_epoch)) {
             Comparison::Diverging(end) => {
-                self.check_for_loss(request, end.offset);
+                self.check_for_loss(request, end.offset, step)?;
                 Ok(Found::Diverging(end))
             }
             Comparison::Snapshot(id) => {
-                self.check_for_loss(request, self.log.end);
+                self.check_for_loss(request, self.log.end, step)?;
                 Ok(Found::Snapshot(id))
             }
             Comparison::Prefix => {
@@ -293,8 +293,10 @@ impl Raft {
         if !self.is_leader() || !(is_voter || request.replica.id == NodeId::NONE) {
             return LeaderNote::default();
         }
+        let last = Epoch(request.last_fetched_epoch);
         LeaderNote {
             stays: self.wants_to_stay(),
+            birth: self.log.births.get(&last).copied(),
         }
     }
 

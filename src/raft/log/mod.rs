@@ -4,8 +4,11 @@ pub(super) mod epochs;
 mod snapshots;
 pub(super) mod writes;
 
+use std::collections::BTreeMap;
+
 use self::epochs::Epochs;
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
+use super::messages::ControlRecord;
+use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 /// How the log of a replica that fetches compares to this log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +30,9 @@ pub(super) struct Log {
     /// End of the appended records, exclusive.
     pub(super) end: Offset,
     pub(super) epochs: Epochs,
+    /// The time of the first record of each epoch, if this process has seen it in the log. Two
+    /// histories can have equal epochs, offsets and leaders, but not these times.
+    pub(super) births: BTreeMap<Epoch, Timestamp>,
     /// Complete snapshots, ascending, without the bootstrap snapshot.
     snapshots: Vec<OffsetAndEpoch>,
 }
@@ -46,7 +52,15 @@ impl Log {
             durable_end: end,
             end,
             epochs,
+            births: BTreeMap::new(),
             snapshots,
+        }
+    }
+
+    /// The log has this record in a batch of `epoch` and `time`.
+    pub(super) fn note_control(&mut self, epoch: Epoch, time: Timestamp, record: &ControlRecord) {
+        if matches!(record, ControlRecord::LeaderChange { .. }) {
+            self.births.insert(epoch, time);
         }
     }
 
@@ -114,6 +128,7 @@ impl Log {
         self.start = id.offset;
         self.snapshots.retain(|other| *other >= id);
         self.epochs.begin_at(id.offset);
+        self.births.retain(|epoch, _| *epoch >= id.epoch);
         true
     }
 
@@ -140,6 +155,7 @@ impl Log {
         self.durable_end = id.offset;
         self.epochs = Epochs::new(vec![(id.epoch, id.offset)]);
         self.snapshots = vec![id];
+        self.births.clear();
     }
 
     /// Truncates the log to `end`, exclusive, which is not below the newest snapshot.
@@ -147,6 +163,8 @@ impl Log {
         self.end = end;
         self.durable_end = self.durable_end.min(end);
         self.epochs.truncate(end);
+        let last = self.last_epoch();
+        self.births.retain(|epoch, _| *epoch <= last);
     }
 
     /// Where to truncate this log when the leader reports `theirs` as the end of the last common

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::types::split::Choice;
 use crate::types::{Epoch, NodeId, Offset};
 
 /// Last epoch and end of a log, in the order in which votes compare them.
@@ -91,6 +92,8 @@ pub struct RecoveryOptions {
     pub accepted_log: Option<(Epoch, Offset)>,
     /// The directory is a copy, although it does not look like one.
     pub is_restored: bool,
+    /// The storage applies it, before raft starts.
+    pub keep_history: Option<Choice>,
 }
 
 /// The proof that the quorum has lost committed metadata.

@@ -25,6 +25,7 @@
 
 mod clocks;
 mod first_start;
+mod histories;
 pub(super) mod loss;
 mod probes;
 pub(super) mod proven_loss;
@@ -114,6 +115,9 @@ impl Raft {
 
     /// Applies the rule to the evidence. The election state is not being written.
     pub(super) fn check_recovery(&mut self, step: &mut Step) {
+        if self.is_frozen() {
+            return;
+        }
         let now = step.now.instant;
         if self.loss() == Some(Loss::Empty) {
             self.check_new_cluster(step);
@@ -176,6 +180,9 @@ impl Raft {
             );
             epoch
         });
+        let epoch = self
+            .split()
+            .map_or(epoch, |it| epoch.max(it.epoch.least_jump()));
         if epoch.has_next() {
             let (leader, why) = (None, "the vote in earlier epochs is unknown");
             self.transition(step, Transition::Unattached { epoch, leader }, why);
@@ -207,6 +214,7 @@ impl Raft {
         self.recovery.unchecked_end = None;
         self.recovery.reported = None;
         self.recovery.former_voters.clear();
+        self.recovery.split = None;
         self.set_loss(None, step);
     }
 

@@ -85,7 +85,9 @@ impl Raft {
         round.answers.push(own.into());
         round.answers.sort_by_key(|it| (it.key, it.stamp, it.log));
         round.answers.dedup();
-        let (options, rounds) = (self.recovery.options, &mut self.recovery.rounds);
+        let obstacle = self.check_choice(&round);
+        let (mut options, rounds) = (self.recovery.options, &mut self.recovery.rounds);
+        options.accept_lost_log |= self.recovery.split.is_some();
         rounds.next_at = now.plus_ms(ROUND_MS);
         let last = rounds.last.take();
         if last.as_ref().is_none_or(|it| it.silent != round.silent) {
@@ -94,8 +96,20 @@ impl Raft {
         let is_early = now.since(rounds.silent_since) < GIVE_UP_MS;
         let round = rounds.last.insert(round);
         let result = (is_alone || last.as_ref() == Some(round))
-            .then(|| round.judge(self.config.node, options));
+            .then(|| obstacle.map_or_else(|| round.judge(self.config.node, options), Err));
         result.filter(|it| !(is_early && it.as_ref().is_ok_and(|it| !it.given_up.is_empty())))
+    }
+
+    /// After the choice of a history, a survey needs that log, and no controller with another.
+    fn check_choice(&self, round: &Round) -> Option<Obstacle> {
+        let kept = self.split()?.kept?;
+        let of_java = round.unconfirmed.keys().map(|id| PeerName::Node(*id));
+        let others = round.undecided.iter().chain(round.granted.keys());
+        if let Some(peer) = others.copied().chain(of_java).next() {
+            return Some(Obstacle::OtherHistory(peer));
+        }
+        let has_log = |it: &Answer| it.log.1.0 > 0 && self.is_chosen(it.key.id, it.log.0);
+        (!round.answers.iter().any(has_log)).then_some(Obstacle::ChosenMissing(kept))
     }
 
     fn begin_round(&mut self, now: Instant) {
@@ -182,6 +196,7 @@ impl Raft {
         if response.own.is_none() || response.hint.epoch >= self.epoch {
             self.accept_response(call, response.error, &response.hint, step);
         }
+        let counts = response.own.iter().all(|it| self.shares_choice(it));
         let (own, rounds) = (self.recovery.stamp, &mut self.recovery.rounds);
         match response.error.code() {
             // The request is repeated in the new epoch.
@@ -201,7 +216,7 @@ impl Raft {
         match response.own {
             // A bootstrap server is another name of this node.
             Some(view) if (view.key, view.stamp) == (self.config.node, own) => {}
-            Some(view) if view.role != "leader" => {
+            Some(view) if view.role != "leader" && counts => {
                 let now = step.now.instant;
                 self.recovery.clocks.note(view.key.id, view.wall, now);
                 open.round.answers.push((*view).into());

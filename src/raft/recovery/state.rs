@@ -8,12 +8,15 @@ use super::survey::{Obstacle, Round, Survey};
 use crate::raft::calls::Probe;
 use crate::raft::messages::{VoteRequest, VoterNode};
 use crate::raft::output::{Peer, PeerName};
+use crate::types::split::Split;
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 
 /// The loss, and the evidence that this process has collected.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Recovery {
     pub(in crate::raft) loss: Option<Loss>,
+    /// See `histories.rs`.
+    pub(in crate::raft) split: Option<Split>,
     pub(super) options: RecoveryOptions,
     /// See [`crate::raft::Boot::former_voters`]. Empty after the recovery.
     pub(in crate::raft) former_voters: Vec<VoterNode>,

@@ -84,6 +84,9 @@ pub(in crate::raft) enum Obstacle {
     },
     LostMajority(Option<Position>),
     NonVoter(NodeId),
+    /// This controller runs without the choice of a history that this node has.
+    OtherHistory(PeerName),
+    ChosenMissing(NodeId),
 }
 
 /// How a voter counts, from the best to the worst.
@@ -281,6 +284,16 @@ impl fmt::Display for Obstacle {
                 "all answer, but a majority has lost records. Restore them, or start the \
                  recovering voters with {}",
                 advice("--accept-lost-log", *named)
+            ),
+            Self::OtherHistory(peer) => write!(
+                f,
+                "{peer} may have another history. Restart it with the same --keep-history, or \
+                 stop it"
+            ),
+            Self::ChosenMissing(id) => write!(
+                f,
+                "voter {id}, whose history was chosen, does not answer or has no log. Start it, or \
+                 use `kraftd recover`"
             ),
             Self::NonVoter(id) => write!(
                 f,

@@ -203,6 +203,7 @@ impl RandomPeers {
                 _ => None,
             };
             let batch = FetchedBatch {
+                time: Timestamp(0),
                 first,
                 end: first.plus(1 + self.rng.below(4) as i64),
                 epoch,
@@ -220,6 +221,7 @@ impl RandomPeers {
         let (error, hint) = (self.error(), self.hint());
         let simple = SimpleResponse {
             is_replicating: self.chance(20),
+            own: None,
             error,
             hint: hint.clone(),
         };

@@ -45,6 +45,7 @@ impl Node {
             voters: vec![NodeId(1), NodeId(2), NodeId(3)],
             kraft_version: 0,
             loss: None,
+            split: None,
         });
         let mut node = Self {
             rig: Rig::new(&[1, 2, 3], boot),
@@ -185,6 +186,7 @@ pub(super) fn hint() -> LeaderHint {
 
 fn batch(first: i64, end: i64, epoch: i32) -> FetchedBatch {
     FetchedBatch {
+        time: Timestamp(0),
         first: Offset(first),
         end: Offset(end),
         epoch: Epoch(epoch),

@@ -47,3 +47,23 @@ fn proof_stays_and_names_the_replica_that_knows_the_most() {
     let found = fetches.map(|(replica, end)| fetch(&mut rig, replica, end, end));
     assert_eq!(found, [(7, 5), (8, 9), (8, 9), (8, 9)].map(Some));
 }
+
+/// A node with a voter's id that was formatted with `--standalone` announces itself to no other.
+#[test]
+fn follower_freezes_only_if_the_leader_has_it_as_a_voter() {
+    for announced_in in [None, Some(Epoch(5))] {
+        let mut node = follower::Node::start(30, &[(1, 0)]);
+        node.rig.raft.announced_in = announced_in;
+        node.fetched(follower::records(30, &[]));
+        let diverging = Some(OffsetAndEpoch {
+            offset: Offset(10),
+            epoch: Epoch(1),
+        });
+        node.fetched(follower::FetchAnswer {
+            diverging,
+            ..Default::default()
+        });
+        assert_eq!(node.rig.raft.is_frozen(), announced_in.is_some());
+        assert_eq!(node.rig.raft.log_end(), Offset(30));
+    }
+}

@@ -117,6 +117,7 @@ impl Voter {
         response.high_watermark = high_watermark;
         let first = self.rig.raft.log_end();
         let batches = vec![FetchedBatch {
+            time: Timestamp(0),
             first,
             end: first.next(),
             epoch: Epoch(5),

@@ -36,6 +36,8 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
     OwnView {
         notes: Vec::new(),
         disk_overdue_ms: None,
+        split: None,
+        topics: None,
         cluster_id: "cluster".into(),
         key: key(id),
         role: "unattached".into(),

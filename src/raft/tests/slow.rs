@@ -263,10 +263,17 @@ fn second_leader_of_an_epoch_stops_the_node() {
         node.rest = node
             .rig
             .handle(request(1, Request::BeginQuorumEpoch(begin)));
-        node.second_leader()
+        (
+            node.rig.raft.split().map(|it| it.sides.map(|id| id.0)),
+            node.second_leader(),
+        )
     };
-    assert_eq!(announce(Some("cluster"), 3, 5), Some([2, 3]));
-    assert_eq!(announce(Some("cluster"), 9, 5), Some([2, 9]), "no voter");
+    assert_eq!(announce(Some("cluster"), 3, 5), (Some([2, 3]), None));
+    assert_eq!(
+        announce(Some("cluster"), 9, 5),
+        (None, Some([2, 9])),
+        "no voter"
+    );
     for (cluster, leader, epoch) in [
         (Some("cluster"), 2, 5),
         (Some("cluster"), 3, 4),
@@ -275,7 +282,7 @@ fn second_leader_of_an_epoch_stops_the_node() {
         (Some("other"), 3, 5),
         (None, 3, 5),
     ] {
-        assert_eq!(announce(cluster, leader, epoch), None);
+        assert_eq!(announce(cluster, leader, epoch), (None, None));
     }
 }
 
@@ -295,5 +302,5 @@ fn response_that_names_a_second_leader_stops_the_node() {
         own: None,
     };
     node.answer(call, PeerResponse::Response(Response::Vote(response)));
-    assert_eq!(node.second_leader(), Some([2, 3]));
+    assert_eq!(node.rig.raft.split().unwrap().sides, [2, 3].map(NodeId));
 }

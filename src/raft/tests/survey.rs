@@ -19,6 +19,7 @@ pub(super) const NONE: RecoveryOptions = RecoveryOptions {
     accept_lost_log: false,
     accepted_log: None,
     is_restored: false,
+    keep_history: None,
 };
 pub(super) const VOTE: RecoveryOptions = RecoveryOptions {
     accept_lost_vote: true,

@@ -51,7 +51,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<CommitMark>> {
 
 /// The valid slots. A crash can damage one of the two.
 pub(crate) fn read_slots(path: &Path) -> Result<Option<Vec<CommitMark>>> {
-    Ok(slots::read(path)?.map(|slots| slots.iter().filter_map(decode).collect()))
+    Ok(slots::read(path, 1)?.map(|slots| slots.iter().filter_map(decode).collect()))
 }
 
 /// The open file, for updates in place.
@@ -99,6 +99,7 @@ impl CommitFile {
 fn encode(mark: &CommitMark) -> Vec<u8> {
     let OffsetAndEpoch { offset, epoch } = mark.commit;
     slots::encode(
+        1,
         mark.sequence,
         &format!("{offset} {epoch} {}", mark.cluster_id),
     )

@@ -94,6 +94,7 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         voters,
         kraft_version: u16::from(version == 1),
         loss: None,
+        split: None,
     })
 }
 
@@ -225,6 +226,7 @@ mod tests {
         assert!(read(&path).unwrap().is_none());
         let state = QuorumState {
             loss: None,
+            split: None,
             epoch: Epoch(7),
             leader: None,
             voted: Some(ReplicaKey {

@@ -1,5 +1,6 @@
 //! The `kraftd-vote` file: a second copy of `quorum-state`, which start scripts delete, and the
-//! loss that the node is recovering from.
+//! loss that the node is recovering from. Version 2 adds the mark of two histories. A node without
+//! that mark writes version 1, which older releases read.
 //!
 //! The file contains its own inode number and time of creation, so a start recognizes a copy of the
 //! directory. Each process creates it anew and then updates it in place.
@@ -13,7 +14,8 @@ use crate::raft::{Loss, QuorumState};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, atomic};
 use crate::types::ids::{base64url, parse_base64url};
-use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Uuid};
+use crate::types::split::Split;
+use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
 /// Its name in the partition's directory.
 pub(crate) const VOTE_FILE: &str = "kraftd-vote";
@@ -35,7 +37,7 @@ pub(crate) struct VoteCopy {
 /// Reads the file in the partition's directory; `None` if it does not exist.
 pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
     let path = dir.join(VOTE_FILE);
-    let Some(slots) = slots::read(&path)? else {
+    let Some(slots) = slots::read(&path, 2)? else {
         return Ok(None);
     };
     let own = File::open(&path).and_then(|file| Identity::of(&file, dir));
@@ -81,7 +83,7 @@ impl VoteFile {
         let mut own = String::new();
         let file = atomic::replace_with(&path, |file| {
             own = Identity::of(file, dir)?.text();
-            file.write_all_at(&slots::encode(0, &encode(&own, state)).repeat(2), 0)
+            file.write_all_at(&encode(0, &own, state).repeat(2), 0)
         })?;
         // If a crash loses the guard, the next start only trusts the file less.
         create_guard()?;
@@ -96,7 +98,7 @@ impl VoteFile {
     /// Updates the file durably. A loss goes to both slots: `quorum-state` does not have it, and
     /// damage in one slot must not erase it.
     pub(crate) fn write(&mut self, state: &QuorumState) -> Result<()> {
-        if state.loss.is_some() {
+        if state.loss.is_some() || state.split.is_some() {
             self.write_slot(state)?;
         }
         self.write_slot(state)
@@ -104,7 +106,7 @@ impl VoteFile {
 
     fn write_slot(&mut self, state: &QuorumState) -> Result<()> {
         self.sequence += 1;
-        let slot = slots::encode(self.sequence, &encode(&self.identity, state));
+        let slot = encode(self.sequence, &self.identity, state);
         self.file
             .write_all_at(&slot, slots::position(self.sequence))
             .and_then(|()| self.file.sync_data())
@@ -152,7 +154,7 @@ impl Identity {
     }
 }
 
-fn encode(identity: &str, state: &QuorumState) -> String {
+fn encode(sequence: u64, identity: &str, state: &QuorumState) -> Vec<u8> {
     let loss = match state.loss {
         None => "none".to_owned(),
         Some(Loss::Vote) => "vote".to_owned(),
@@ -161,19 +163,39 @@ fn encode(identity: &str, state: &QuorumState) -> String {
         Some(Loss::Empty) => "empty".to_owned(),
         Some(Loss::Copied) => "copied".to_owned(),
     };
-    format!(
+    let value = format!(
         "{identity} {} {} {} {} {loss}",
         state.epoch,
         state.leader.unwrap_or(NodeId::NONE),
         state.voted.map_or(NodeId::NONE, |key| key.id),
         base64url(state.voted.map_or(Uuid::nil(), |key| key.directory)),
-    )
+    );
+    let Some(split) = state.split else {
+        return slots::encode(1, sequence, &value);
+    };
+    let ([first, second], kept) = (split.sides, split.kept.unwrap_or(NodeId::NONE));
+    let (epoch, found) = (split.epoch, split.found.0);
+    let value = format!("{value} split {epoch} {found} {first} {second} {kept}");
+    slots::encode(2, sequence, &value)
 }
 
 fn decode(value: &str) -> Option<(&str, QuorumState)> {
     let words: Vec<&str> = value.split(' ').collect();
     let [identity, epoch, leader, voted, directory, loss @ ..] = &words[..] else {
         return None;
+    };
+    let node = |id: i32| (id >= 0).then_some(NodeId(id));
+    let (loss, split) = match loss {
+        [loss @ .., "split", epoch, found, first, second, kept] => {
+            let split = Split {
+                kept: node(kept.parse().ok()?),
+                epoch: Epoch(epoch.parse().ok()?),
+                found: Timestamp(found.parse().ok()?),
+                sides: [NodeId(first.parse().ok()?), NodeId(second.parse().ok()?)],
+            };
+            (loss, Some(split))
+        }
+        loss => (loss, None),
     };
     let loss = match loss {
         ["none"] => None,
@@ -187,13 +209,13 @@ fn decode(value: &str) -> Option<(&str, QuorumState)> {
         ["copied"] => Some(Loss::Copied),
         _ => return None,
     };
-    let node = |id: i32| (id >= 0).then_some(NodeId(id));
     let directory = parse_base64url(directory)?;
     let state = QuorumState {
         epoch: Epoch(epoch.parse().ok()?),
         leader: node(leader.parse().ok()?),
         voted: node(voted.parse().ok()?).map(|id| ReplicaKey { id, directory }),
         loss,
+        split,
         ..QuorumState::default()
     };
     Some((identity, state))

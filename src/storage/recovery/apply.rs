@@ -76,6 +76,7 @@ impl Plan {
             snapshots: self.snapshots,
             commit: commit.filter(|commit| commit.offset > Offset::ZERO),
             control: base.chain(later).collect(),
+            births: found.births,
             former_voters: self.former_voters,
             written: written.unwrap_or_default(),
             torn_bytes,

@@ -50,6 +50,8 @@ pub(crate) struct FoundLog {
     pub(crate) records: u64,
     /// Each epoch with its first offset.
     pub(crate) epochs: Vec<(Epoch, Offset)>,
+    /// The time of each leader change in the log, by epoch.
+    pub(super) births: Vec<(Epoch, Timestamp)>,
     pub(crate) control: Vec<(Offset, ControlRecord)>,
     /// Epoch and timestamp of the last batch with metadata records.
     pub(crate) newest: Option<(Epoch, Timestamp)>,
@@ -169,6 +171,9 @@ impl FoundLog {
         for (offset, record) in control {
             if matches!(record, Wire::SnapshotHeader(_) | Wire::SnapshotFooter(_)) {
                 findings.push(misplaced(file, position, offset, &record));
+            }
+            if matches!(record, Wire::LeaderChange(_)) {
+                self.births.push((batch.epoch(), batch.max_timestamp()));
             }
             let record = control::from_wire(record);
             self.control.extend(record.map(|record| (offset, record)));

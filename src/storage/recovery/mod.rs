@@ -15,6 +15,7 @@
 
 mod apply;
 mod aside;
+mod choice;
 pub(super) mod finding;
 pub(crate) mod log;
 mod peers;
@@ -51,6 +52,7 @@ use super::reader::Source;
 use super::snapshot::Summary;
 use super::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::raft::{ControlRecord, Mark, VoterNode};
+use crate::types::split::Choice;
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch};
 
 /// How a partition's directory is opened.
@@ -77,6 +79,8 @@ pub struct RepairOptions {
     pub has_certain_peers: bool,
     /// The operator accepts that records are lost.
     pub accept_lost_log: bool,
+    /// The operator chooses one of two histories.
+    pub keep_history: Option<Choice>,
 }
 
 impl OpenOptions {
@@ -90,7 +94,12 @@ impl OpenOptions {
             ..Context::default()
         };
         aside::finish(&self.dir)?;
-        let plan = examine(&self.dir, context)?;
+        let mut plan = examine(&self.dir, context)?;
+        if let Some(choice) = self.repair.keep_history
+            && plan.choose(choice)?
+        {
+            plan = examine(&self.dir, context)?;
+        }
         let refusals = plan.findings.iter().filter(|it| it.refusal.is_some());
         let refusals: Vec<&Finding> = refusals.collect();
         if (refusals.is_empty() && !is_missing)

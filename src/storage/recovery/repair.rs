@@ -30,11 +30,8 @@ impl Plan {
     pub(super) fn repair(&self) -> Result<()> {
         let dir = &self.source.dir;
         self.make_durable()?;
-        voters_file::write(&self.path(VOTERS_FILE), &self.known_voters())?;
-        let mut state = self.vote.state.clone();
         let (epoch, end) = self.former_end();
-        state.loss = Some(Loss::Records(epoch, end).after(state.loss));
-        VoteFile::create(dir, &state)?;
+        self.record_loss(Loss::Records(epoch, end))?;
 
         let base = self.valid_snapshot()?.unwrap_or(OffsetAndEpoch::BOOTSTRAP);
         // A start deletes a file with this name.
@@ -52,6 +49,13 @@ impl Plan {
             );
         }
         aside::replace_with(dir, number, &temporary, base.offset)
+    }
+
+    pub(super) fn record_loss(&self, loss: Loss) -> Result<()> {
+        voters_file::write(&self.path(VOTERS_FILE), &self.known_voters())?;
+        let mut state = self.vote.state.clone();
+        state.loss = Some(loss.after(state.loss));
+        VoteFile::create(&self.source.dir, &state).map(drop)
     }
 
     /// The latest position at which the intact log can have ended.
@@ -130,7 +134,7 @@ impl Plan {
     }
 
     /// The log with the files that describe it, and the snapshots that cannot be used.
-    fn damaged_files(&self, base: OffsetAndEpoch) -> Vec<PathBuf> {
+    pub(super) fn damaged_files(&self, base: OffsetAndEpoch) -> Vec<PathBuf> {
         let source = &self.source;
         let snapshots = source.checkpoints.iter();
         let snapshots = snapshots.filter(|it| it.id() != Some(base) || self.is_reported(&it.path));

@@ -80,7 +80,7 @@ fn newer(mut file: QuorumState, copy: &QuorumState) -> QuorumState {
         file.leader = copy.leader.or(file.leader);
         file.voted = copy.voted.or(file.voted);
     }
-    file.loss = copy.loss;
+    (file.loss, file.split) = (copy.loss, copy.split);
     file
 }
 
@@ -89,6 +89,12 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
     if copy.is_damaged {
         let what = format!("{shown} is damaged: neither of its two slots is valid.");
         return Some(Finding::new(Severity::Wrong, "vote-copy", path, what).advise(LOST_VOTE));
+    }
+    if let Some(split) = copy.state.split.filter(|it| it.kept.is_none()) {
+        let what = format!("{split}, as {shown} records.");
+        let advice = "Do not start Java's controller on the directory. `kraftd quorum` shows how \
+                      to choose a history.";
+        return Some(Finding::new(Severity::Wrong, "vote-copy", path, what).advise(advice));
     }
     // A copied directory is not a finding: operators often run `fsck` on copies.
     let loss = copy.state.loss;

@@ -2,13 +2,14 @@
 
 use super::members::{Controller, Quorum};
 use super::view::View;
+use crate::advice::histories::{self, Side};
 use crate::advice::remedy::Action;
 use crate::advice::{ADVICE, Finding, Severity, health};
 use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;
 use crate::types::ids::base64url;
-use crate::types::{NodeId, ReplicaKey, counted, majority};
+use crate::types::{NodeId, Offset, ReplicaKey, counted, majority};
 
 /// A running replica fetches at least every 500 ms.
 const FETCH_MS_MAX: u64 = 1_500;
@@ -32,7 +33,17 @@ fn finding(check: &'static str, text: String, advice: &str) -> Finding {
 }
 
 pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
+    let split = two_histories(quorum);
+    // The usual advice for a quorum without a leader would mislead.
+    if split.is_some() && quorum.leader().is_none() {
+        let members = quorum.members.iter().filter(|_| !quorum.is_outside);
+        return split
+            .into_iter()
+            .chain(members.filter_map(|it| unreachable(quorum, it)))
+            .collect();
+    }
     let mut all = Vec::from_iter(no_leader(quorum).or_else(|| waits_for_leaders_disk(quorum)));
+    all.extend(split);
     for member in &quorum.members {
         // Report only the first reason why a voter does not replicate.
         let replication = other_directory(quorum, member)
@@ -57,6 +68,34 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
     }
     all.extend(other_addresses(quorum));
     all
+}
+
+fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
+    let views = || quorum.views.iter().filter_map(|(_, it)| it.own.as_ref());
+    let frozen = views()
+        .find(|it| it.split.is_some_and(|it| it.kept.is_none()))?
+        .key
+        .id;
+    let split = views().filter_map(|it| it.split).max()?;
+    let epoch = quorum.leader().and_then(View::epoch);
+    let found = if epoch >= Some(split.epoch.least_jump().0) {
+        let what = format!("Node {frozen} still waits for the choice of a history.");
+        let advice = "The quorum has continued without it. Restart it with the --keep-history of \
+                      the other voters, or stop it and move its __cluster_metadata-0 away.";
+        finding(histories::CHECK, what, advice)
+    } else {
+        histories::finding(split, |id| {
+            let own = views().find(|it| it.key.id == id)?;
+            Some(Side {
+                log_end: Offset(own.log_end),
+                topics: own.topics,
+            })
+        })
+    };
+    Some(Finding {
+        controller: Some(frozen.0),
+        ..found
+    })
 }
 
 /// The address for Kafka's tools: the leader's, if there is one.

@@ -4,7 +4,7 @@ use super::findings::{self, OUT_OF_REACH};
 use super::members::{Controller, Quorum};
 use super::view::View;
 use crate::advice::quorum::Member;
-use crate::advice::{Finding, QuorumView, Severity, node};
+use crate::advice::{Finding, QuorumView, Severity, histories, node};
 use crate::types::features::METADATA_VERSION;
 use crate::types::{MetadataVersion, counted};
 
@@ -25,7 +25,8 @@ impl Outline {
     pub(crate) fn of(quorum: &Quorum<'_>) -> Self {
         let all = findings::find(quorum);
         let has = |check| all.iter().any(|it| it.check == check);
-        let lacks_leader = quorum.views.is_empty() || has(Finding::NO_LEADER);
+        let is_frozen = has(histories::CHECK) && quorum.leader().is_none();
+        let lacks_leader = quorum.views.is_empty() || is_frozen || has(Finding::NO_LEADER);
         let is_unknown = quorum.views.is_empty() || has(OUT_OF_REACH) || has("denied");
         let findings = all.iter().cloned().map(|it| Finding {
             severity: match it.check {

@@ -220,7 +220,7 @@ fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
             error,
             hint: LeaderHint::default(),
             granted: false,
-            own: None,
+            own: own_view::from_fields(&message.unknown_tagged_fields),
         },
         None => {
             let partition = partition!(message)?;
@@ -239,9 +239,13 @@ fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
 macro_rules! simple {
     ($message:ident) => {
         match top($message.error_code) {
-            Some(error) => raft::SimpleResponse::new(error, LeaderHint::default()),
+            Some(error) => raft::SimpleResponse {
+                own: own_view::from_fields(&$message.unknown_tagged_fields),
+                ..raft::SimpleResponse::new(error, LeaderHint::default())
+            },
             None => {
                 let partition = partition!($message)?;
+                let own = own_view::from_fields(&$message.unknown_tagged_fields);
                 raft::SimpleResponse {
                     error: partition_error(partition.error_code),
                     hint: hint(
@@ -249,7 +253,9 @@ macro_rules! simple {
                         partition.leader_epoch,
                         nodes!($message),
                     ),
-                    is_replicating: own_view::is_marked(&$message.unknown_tagged_fields),
+                    is_replicating: own.is_none()
+                        && own_view::is_marked(&$message.unknown_tagged_fields),
+                    own,
                 }
             }
         }

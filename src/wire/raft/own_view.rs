@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::raft::{LeaderHint, LeaderNote, Mark, OwnView, VoterView};
 use crate::records::rpc;
 use crate::records::wire::{Format, Reader, Wire as _};
+use crate::types::split::Split;
 use crate::types::{BrokerNote, Epoch, NodeId, NoteKind, ReplicaKey, Timestamp, Uuid};
 
 /// "kr" in ASCII. Kafka numbers its tags from 0.
@@ -47,6 +48,7 @@ pub(super) fn from_fields(fields: &BTreeMap<i32, Bytes>) -> Option<Box<OwnView>>
 pub(super) fn note_to_fields(note: LeaderNote) -> BTreeMap<i32, Bytes> {
     let message = rpc::LeaderNote {
         stays: note.stays,
+        birth_ms: note.birth.map_or(-1, |it| it.0),
         ..Default::default()
     };
     let mut out = Vec::new();
@@ -58,10 +60,10 @@ pub(super) fn note_to_fields(note: LeaderNote) -> BTreeMap<i32, Bytes> {
 
 pub(super) fn note_from_fields(fields: &BTreeMap<i32, Bytes>) -> LeaderNote {
     let take = |bytes: &Bytes| rpc::LeaderNote::take(&mut Reader::new(bytes), FORMAT).ok();
-    let note = fields
-        .get(&TAG)
-        .and_then(take)
-        .map(|it| LeaderNote { stays: it.stays });
+    let note = fields.get(&TAG).and_then(take).map(|it| LeaderNote {
+        stays: it.stays,
+        birth: (it.birth_ms >= 0).then_some(Timestamp(it.birth_ms)),
+    });
     note.unwrap_or_default()
 }
 
@@ -90,6 +92,15 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         sentence: it.sentence.clone(),
         ..Default::default()
     };
+    let split = view.split.map(|it| rpc::ViewedSplit {
+        epoch: it.epoch.0,
+        found_ms: it.found.0,
+        first: it.sides[0].0,
+        second: it.sides[1].0,
+        kept: it.kept.unwrap_or(NodeId::NONE).0,
+        topics: view.topics.and_then(|it| it.try_into().ok()).unwrap_or(-1),
+        ..Default::default()
+    });
     let leader = view.hint.leader.unwrap_or(NodeId::NONE);
     let message = rpc::OwnView {
         cluster_id: view.cluster_id.clone(),
@@ -104,6 +115,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         mark: view.mark as i8,
         is_unproven: view.is_unproven,
         stamp: view.stamp,
+        splits: split.into_iter().collect(),
         wall_ms: view.wall.0,
         voters: view.voters.iter().map(voter).collect(),
         holds: view.notes.iter().filter(is_hold).map(hold).collect(),
@@ -144,7 +156,15 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
         let kind = NoteKind::of(it.kind).filter(|it| *it != NoteKind::Delayed)?;
         Some(note(it.id, kind, it.sentence))
     });
+    let split = message.splits.first();
     Some(OwnView {
+        split: split.map(|it| Split {
+            kept: (it.kept >= 0).then_some(NodeId(it.kept)),
+            epoch: Epoch(it.epoch),
+            found: Timestamp(it.found_ms),
+            sides: [it.first, it.second].map(NodeId),
+        }),
+        topics: split.and_then(|it| it.topics.try_into().ok()),
         cluster_id: message.cluster_id,
         key: node(message.node).key,
         role: message.role,

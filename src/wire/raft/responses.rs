@@ -137,6 +137,7 @@ pub(crate) fn vote(response: &raft::VoteResponse, version: i16) -> m::VoteRespon
 
     let (top, code) = codes(response.error);
     let mut message = m::VoteResponse::default().with_error_code(top);
+    message.unknown_tagged_fields = own_view::to_fields(response.own.as_deref());
     let Some(code) = code else {
         return message;
     };
@@ -145,7 +146,6 @@ pub(crate) fn vote(response: &raft::VoteResponse, version: i16) -> m::VoteRespon
         .with_leader_id(leader_id(&response.hint))
         .with_leader_epoch(response.hint.epoch.0)
         .with_vote_granted(response.granted);
-    message.unknown_tagged_fields = own_view::to_fields(response.own.as_deref());
     let topic = TopicData::default()
         .with_topic_name(metadata_topic())
         .with_partitions(vec![partition]);
@@ -162,6 +162,13 @@ macro_rules! simple_response {
 
             let (top, code) = codes(response.error);
             let mut message = m::$message::default().with_error_code(top);
+            // Older versions have no tagged fields.
+            if version >= ENDPOINTS_SINCE {
+                message.unknown_tagged_fields = match response.is_replicating {
+                    true => own_view::mark(),
+                    false => own_view::to_fields(response.own.as_deref()),
+                };
+            }
             let Some(code) = code else {
                 return message;
             };
@@ -175,10 +182,6 @@ macro_rules! simple_response {
             message.topics = vec![topic];
             message.node_endpoints =
                 endpoints!(NodeEndpoint, response, version, ENDPOINTS_SINCE, u16::from);
-            // Older versions have no tagged fields.
-            if response.is_replicating && version >= ENDPOINTS_SINCE {
-                message.unknown_tagged_fields = own_view::mark();
-            }
             message
         }
     };

@@ -235,6 +235,8 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
         wall: crate::types::Timestamp(0),
         notes: Vec::new(),
         disk_overdue_ms: None,
+        split: None,
+        topics: None,
         last_epoch: Epoch(0),
         cluster_id: "c".to_owned(),
         key: key(1, 7),

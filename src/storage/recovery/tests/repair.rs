@@ -135,3 +135,20 @@ fn recorded_directory_with_version_1_of_own_files_opens() {
         Some(found.log_end)
     );
 }
+
+#[test]
+fn recorded_mark_of_two_histories_opens_and_accepts_each_choice() {
+    for side in 0..2 {
+        let dir = fixture("kraftd/vote-v2");
+        let mut options = options(dir.path());
+        let before = open(&options).unwrap().1;
+        let split = before.quorum_state.unwrap().split.unwrap();
+        assert_eq!((split.sides[0], split.kept), (NodeId(1), None));
+        options.node_id = Some(NodeId(1));
+        options.repair.keep_history = Some(split.choices()[side]);
+        let after = open(&options).unwrap().1;
+        assert_eq!(after.log_end, [before.log_end, Offset::ZERO][side]);
+        let kept = after.quorum_state.unwrap().split.unwrap().kept;
+        assert_eq!(kept, Some(split.sides[side]));
+    }
+}

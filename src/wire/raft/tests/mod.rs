@@ -197,6 +197,7 @@ fn responses_to_epochs_are_encoded_in_every_version() {
         error: RaftError::Partition(ErrorCode::FencedLeaderEpoch),
         hint: hint(),
         is_replicating: true,
+        own: None,
     };
     for version in 0..=1 {
         let begin = received(&responses::begin_quorum_epoch(&response, version), version);

@@ -119,7 +119,7 @@ final class Load implements AutoCloseable {
                 request.call();
             } catch (ExecutionException e) {
                 Throwable cause = e.getCause();
-                boolean isTolerated = cause.getClass().getSimpleName().equals(tolerated);
+                boolean isTolerated = cause.getClass().getSimpleName().matches(tolerated);
                 if (cause instanceof RetriableException || isTolerated) {
                     count(cause);
                     continue;

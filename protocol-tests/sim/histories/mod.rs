@@ -1,0 +1,147 @@
+//! A static quorum grows from one voter, or all voters but one are formatted again. The empty ones
+//! start first. The laws of `world` assume one history, so this story has its own small network,
+//! without brokers and snapshots.
+
+mod voters;
+
+use kraftd::types::split::{Choice, Split};
+
+use self::voters::Voters;
+use crate::chance::pick;
+use crate::config::Config;
+use crate::host::{Host, formatted};
+
+pub(crate) fn run(config: &Config, seed: u64) {
+    let mut config = config.clone();
+    config.snapshots.bytes_between = u64::MAX;
+    config.unknown_name = false;
+    let count = config.voters;
+    let mut it = Voters::new(config, seed);
+    let grows = it.config.kraft_version == 0 && it.rng.below(3) > 0;
+    let before = if grows { 1 } else { count };
+    (it.config.voters, it.config.listed) = (before, before);
+    it.make_history(&Vec::from_iter(0..before));
+    (0..count).for_each(|at| it.kill(at));
+    for host in &mut it.hosts[1..] {
+        host.disk.memory = formatted(host.key, &it.config);
+    }
+    (it.config.voters, it.config.listed) = (count, count);
+    it.wait(600);
+    it.make_history(&Vec::from_iter(1..count));
+    // Of five voters, one may miss the split and the choice.
+    let running = count - usize::from(count > 3 && it.rng.below(2) == 0);
+    (running..count).for_each(|at| it.kill(at));
+    it.restart(0);
+    for _ in 0..2 {
+        it.restart_some(running);
+        it.until("all voters have one mark", |it| it.common_mark().is_some());
+    }
+    it.wait(100);
+    let choices = it.common_mark().expect("a mark that stays").choices();
+    let choices = Vec::from_iter(
+        choices
+            .into_iter()
+            .filter(|it| it.node.0 as usize <= running),
+    );
+    let choice = pick(&mut it.rng, &choices);
+    it.choose(choice, running);
+}
+
+impl Voters {
+    /// With one to three leaders, so that either history can be the longer or the later one.
+    fn make_history(&mut self, nodes: &[usize]) {
+        for _ in 0..=self.rng.below(3) {
+            nodes.iter().for_each(|at| self.restart(*at));
+            self.until_all_commit("a history");
+            let ms = 1_200 + self.rng.below(3_000);
+            self.wait(ms);
+        }
+    }
+
+    fn until_all_commit(&mut self, what: &str) {
+        let end = self
+            .hosts
+            .iter()
+            .filter_map(Host::raft)
+            .map(|it| it.log_end())
+            .max();
+        self.until(what, |it| {
+            let mut rafts = it.hosts.iter().filter_map(Host::raft);
+            rafts.all(|it| it.high_watermark() > end && it.loss().is_none() && it.split().is_none())
+        });
+    }
+
+    fn restart_some(&mut self, running: usize) {
+        for _ in 0..self.rng.below(5) {
+            self.wait_a_little();
+            let at = self.rng.below(running as u64) as usize;
+            if self.hosts[at].is_up() {
+                self.restart(at);
+            }
+        }
+    }
+
+    fn wait_a_little(&mut self) {
+        let most_ms = pick(&mut self.rng, &[100, 2_000]);
+        let ms = self.rng.below(most_ms);
+        self.wait(ms);
+    }
+
+    fn common_mark(&self) -> Option<Split> {
+        let mut marks = self
+            .hosts
+            .iter()
+            .filter_map(Host::raft)
+            .map(|it| it.split());
+        let first = marks.next()?;
+        first.filter(|_| marks.all(|it| it == first))
+    }
+
+    fn restart_with(&mut self, at: usize, choice: Choice) {
+        self.hosts[at].disk.options.repair.keep_history = Some(choice);
+        self.law.frozen.retain(|it| *it != at);
+        self.restart(at);
+    }
+
+    /// The option stays set. One voter may be down meanwhile, and return without the option.
+    fn choose(&mut self, choice: Choice, running: usize) {
+        let kept = choice.node.0 as usize - 1;
+        let history = self.law.histories[&kept];
+        let first = self.rng.below(running as u64) as usize;
+        let late = Some(first).filter(|at| *at != kept && self.rng.below(2) == 0);
+        late.into_iter().for_each(|at| self.kill(at));
+        // The others must wait for the chosen voter, also for longer than a survey does.
+        let is_away = self.rng.below(4) == 0;
+        let order = (0..running).map(|step| (first + step) % running);
+        for at in order.filter(|at| Some(*at) != late) {
+            self.restart_with(at, choice);
+            if is_away && at == kept {
+                self.kill(at);
+            }
+            self.wait_a_little();
+        }
+        if is_away {
+            self.wait(9_000);
+            self.restart(kept);
+        }
+        for _ in 0..2 {
+            self.restart_some(running);
+            self.until_all_commit("commits after the choice");
+        }
+        for at in late.into_iter().chain(running..self.hosts.len()) {
+            self.restart(at);
+            self.wait(3_000);
+            self.kill(at);
+            self.until_all_commit("commits after an old voter has returned");
+        }
+        late.into_iter()
+            .for_each(|at| self.restart_with(at, choice));
+        self.until_all_commit("commits on the late voter");
+        let has_it = (0..running).all(|at| self.law.histories[&at] == history);
+        law!(
+            has_it,
+            "{choice} was chosen, but the logs are {:?}",
+            self.law.histories
+        );
+    }
+}

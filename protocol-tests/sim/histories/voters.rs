@@ -1,0 +1,254 @@
+//! Real nodes with real storage, whose messages and writes take random times.
+
+use std::collections::BTreeMap;
+
+use kraftd::controller::Settings;
+use kraftd::disk::Command;
+use kraftd::image::Image;
+use kraftd::node::{self, Answer, Effect, Event, PeerAnswer};
+use kraftd::raft::{CallFault, PeerRequest, RecoveryOptions};
+use kraftd::types::{CallId, Now, Offset, SplitMix, Ticket, Timestamp};
+
+use crate::config::Config;
+use crate::host::{Host, LISTENER, resolve};
+use crate::laws::{histories_apart, liveness};
+use crate::process::{Clock, Process, Start};
+
+const CLOCK: Clock = Clock { base: 1, drift: 0 };
+const TICK_MS: u64 = 5;
+const PROGRESS_MS: u64 = 60_000;
+
+pub(super) struct Voters {
+    pub config: Config,
+    pub hosts: Vec<Host<()>>,
+    pub rng: SplitMix,
+    pub law: histories_apart::Law,
+    now: u64,
+    /// Each with its time, its node and the life of that node.
+    events: Vec<(u64, usize, u64, Event)>,
+    /// The node, life and call of each open request.
+    callers: BTreeMap<Ticket, (usize, u64, CallId)>,
+}
+
+impl Voters {
+    pub(super) fn new(config: Config, seed: u64) -> Self {
+        Self {
+            hosts: (0..config.voters)
+                .map(|at| Host::new(at, &config))
+                .collect(),
+            config,
+            rng: SplitMix::new(seed),
+            law: histories_apart::Law::default(),
+            now: 0,
+            events: Vec::new(),
+            callers: BTreeMap::new(),
+        }
+    }
+
+    /// With a power cut, or without.
+    pub(super) fn kill(&mut self, at: usize) {
+        let memory = self.hosts[at].disk.memory.clone();
+        memory.stop_after(0);
+        let mounted = memory.mount();
+        self.hosts[at].process = None;
+        drop(mounted);
+        match self.rng.below(2) {
+            0 => memory.cut_power(&mut self.rng),
+            _ => memory.revive(),
+        }
+    }
+
+    /// A first start crashes at any call of the file system.
+    pub(super) fn restart(&mut self, at: usize) {
+        self.kill(at);
+        let disk = &self.hosts[at].disk;
+        disk.memory.stop_after(self.rng.below(80));
+        drop(disk.open(&disk.memory, false));
+        self.kill(at);
+        let host = &mut self.hosts[at];
+        let opened = host
+            .disk
+            .open(&host.disk.memory, false)
+            .expect("a usable directory");
+        host.lives += 1;
+        let start = Start {
+            life: host.lives,
+            now: self.now,
+            clock: CLOCK,
+            raft: host.raft_config(&self.config, self.rng.next_u64()),
+            recovery: Some(RecoveryOptions::default()),
+            settings: Settings {
+                node_id: host.key.id,
+                ..self.config.cluster.settings()
+            },
+            snapshots: self.config.snapshots,
+            only_observes: false,
+            image: (Image::empty(), Offset::ZERO),
+        };
+        let process = host.process.insert(Box::new(Process::new(start, opened)));
+        self.law.starts(at, process.node.raft().is_frozen());
+        self.input(at, Event::WakeUp);
+    }
+
+    pub(super) fn wait(&mut self, ms: u64) {
+        (0..ms / TICK_MS).for_each(|_| self.tick());
+    }
+
+    pub(super) fn until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
+        let deadline = self.now + PROGRESS_MS;
+        while !is_done(self) {
+            liveness::in_time(what, self.now < deadline, || {
+                let rafts = self.hosts.iter().filter_map(Host::raft);
+                let states = rafts.map(|it| {
+                    (
+                        it.role_name(),
+                        it.epoch(),
+                        it.log_end(),
+                        it.loss(),
+                        it.split(),
+                    )
+                });
+                format!("{:?}", Vec::from_iter(states))
+            });
+            self.tick();
+        }
+    }
+
+    fn tick(&mut self) {
+        self.now += TICK_MS;
+        let now = self.now;
+        for (_, at, life, event) in Vec::from_iter(self.events.extract_if(.., |it| it.0 <= now)) {
+            if self.hosts[at].lives == life {
+                self.input(at, event);
+            }
+        }
+        for at in 0..self.hosts.len() {
+            let mut process = self.hosts[at].process.iter();
+            if process.any(|it| it.node.next_wakeup() <= CLOCK.local(now)) {
+                self.input(at, Event::WakeUp);
+            }
+            if self.hosts[at].is_active() && self.rng.below(100) == 0 {
+                let (context, request) = (Box::default(), crate::clients::write(now, 1));
+                self.request(
+                    at,
+                    node::Request::Controller {
+                        version: 1,
+                        context,
+                        request,
+                    },
+                );
+            }
+            if self.rng.below(2) == 0 {
+                self.write(at);
+            }
+        }
+    }
+
+    fn deliver(&mut self, at: usize, life: u64, event: Event) {
+        let most_ms = if self.rng.below(100) == 0 { 500 } else { 20 };
+        self.events
+            .push((self.now + self.rng.below(most_ms), at, life, event));
+    }
+
+    fn request(&mut self, to: usize, request: node::Request) -> Ticket {
+        let (ticket, arrived) = (Ticket(self.rng.next_u64()), CLOCK.local(self.now));
+        let request = Box::new(request);
+        self.deliver(
+            to,
+            self.hosts[to].lives,
+            Event::Request {
+                ticket,
+                arrived,
+                request,
+            },
+        );
+        ticket
+    }
+
+    fn input(&mut self, at: usize, event: Event) {
+        let Some(process) = &mut self.hosts[at].process else {
+            return;
+        };
+        let now = Now {
+            instant: CLOCK.local(self.now),
+            wall: Timestamp(1_800_000_000_000 + self.now as i64),
+        };
+        let mut effects = Vec::new();
+        process.node.step(now, event, &mut effects);
+        for effect in effects {
+            self.law.effect(at, &effect);
+            self.execute(at, effect);
+        }
+    }
+
+    fn execute(&mut self, at: usize, effect: Effect) {
+        let life = self.hosts[at].lives;
+        match effect {
+            Effect::Disk(command) => {
+                let process = self.hosts[at].process.as_mut().expect("a process");
+                process.commands.push_back(command);
+            }
+            Effect::Send {
+                call,
+                to,
+                request: PeerRequest::Raft(request),
+            } => {
+                let Some(to) = resolve(&to.host).filter(|to| self.hosts[*to].is_up()) else {
+                    let outcome = Err(CallFault::Closed);
+                    return self.deliver(at, life, Event::Answered { call, outcome });
+                };
+                let listener = LISTENER.into();
+                let ticket = self.request(to, node::Request::Raft { listener, request });
+                self.callers.insert(ticket, (at, life, call));
+            }
+            Effect::Reply {
+                ticket,
+                answer: Answer::Raft(response),
+            } => {
+                let (to, life, call) = self.callers.remove(&ticket).expect("a request");
+                let outcome = Ok(PeerAnswer::Raft(response));
+                self.deliver(to, life, Event::Answered { call, outcome });
+            }
+            Effect::Halt { reason, .. } => liveness::halts(at, false, &reason),
+            _ => {}
+        }
+    }
+
+    /// Executes the oldest command to the disk.
+    fn write(&mut self, at: usize) {
+        let host = &mut self.hosts[at];
+        let Some(process) = &mut host.process else {
+            return;
+        };
+        let Some(command) = process.commands.pop_front() else {
+            return;
+        };
+        if let Command::SaveQuorumState { state, .. } = &command
+            && state.split.is_some_and(|it| it.kept.is_none())
+        {
+            self.law.frozen.push(at);
+        }
+        let (mounted, now) = (host.disk.memory.mount(), CLOCK.local(self.now));
+        let (mut done, mut jobs) = (
+            Vec::new(),
+            Vec::from_iter(process.store.reader().job(&command)),
+        );
+        if jobs.is_empty() {
+            let store = &mut process.store;
+            let result = store.execute(
+                now,
+                command,
+                &mut || None,
+                &mut |it| done.push(it),
+                &mut |it| jobs.push(it),
+            );
+            result
+                .and_then(|_| store.run_due(now))
+                .expect("a working disk");
+        }
+        done.extend(jobs.into_iter().filter_map(|it| it.run()));
+        drop(mounted);
+        done.into_iter()
+            .for_each(|it| self.input(at, Event::Disk(it)));
+    }
+}

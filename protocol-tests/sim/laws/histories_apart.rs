@@ -1,0 +1,77 @@
+//! No log joins two histories. A voter that has stored the mark of a split keeps it over restarts,
+//! and neither changes nor serves its log, nor votes, until the operator chooses.
+
+use std::collections::BTreeMap;
+
+use kraftd::disk::Command;
+use kraftd::node::{Answer, Effect};
+use kraftd::raft::{PeerRequest, RaftError, Request, Response};
+use kraftd::records::batch::Batch;
+
+#[derive(Default)]
+pub(crate) struct Law {
+    /// The history of each batch: a number for the first record of its log.
+    origins: BTreeMap<Vec<u8>, usize>,
+    /// The same of each node's log.
+    pub histories: BTreeMap<usize, usize>,
+    /// The nodes with a durable mark and without a choice.
+    pub frozen: Vec<usize>,
+}
+
+impl Law {
+    pub(crate) fn starts(&self, node: usize, is_frozen: bool) {
+        law!(
+            is_frozen || !self.frozen.contains(&node),
+            "{node} has forgotten its mark"
+        );
+    }
+
+    pub(crate) fn effect(&mut self, node: usize, effect: &Effect) {
+        let takes_part = match effect {
+            Effect::Disk(Command::Append { batches, .. }) => {
+                let mut bytes = batches.clone();
+                while let Some(batch) = Batch::take_from(&mut bytes).expect("valid batches") {
+                    self.appends(node, &batch);
+                }
+                true
+            }
+            Effect::Disk(Command::Truncate { .. }) => true,
+            Effect::Reply {
+                answer: Answer::Raft(response),
+                ..
+            } => match response {
+                Response::Vote(it) => it.granted,
+                Response::Fetch(it) => it.error == RaftError::None,
+                _ => false,
+            },
+            Effect::Send { request, .. } => {
+                !matches!(request, PeerRequest::Raft(Request::Survey(_)))
+            }
+            Effect::Publish(published) => published.active,
+            _ => false,
+        };
+        law!(
+            !takes_part || !self.frozen.contains(&node),
+            "{node} has a mark, but does {effect:?}"
+        );
+    }
+
+    fn appends(&mut self, node: usize, batch: &Batch) {
+        let own = self
+            .histories
+            .get(&node)
+            .filter(|_| batch.base_offset().0 > 0)
+            .copied();
+        let history = own.unwrap_or(self.origins.len());
+        let origin = *self
+            .origins
+            .entry(batch.bytes().to_vec())
+            .or_insert(history);
+        law!(
+            own.is_none_or(|it| it == origin),
+            "{node} joins two histories at {}",
+            batch.base_offset()
+        );
+        self.histories.insert(node, origin);
+    }
+}

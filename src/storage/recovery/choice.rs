@@ -1,0 +1,68 @@
+//! Carries out the operator's choice between two histories.
+//!
+//! The mark names the choice only after the other log is set aside. So a start after a crash in
+//! between either repeats the work, or is frozen as before.
+
+use super::{Plan, aside};
+use crate::raft::{Loss, QuorumState};
+use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::formats::vote_file::VoteFile;
+use crate::storage::fs::{File, atomic};
+use crate::storage::log::segment::log_path;
+use crate::types::split::{Choice, Split};
+use crate::types::{Offset, OffsetAndEpoch};
+
+impl Plan {
+    /// Returns whether the directory has changed.
+    pub(super) fn choose(&self, choice: Choice) -> Result<bool> {
+        let old = &self.vote.state;
+        let is_open = |it: &Split| it.kept.is_none() && it.choices().contains(&choice);
+        let Some(split) = old.split.filter(is_open) else {
+            tracing::info!(
+                "The choice of history {choice} has no effect: this node waits for no such choice"
+            );
+            return Ok(false);
+        };
+        self.make_durable()?;
+        let loss = match self.node_id == Some(choice.node) {
+            true => Loss::Copied.after(old.loss),
+            false => self.set_log_aside()?,
+        };
+        let state = QuorumState {
+            // The epoch of the proof may have two leaders.
+            epoch: old.epoch.max(split.epoch).next(),
+            loss: Some(loss),
+            split: Some(Split {
+                kept: Some(choice.node),
+                ..split
+            }),
+            ..QuorumState::default()
+        };
+        VoteFile::create(&self.source.dir, &state)?;
+        tracing::warn!(
+            "As requested, this node keeps the history of voter {}",
+            choice.node
+        );
+        Ok(true)
+    }
+
+    fn set_log_aside(&self) -> Result<Loss> {
+        let (dir, loss) = (&self.source.dir, Loss::VoteAndRecords);
+        self.record_loss(loss)?;
+        // A start deletes a file with this name.
+        let empty = log_path(dir, Offset::ZERO).with_extension("repair.deleted");
+        File::create(&empty)
+            .and_then(|it| it.sync_all())
+            .context("create", &empty)?;
+        let number = aside::free_number(dir);
+        let kept = aside::path(dir, number);
+        aside::keep_in(&kept, &self.damaged_files(OffsetAndEpoch::BOOTSTRAP))?;
+        aside::replace_with(dir, number, &empty, Offset::ZERO)?;
+        atomic::sync_dir(dir)?;
+        tracing::warn!(
+            "Moved the log of this node to {}; delete it when you no longer need it",
+            kept.display()
+        );
+        Ok(loss)
+    }
+}
