@@ -10,7 +10,7 @@ use kraftd::controller::{
 use kraftd::image::Image;
 use kraftd::keys::{CRASH_DETECTION, TRUSTED_DISKS};
 use kraftd::records::{Record, VersionedRecord};
-use kraftd::types::{ApiError, Now, Offset, PortState, Ticket, Timestamp};
+use kraftd::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, Timestamp};
 
 /// With these lines, `make diff-java` shows that kraftd decides as Java's controller does.
 pub(crate) const AS_JAVA: [(&str, &str); 2] = [(CRASH_DETECTION, "false"), (TRUSTED_DISKS, "*")];
@@ -32,7 +32,10 @@ pub(crate) struct Controller<'a> {
 
 impl<'a> Controller<'a> {
     pub(crate) fn new(settings: &'a Settings, image: Image, end: i64) -> Self {
-        let now = Now::default();
+        let now = Now {
+            instant: Instant(2 * settings.session_timeout_ms),
+            ..Now::default()
+        };
         let soft = SoftState::new(settings, &image, now, 1);
         Self {
             image,
@@ -48,6 +51,19 @@ impl<'a> Controller<'a> {
         let ports = std::mem::take(&mut self.soft.crashes.ports);
         self.soft = SoftState::new(self.settings, &self.image, self.now, 1);
         self.soft.crashes.take_over(ports, self.now.instant);
+    }
+
+    /// Lets the sessions of the unfenced ones among these brokers run out now, the oldest first.
+    pub(crate) fn end_sessions(&mut self, ids: impl Iterator<Item = i32>) {
+        let brokers = ids.filter_map(|id| self.image.broker(NodeId(id)));
+        let mut sessions =
+            Vec::from_iter(brokers.filter(|it| !it.fenced).map(|it| (it.id, it.epoch)));
+        sessions.sort_by_key(|it| self.soft.brokers.last_contact(it.0, it.1));
+        for (id, epoch) in sessions {
+            self.soft.brokers.renew(id, epoch, Instant(0));
+            self.soft.fencing_due = self.now.instant;
+            self.run_due();
+        }
     }
 
     fn rule<T>(&mut self, rule: impl FnOnce(&View<'_>, &mut SoftState) -> T) -> T {

@@ -95,7 +95,7 @@ impl Judge {
         let of_partitions = pairs.map(|(at, (ours, java))| match ours.harm(java) {
             None => java.harm(ours).map_or(Verdict::Equal, Verdict::Better),
             Some(harm) if ours.is_due_to_hold(java) => Verdict::Excepted(harm, Exception::HeldDisk),
-            Some(harm) if self.is_due_to_timing(stage, steps, at, ours, java) => {
+            Some(harm) if self.is_due_to_timing(stage, steps, at, ours) => {
                 Verdict::Excepted(harm, Exception::EarlierFencing)
             }
             Some(harm) => Verdict::Worse(harm),
@@ -110,27 +110,17 @@ impl Judge {
             .fold(Verdict::Equal, Verdict::max)
     }
 
-    /// Whether Java does no better once it has the time to fence: in the same scene, but with a
-    /// session between some of the crashes and their next steps.
-    fn is_due_to_timing(
-        &self,
-        stage: &Stage,
-        steps: &[Step],
-        at: usize,
-        ours: &Fate,
-        java: &Fate,
-    ) -> bool {
-        let follows_crash =
-            |at: &usize| steps[at - 1].action == Action::Crash && !steps[*at].is_late;
-        let gaps = Vec::from_iter((1..steps.len()).filter(follows_crash));
-        (1..1 << gaps.len()).any(|chosen| {
-            let mut steps = steps.to_vec();
-            for (bit, at) in gaps.iter().enumerate() {
-                steps[*at].is_late = chosen >> bit & 1 == 1;
-            }
-            let slower = stage.play(&self.java, &steps).partitions[at];
-            let loses_the_same = ours.lost(java) & slower.kept == 0;
-            (loses_the_same && ours.harm(&slower).is_none()) || ours.is_due_to_hold(&slower)
-        })
+    /// Whether Java does no better if it fences in the same order as before, but without waiting:
+    /// at some of the crashes, or of the failovers.
+    fn is_due_to_timing(&self, stage: &Stage, steps: &[Step], at: usize, ours: &Fate) -> bool {
+        let can_notice = |at: &usize| matches!(steps[*at].action, Action::Crash | Action::Failover);
+        let chances: u32 = (0..steps.len()).filter(can_notice).map(|at| 1 << at).sum();
+        let has_crash = steps.iter().any(|it| it.action == Action::Crash);
+        (1..=chances)
+            .filter(|it| has_crash && it & !chances == 0)
+            .any(|noticed| {
+                let sooner = stage.play_sooner(&self.java, steps, noticed).partitions[at];
+                ours.harm(&sooner).is_none() || ours.is_due_to_hold(&sooner)
+            })
     }
 }

@@ -116,6 +116,11 @@ impl Stage {
     /// A producer writes one message to each partition after each step. In the end, each broker
     /// that is down starts.
     pub(crate) fn play(&self, settings: &Settings, steps: &[Step]) -> Outcome {
+        self.play_sooner(settings, steps, 0)
+    }
+
+    /// The same, but the sessions of dead brokers end at the steps that have a bit in `noticed`.
+    pub(crate) fn play_sooner(&self, settings: &Settings, steps: &[Step], noticed: u32) -> Outcome {
         let mut play = Play {
             variant: self.variant,
             controller: Controller::new(settings, self.image.clone(), self.end),
@@ -132,6 +137,13 @@ impl Stage {
                 action => play.brokers[step.broker as usize - 1]
                     .planned
                     .push_back(action),
+            }
+            if noticed >> at & 1 == 1 {
+                play.brokers
+                    .iter_mut()
+                    .for_each(|it| it.follow_plan(&mut play.controller));
+                let dead = play.brokers.iter().filter(|it| !it.serves());
+                play.controller.end_sessions(dead.map(|it| it.id));
             }
             let is_long = steps.get(at + 1).is_none_or(|it| it.is_late);
             (0..if is_long { SESSION_TICKS } else { 1 }).for_each(|_| play.tick());

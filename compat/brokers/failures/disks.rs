@@ -34,7 +34,7 @@ fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
     // Before 3.7-IV2, a broker has one disk.
     let lines = [2, 3].map(|id| only(&cluster, id, 'a'));
     cluster.broker_lines.extend(lines);
-    cluster.launch(&["--release-version", "3.6"]);
+    cluster.launch(&["--release-version", "3.7-IV1"]);
     cluster.create("pair", "3,2", &[]);
     cluster.job("send", &["pair", "1", "2", "3"]);
     cluster.until_advice("Upgrade metadata.version to 3.7-IV2", true);
