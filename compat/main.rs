@@ -13,3 +13,4 @@ mod platforms;
 mod quorum;
 mod secure;
 mod sick;
+mod twins;

@@ -13,7 +13,7 @@ use crate::quorum::{Cluster, JAVA};
 /// kraftd reads secrets again every 30 s.
 const RELOAD: Duration = Duration::from_secs(90);
 
-fn strimzi(kinds: &[Kind]) -> Quorum {
+pub(crate) fn strimzi(kinds: &[Kind]) -> Quorum {
     let mut quorum = Quorum::new(Voters::Static, kinds, &[]).secured(Protocol::Ssl(Store::Pem));
     quorum.platform = Some(Platform::strimzi(&quorum.path(""), &quorum.ids()));
     quorum

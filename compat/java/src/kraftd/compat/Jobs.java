@@ -44,6 +44,7 @@ final class Jobs implements AutoCloseable {
     private final Properties common = new Properties();
     private Load load;
     private Numbered numbered;
+    private Copier copier;
     private boolean hasStaticState;
 
     Jobs(Consumer<String> print) {
@@ -92,6 +93,9 @@ final class Jobs implements AutoCloseable {
             case "numbered-longest" -> print.accept(Long.toString(numbered.longestMs()));
             case "numbered-stop" -> numbered.stop();
             case "numbered-read" -> Numbered.read(copy(common), args, print);
+            case "copy" -> copier = new Copier(copy(common), args);
+            case "copy-report" -> copier.report(print);
+            case "new-admins" -> NewAdmins.run(copy(common), args, print);
             case "states" -> States.run(args, print);
             case "shell" -> States.shell(args.get(0), print);
             default -> throw new IllegalArgumentException("no such job: " + job);
@@ -111,6 +115,7 @@ final class Jobs implements AutoCloseable {
         close();
         load = null;
         numbered = null;
+        copier = null;
         admins.clear();
         common.clear();
         for (Thread thread : Thread.getAllStackTraces().keySet()) {
@@ -303,6 +308,9 @@ final class Jobs implements AutoCloseable {
     public void close() {
         if (load != null) {
             load.close();
+        }
+        if (copier != null) {
+            copier.close();
         }
         if (numbered != null) {
             numbered.close();

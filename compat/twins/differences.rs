@@ -1,0 +1,56 @@
+//! The shortest scene of each rule in which kraftd departs from Java's controller.
+
+use super::play;
+use super::steps::Step::*;
+use super::terms::Fate::{Erased, Kept, Offline};
+use super::terms::{A, ALL, B, NEWEST};
+
+const UNCLEAN: &str = "unclean.leader.election.enable=true";
+
+#[test]
+#[rustfmt::skip]
+fn last_replica_in_sync_returns_on_an_empty_disk() {
+    play(1, NEWEST, &[
+        Start(&[A, B]), Create("strict", &[A, B], &[]), Write,
+        Stop(A), Stop(B), EmptyDisk(B), Start(&[B]), Start(&[A]),
+        Expect("strict", [Erased, Offline]),
+        Stop(B), ElectUnclean,
+        Expect("strict", [Erased, Kept]),
+    ]);
+}
+
+/// The wait of `strict` is an exception that docs/differences.md lists.
+#[test]
+#[rustfmt::skip]
+fn last_replica_in_sync_returns_on_a_copied_disk() {
+    play(1, NEWEST, &[
+        Start(&[A, B]), Create("strict", &[A, B], &[]), Create("unclean", &[A, B], &[UNCLEAN]),
+        Write, Stop(A), Write, Stop(B), CopyDisk(B), Start(&[B]), Start(&[A]),
+        Expect("unclean", [Kept, Kept]),
+        Expect("strict", [Kept, Offline]),
+        Trust(B),
+        Expect("strict", [Kept, Kept]),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn broker_crashes_just_after_a_host_went_silent() {
+    play(1, NEWEST, &[
+        Start(ALL), Create("a", &[A, B], &[]), Create("b", &[B, A], &[]), Write, Seconds(3),
+        Silence(A), Seconds(3), Crash(B), Fenced(A), Start(&[B]),
+        Expect("a", [Kept, Kept]),
+        Expect("b", [Kept, Kept]),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn plain_crash_ends_sooner() {
+    let [java, own] = play(1, NEWEST, &[
+        Start(&[A, B]), Create("a", &[A, B], &[]), Write, Seconds(3),
+        Crash(A),
+        Expect("a", [Kept, Kept]),
+    ]);
+    assert!(own.waits[0].map(|it| 2 * it) < java.waits[0]);
+}

@@ -1,0 +1,37 @@
+//! Twins: each scene plays with Java brokers under Java's controller and under kraftd, with default
+//! settings of the controllers. The outcomes are compared and printed, not the records.
+//!
+//! A new scene is a list of [`Step`]s in `differences.rs` or `everyday.rs`.
+
+mod differences;
+mod elections;
+mod everyday;
+mod job;
+mod site;
+mod steps;
+mod terms;
+
+use self::site::Site;
+use self::steps::Step;
+use self::terms::{Outcome, SESSION, TWINS};
+use crate::harness::Release;
+
+/// Plays a scene under both controllers. The brokers and `metadata.version` begin at `release`.
+fn play(voters: usize, release: Release, steps: &[Step]) -> [Outcome; 2] {
+    println!();
+    let [java, own] = TWINS.map(|kind| {
+        let mut site = Site::start(kind, voters, release);
+        steps.iter().for_each(|step| step.play(&mut site));
+        site.finish()
+    });
+    for waits in java.waits.iter().zip(&own.waits) {
+        if let (Some(java), Some(own)) = waits {
+            assert!(
+                *own < *java + SESSION,
+                "leaders come a session later: {waits:?}"
+            );
+        }
+    }
+    assert!(own.lines < 2 * java.lines, "the brokers log twice as much");
+    [java, own]
+}

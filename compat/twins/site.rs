@@ -1,0 +1,221 @@
+//! The processes of one twin, and what its brokers report.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kafka_protocol::messages::metadata_response::MetadataResponsePartition as Partition;
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+
+use super::job::Job;
+use super::terms::{ALL, Fate, NEWEST, Outcome, SESSION, TIMEOUT};
+use crate::harness::{
+    Driver, Kind, Quorum, Release, Server, Voters, call, connect, free_port, now, until,
+};
+
+const BROKER_LINES: [&str; 2] = [
+    "offsets.topic.num.partitions=3",
+    "transaction.state.log.num.partitions=3",
+];
+
+pub(super) struct Site {
+    pub(super) kind: Kind,
+    /// Of the brokers that start from now on.
+    pub(super) release: Release,
+    /// The acknowledged messages of each topic, except for those of the job.
+    pub(super) written: BTreeMap<&'static str, Vec<String>>,
+    /// The brokers of the topics that were reassigned.
+    pub(super) targets: BTreeMap<&'static str, &'static [i32]>,
+    pub(super) job: Option<Job>,
+    driver: Driver,
+    running: BTreeMap<i32, Server>,
+    /// Brokers that have ended or are silent.
+    retired: Vec<Server>,
+    ports: BTreeMap<i32, u16>,
+    outcome: Outcome,
+    /// Dropped last, with the directories of the brokers.
+    pub(super) quorum: Quorum,
+}
+
+impl Site {
+    /// Starts the controllers.
+    pub(super) fn start(kind: Kind, voters: usize, release: Release) -> Self {
+        let mut quorum = Quorum::new(Voters::Dynamic, &vec![kind; voters], &[]);
+        quorum.start_all(&["-r", minor(release)]);
+        Self {
+            kind,
+            release,
+            written: BTreeMap::new(),
+            targets: BTreeMap::new(),
+            job: None,
+            driver: Driver::start_on(NEWEST, ""),
+            running: BTreeMap::new(),
+            retired: Vec::new(),
+            ports: ALL.iter().map(|id| (*id, free_port())).collect(),
+            outcome: Outcome::default(),
+            quorum,
+        }
+    }
+
+    pub(super) fn print(&self, text: &str) {
+        println!("  {:14} {text}", format!("{:?}", self.kind));
+    }
+
+    /// Formats the disks that need it. The brokers are unfenced when this returns.
+    pub(super) fn start_brokers(&mut self, ids: &[i32]) {
+        for &id in ids {
+            if !self.quorum.broker_dir(id).join("meta.properties").exists() {
+                self.quorum
+                    .format_broker(id, self.ports[&id], self.release, &BROKER_LINES);
+            }
+            self.running
+                .insert(id, self.quorum.spawn_broker(id, self.release));
+        }
+        for (_, broker) in self.running.iter_mut().filter(|it| ids.contains(it.0)) {
+            broker.until_says("Kafka Server started");
+        }
+    }
+
+    /// The broker no longer counts as running.
+    pub(super) fn retire(&mut self, id: i32) -> &mut Server {
+        self.retired
+            .push(self.running.remove(&id).expect("it runs"));
+        self.retired.last_mut().expect("just added")
+    }
+
+    pub(super) fn addresses(&self) -> String {
+        let ports = self.running.keys().map(|id| self.ports[id]);
+        Vec::from_iter(ports.map(|port| format!("localhost:{port}"))).join(",")
+    }
+
+    /// Runs a job of the driver whose first argument is the address of brokers.
+    pub(super) fn run(&mut self, job: &str, args: &[&str]) -> Vec<String> {
+        let addresses = self.addresses();
+        self.driver.job(&[&[job, &addresses], args].concat())
+    }
+
+    /// Runs one of Kafka's tools, which must succeed.
+    pub(super) fn tool(&mut self, class: &str, words: &str) -> String {
+        let words = format!("--bootstrap-server {} {words}", self.addresses());
+        let main = format!("org.apache.kafka.tools.{class}");
+        let output = self.driver.tool(&main, &Vec::from_iter(words.split(' ')));
+        assert_eq!(output.code, 0, "{words}: {output:?}");
+        output.out.join(" ")
+    }
+
+    /// The metadata of each running broker; `None` if one does not respond.
+    pub(super) fn views(&mut self) -> Option<Vec<MetadataResponse>> {
+        let request = MetadataRequest::default().with_topics(None);
+        let views = self.running.iter_mut().map(|(id, broker)| {
+            assert!(broker.is_running(), "broker {id} ended");
+            call(&mut connect(self.ports[id], None).ok()?, 12, &request).ok()
+        });
+        views.collect()
+    }
+
+    /// Whether all brokers report a running leader for each partition of a topic, or of all topics,
+    /// and the partitions are as `wanted`.
+    fn are_led(
+        &mut self,
+        topic: Option<&str>,
+        wanted: impl Fn(&Self, &str, &Partition) -> bool,
+    ) -> bool {
+        self.views().is_some_and(|views| {
+            views.iter().all(|view| {
+                let all = view
+                    .topics
+                    .iter()
+                    .filter_map(|it| Some((it.name.as_ref()?.as_str(), it)));
+                let mut selected = all
+                    .filter(|(name, _)| topic.is_none_or(|it| it == *name))
+                    .peekable();
+                selected.peek().is_some()
+                    && selected.all(|(name, topic)| {
+                        let mut partitions = topic.partitions.iter();
+                        partitions.all(|it| {
+                            self.running.contains_key(&it.leader_id.0) && wanted(self, name, it)
+                        })
+                    })
+            })
+        })
+    }
+
+    /// Waits until the reassignments are complete and all running replicas are in sync.
+    pub(super) fn until_in_sync(&mut self, topic: Option<&str>) {
+        until("all running replicas are in sync", TIMEOUT, || {
+            self.are_led(topic, |site, name, partition| {
+                partition.replica_nodes.iter().all(|id| {
+                    site.targets.get(name).is_none_or(|it| it.contains(&id.0))
+                        && site.running.contains_key(&id.0) == partition.isr_nodes.contains(id)
+                })
+            })
+        });
+    }
+
+    /// The time until the topic has its leaders, if it gets them within `limit`.
+    fn time_to_leaders(&mut self, topic: &str, limit: Duration) -> Option<Duration> {
+        let (start, mut wait) = (now(), None);
+        until("the brokers respond", limit + TIMEOUT, || {
+            wait = self
+                .are_led(Some(topic), |_, _, _| true)
+                .then(|| start.elapsed());
+            wait.is_some() || (start.elapsed() > limit && self.views().is_some())
+        });
+        wait
+    }
+
+    pub(super) fn expect(&mut self, topic: &str, expected: Fate) {
+        // Longer than a session, and than the 10 s after which a broker repeats a refused request.
+        let limit = if expected == Fate::Offline {
+            2 * SESSION
+        } else {
+            TIMEOUT
+        };
+        let wait = self.time_to_leaders(topic, limit);
+        self.outcome.waits.push(wait);
+        let Some(wait) = wait else {
+            self.print(&format!("{topic}: no leader within {limit:?}"));
+            return assert_eq!(Fate::Offline, expected, "{:?}", self.views());
+        };
+        // By then each follower has dropped the messages that its leader lacks.
+        self.until_in_sync(Some(topic));
+        let (read, written) = (self.run("read", &[topic]), &self.written[topic]);
+        let (kept, all) = (read.len(), written.len());
+        self.print(&format!(
+            "{topic}: a leader after {wait:.1?}, {kept} of {all} messages"
+        ));
+        let fate = match kept {
+            0 => Fate::Erased,
+            _ if read == *written => Fate::Kept,
+            _ => Fate::Damaged,
+        };
+        assert_eq!(fate, expected);
+    }
+
+    pub(super) fn finish(mut self) -> Outcome {
+        until("all partitions have a leader", TIMEOUT, || {
+            self.are_led(None, |_, _, _| true)
+        });
+        let brokers = Vec::from_iter(self.running.values().chain(&self.retired));
+        let count = |text| {
+            brokers
+                .iter()
+                .map(|it| it.lines_with(text).len())
+                .sum::<usize>()
+        };
+        let [lines, warnings, errors] = ["", "] WARN ", "] ERROR "].map(count);
+        self.print(&format!(
+            "all partitions have a leader; {} starts of brokers logged {lines} lines, {warnings} \
+             warnings, {errors} errors",
+            brokers.len()
+        ));
+        Outcome {
+            lines,
+            ..self.outcome
+        }
+    }
+}
+
+/// `4.4` for `4.4.0`.
+pub(super) fn minor(release: Release) -> &'static str {
+    release.rsplit_once('.').expect("three numbers").0
+}

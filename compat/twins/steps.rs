@@ -1,0 +1,205 @@
+//! What operators and failures do in a scene.
+
+use std::fs;
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use super::job::{Job, PARTITIONS, TOPICS};
+use super::site::{Site, minor};
+use super::terms::{Fate, NEWEST, TIMEOUT};
+use crate::harness::{Kind, hold, until};
+
+const QUORUM_TOOL: &str = "MetadataQuorumCommand";
+
+type Brokers = &'static [i32];
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Step {
+    Start(Brokers),
+    /// A controlled shutdown.
+    Stop(i32),
+    Crash(i32),
+    /// The host dies: its connections stay open and silent.
+    Silence(i32),
+    EmptyDisk(i32),
+    /// All files move to a newly formatted disk.
+    CopyDisk(i32),
+    /// The time between two events of the scene.
+    Seconds(u64),
+    /// A topic of one partition, with its replicas and settings.
+    Create(&'static str, Brokers, &'static [&'static str]),
+    /// Fifty messages to each of these topics.
+    Write,
+    /// The topics of the copy job.
+    CreateJob(Brokers),
+    StartJob,
+    EndJob,
+    /// Begins to move the topics of the job.
+    Reassign(Brokers),
+    ElectUnclean,
+    /// Sets `kraftd.trusted.disk.brokers`, which Java ignores.
+    Trust(i32),
+    /// For each broker's next start.
+    InstallNewest,
+    /// `metadata.version` and all other features.
+    UpgradeFeatures,
+    /// The active controller; it starts again once another leads.
+    CrashLeader,
+    AddVoter,
+    /// The active controller leaves the voters and stops.
+    RemoveLeader,
+    /// Waits for the fencing.
+    Fenced(i32),
+    /// See [`Site::until_in_sync`].
+    InSync,
+    /// The fate of a topic under Java's controller and under kraftd.
+    Expect(&'static str, [Fate; 2]),
+    /// See [`Job::expect_exactly_once`].
+    ExactlyOnce,
+}
+
+impl Step {
+    pub(super) fn play(self, site: &mut Site) {
+        let disk = |id| site.quorum.broker_dir(id);
+        match self {
+            Self::Start(ids) => site.start_brokers(ids),
+            Self::Stop(id) => drop(site.retire(id).stop()),
+            Self::Crash(id) => site.retire(id).kill(),
+            Self::Silence(id) => site.retire(id).signal(Signal::STOP),
+            Self::EmptyDisk(id) => fs::remove_dir_all(disk(id)).expect("a disk"),
+            Self::CopyDisk(id) => {
+                fs::remove_file(disk(id).join("meta.properties")).expect("a disk")
+            }
+            Self::Seconds(seconds) => hold(Duration::from_secs(seconds)),
+            Self::Create(topic, ids, settings) => {
+                create(site, topic, &replicas(ids, 0), settings);
+                site.written.insert(topic, Vec::new());
+            }
+            Self::Write => write(site),
+            Self::CreateJob(ids) => {
+                let lists = Vec::from_iter((0..PARTITIONS).map(|it| replicas(ids, it)));
+                for topic in TOPICS {
+                    create(site, topic, &lists.join(";"), &["min.insync.replicas=2"]);
+                }
+            }
+            Self::StartJob => {
+                site.job = Some(Job::start(site.addresses(), &site.quorum.path("job")))
+            }
+            Self::EndJob => site.job = None,
+            Self::Reassign(ids) => reassign(site, ids),
+            Self::ElectUnclean => {
+                let words = "--election-type unclean --all-topic-partitions";
+                site.tool("LeaderElectionCommand", words);
+            }
+            Self::Trust(id) => {
+                let setting = format!("kraftd.trusted.disk.brokers={id}");
+                site.run("alter", &["BROKER", "", &setting]);
+            }
+            Self::InstallNewest => site.release = NEWEST,
+            Self::UpgradeFeatures => upgrade_features(site),
+            Self::CrashLeader => {
+                site.quorum.until_caught_up();
+                let leader = site.quorum.until_led(&[]).leader;
+                site.quorum.kill(leader);
+                site.quorum.until_led(&[leader]);
+                site.quorum.start(leader);
+            }
+            Self::AddVoter => add_voter(site),
+            Self::RemoveLeader => remove_leader(site),
+            Self::Fenced(id) => until("the broker is fenced", TIMEOUT, || {
+                let views = site.views();
+                views.is_some_and(|it| it[0].brokers.iter().all(|it| it.node_id.0 != id))
+            }),
+            Self::InSync => site.until_in_sync(None),
+            Self::Expect(topic, fates) => {
+                site.expect(topic, fates[usize::from(site.kind == Kind::Kraftd)])
+            }
+            Self::ExactlyOnce => {
+                let report = site.job.as_mut().expect("started").expect_exactly_once();
+                site.print(&report);
+            }
+        }
+    }
+}
+
+/// Each broker in turn is the first replica.
+fn replicas(ids: Brokers, partition: usize) -> String {
+    let rotated = ids.iter().cycle().skip(partition).take(ids.len());
+    Vec::from_iter(rotated.map(i32::to_string)).join(",")
+}
+
+fn create(site: &mut Site, topic: &str, lists: &str, settings: &[&str]) {
+    site.run("create-assigned", &[&[topic, lists], settings].concat());
+    site.until_in_sync(Some(topic));
+}
+
+fn write(site: &mut Site) {
+    for (topic, mut written) in site.written.clone() {
+        let values = Vec::from_iter((written.len()..).take(50).map(|it| it.to_string()));
+        let args = [topic].into_iter().chain(values.iter().map(String::as_str));
+        written.extend(site.run("send", &Vec::from_iter(args)));
+        site.written.insert(topic, written);
+    }
+}
+
+fn reassign(site: &mut Site, ids: Brokers) {
+    for topic in TOPICS {
+        for index in 0..PARTITIONS {
+            site.run(
+                "reassign",
+                &[topic, &index.to_string(), &replicas(ids, index)],
+            );
+        }
+        site.targets.insert(topic, ids);
+    }
+}
+
+fn upgrade_features(site: &mut Site) {
+    let release = minor(NEWEST);
+    site.tool(
+        "FeatureCommand",
+        &format!("upgrade --release-version {release}"),
+    );
+    until("the new metadata.version", TIMEOUT, || {
+        let described = site.tool("FeatureCommand", "describe");
+        described.contains(&format!("FinalizedVersionLevel: {release}-"))
+    });
+}
+
+fn add_voter(site: &mut Site) {
+    let id = site.quorum.start_observer(site.kind);
+    site.quorum.until_caught_up();
+    let config = site.quorum.config(id);
+    site.tool(
+        QUORUM_TOOL,
+        &format!("--command-config {} add-controller", config.display()),
+    );
+    assert!(
+        site.quorum
+            .until_led(&[])
+            .voters
+            .iter()
+            .any(|it| it.0 == id)
+    );
+}
+
+fn remove_leader(site: &mut Site) {
+    let id = site.quorum.until_led(&[]).leader;
+    let meta = fs::read_to_string(site.quorum.log_dir(id).join("meta.properties"));
+    let meta = meta.expect("formatted");
+    let directory = meta.lines().find_map(|it| it.strip_prefix("directory.id="));
+    let directory = directory.expect("a directory id");
+    site.tool(
+        QUORUM_TOOL,
+        &format!("remove-controller -i {id} --controller-directory-id={directory}"),
+    );
+    assert!(
+        site.quorum
+            .until_led(&[id])
+            .voters
+            .iter()
+            .all(|it| it.0 != id)
+    );
+    site.quorum.stop(id);
+}
