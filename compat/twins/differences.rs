@@ -3,20 +3,23 @@
 use super::play;
 use super::steps::Step::*;
 use super::terms::Fate::{Erased, Kept, Offline};
-use super::terms::{A, ALL, B, NEWEST};
+use super::terms::{A, ALL, B, NEWEST, SESSION};
 
 const UNCLEAN: &str = "unclean.leader.election.enable=true";
 
+/// Within its old session, a broker reports its new directory before it can register.
 #[test]
 #[rustfmt::skip]
 fn last_replica_in_sync_returns_on_an_empty_disk() {
-    play(1, NEWEST, &[
-        Start(&[A, B]), Create("strict", &[A, B], &[]), Write,
-        Stop(A), Stop(B), EmptyDisk(B), Start(&[B]), Start(&[A]),
-        Expect("strict", [Erased, Offline]),
-        Stop(B), ElectUnclean,
-        Expect("strict", [Erased, Kept]),
-    ]);
+    for pause in [0, SESSION.as_secs()] {
+        play(1, NEWEST, &[
+            Start(&[A, B]), Create("strict", &[A, B], &[]), Write,
+            Stop(A), Stop(B), EmptyDisk(B), Seconds(pause), Start(&[B]), Start(&[A]),
+            Expect("strict", [Erased, Offline]),
+            Stop(B), ElectUnclean,
+            Expect("strict", [Erased, Kept]),
+        ]);
+    }
 }
 
 /// The wait of `strict` is an exception that docs/differences.md lists.
