@@ -8,7 +8,7 @@
 //! cargo test --test sim -- --seconds 60      random seeds for a while; --from N: these on from N
 //! cargo test --test sim -- --seeds 5000 --from 1000      from there on; also of a --script
 //! cargo test --test sim -- --per-script 50   the fixed run, with so many seeds of each script
-//! cargo test --test sim -- --half            half of the fixed run, without the check of its events
+//! cargo test --test sim -- --half            half of the fixed run, and no check of its events
 //! cargo test --test sim -- --first           end at the first failure
 //! ```
 //!

@@ -29,7 +29,9 @@ pub(crate) struct Law {
 impl Law {
     pub(crate) fn new(options: RecoveryOptions) -> Self {
         Self {
-            has_option: options.accept_lost_vote || options.accept_lost_log,
+            has_option: options.accept_lost_vote
+                || options.accept_lost_log
+                || options.accepted_log.is_some(),
             ..Self::default()
         }
     }

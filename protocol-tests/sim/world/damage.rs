@@ -64,8 +64,8 @@ impl World {
         let choice = self.rng.faults.below(8);
         let options = RecoveryOptions {
             accept_lost_vote: choice & 1 > 0,
-            accept_lost_log: choice & 2 > 0,
-            accepted_log: None,
+            accept_lost_log: choice & 2 > 0 && choice != 6,
+            accepted_log: self.longest_position().filter(|_| choice == 6),
             is_restored: choice == 4,
             keep_history: None,
         };

@@ -3,7 +3,7 @@
 
 use kraftd::raft::{AddVoterRequest, ChangeVoterResponse, Loss, Mark, RemoveVoterRequest, Request};
 use kraftd::types::features::KRAFT_VERSION;
-use kraftd::types::{ErrorCode, Offset, ReplicaKey};
+use kraftd::types::{Epoch, ErrorCode, Offset, ReplicaKey};
 
 use super::World;
 use super::damage::Damage;
@@ -83,11 +83,20 @@ impl World {
                 let all = 0..self.hosts.len();
                 let marked: Vec<_> = all.filter(|at| self.hosts[*at].loss().is_some()).collect();
                 for at in marked {
-                    self.hosts[at].options.accept_lost_log = true;
+                    // In half of the runs, the operator first tries the variable for pods.
+                    match round == 0 && before.is_multiple_of(2) {
+                        true => self.hosts[at].options.accepted_log = self.longest_position(),
+                        false => self.hosts[at].options.accept_lost_log = true,
+                    }
                     self.kill(at);
                 }
             }
         }
+    }
+
+    /// The value of `KRAFTD_ACCEPT_LOST_LOG` that a warning would name now.
+    pub(super) fn longest_position(&self) -> Option<(Epoch, Offset)> {
+        self.hosts.iter().map(|it| it.disk.view.position()).max()
     }
 
     /// If no controller knows that it is a voter, the first voters that have lost everything get

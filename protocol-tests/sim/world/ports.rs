@@ -24,7 +24,7 @@ impl World {
         }
     }
 
-    /// A broker's process may end with the leadership, so that no controller sees its connections close.
+    /// A broker may end with the leadership, so that no controller sees its connections close.
     pub(super) fn may_crash_unseen(&mut self) {
         let running = (0..self.brokers.len()).filter(|at| self.brokers[*at].is_running());
         if self.config.cluster.broker_fault > 0
