@@ -78,7 +78,7 @@ golden: cargo ## rewrite the scripted traces, tables and recorded outputs; revie
 lint: lint-rest ## format and clippy
 	cargo clippy --all-targets -- -D warnings
 
-OWN_TARGETS := sick::chaos sick::scenes twins:: $(addprefix failures::,drills crashes undo access unseen disks)
+OWN_TARGETS := sick::chaos sick::scenes twins:: $(addprefix failures::,drills crashes undo access unseen disks settings)
 
 .PHONY: compat
 compat: cargo compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
@@ -168,6 +168,10 @@ observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=
 adoption: cargo java ## the steps of the README, and the way back (KAFKA=3.9.2)
 	cargo test --test compat -- --nocapture quorum::adoption
 
+.PHONY: takeover
+takeover: cargo java ## kraftd.leadership=prefer beside Java voters of 3.9 and 4.4, under writes, with its times
+	COMPAT=full cargo test --test compat -- --nocapture quorum::takeover
+
 .PHONY: ladder
 ladder: cargo java ## every metadata.version, one after the other, with a Java takeover at each
 	compat/jars.sh 4.4.0 3.9.2
@@ -183,7 +187,7 @@ chaos: cargo java preload ## voters and Java brokers on sick machines, in random
 .PHONY: drills
 drills: cargo java preload ## advice followed with Java brokers; true and false signs of crashes (KILLS=200 KAFKA=3.9.2 COMPAT_CONTROLLER=java)
 	COMPAT=full KILLS=$(or $(KILLS),200) cargo test --test compat -- --test-threads=1 --nocapture failures::drills \
-	  $(if $(COMPAT_CONTROLLER),,$(addprefix failures::,undo access disks unseen) looks_like_a_crash)
+	  $(if $(COMPAT_CONTROLLER),,$(addprefix failures::,undo access settings disks unseen) looks_like_a_crash)
 
 .PHONY: bench-sick
 bench-sick: cargo java preload ## the time to the next write with a hung disk, slow disks and a slow link, beside Java (ROUNDS=3 T=part of a name)

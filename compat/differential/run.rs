@@ -57,7 +57,8 @@ const SETTINGS: [&str; 9] = [
     "metadata.log.max.record.bytes.between.snapshots=1073741824",
 ];
 
-/// Set for all brokers, except in a run with the defaults: after a refusal for a replaced disk, all later states would differ.
+/// Set for all brokers, except in a run with the defaults: after a refusal for a replaced disk, all
+/// later states would differ.
 const OWN_KEY: &str = "kraftd.trusted.disk.brokers";
 
 /// With an authorizer, in every second run; unauthenticated clients are super users.
