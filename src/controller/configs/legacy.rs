@@ -6,6 +6,7 @@ use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceRespon
 use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use super::releases::has_kafka_3;
 use super::{alter, places};
 use crate::controller::{Context, Decision, Reply, View};
 use crate::image::{ConfigResource, configs};
@@ -68,9 +69,13 @@ fn replace(
         true => Vec::from_iter(places::defaults(view.image)),
         false => Vec::from_iter(before.into_iter().flat_map(|map| map.iter())),
     };
+    // A broker masks kraftd's keys, so only the tool of Kafka 3 leaves one out on purpose.
+    let keeps_own =
+        resource.kind == configs::BROKER && context.forwarded && !has_kafka_3(view.image);
     let implicit: Vec<(String, Option<String>)> = known
         .into_iter()
         .filter(|(key, _)| !wanted.contains_key(key))
+        .filter(|(key, _)| !(keeps_own && key.starts_with(places::PREFIX)))
         .map(|(key, _)| (key.to_owned(), None))
         .collect();
     alter::check(view, context, resource, false, &changes, &implicit)?;

@@ -147,3 +147,12 @@ fn alter_configs_deletes_the_own_keys_that_its_client_can_see() {
         }
     }
 }
+
+#[test]
+fn alter_configs_through_a_newer_broker_keeps_the_keys_that_it_masks() {
+    let world = &mut cluster(&[NEW]);
+    world.config(BROKER, "", DEMOTED, "2");
+    world.context.forwarded = true;
+    clear(world, "");
+    assert_eq!(world.image.configs_of(BROKER).count(), 1);
+}
