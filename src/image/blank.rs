@@ -6,19 +6,23 @@
 
 use super::{FoundPartition, Image};
 use crate::records::PartitionChangeRecord;
-use crate::types::{NodeId, PartitionId};
+use crate::types::{NodeId, PartitionId, Uuid};
+
+/// The broker, and the directory that has the data, unless the replica is new.
+pub(super) type Blank = (i32, Option<Uuid>);
 
 impl Image {
     /// Whether the replica of this broker is known to be such a replica.
     #[must_use]
-    pub fn is_blank(&self, (topic, index, _): FoundPartition<'_>, broker: i32) -> bool {
+    pub fn is_blank(&self, (topic, index, partition): FoundPartition<'_>, broker: i32) -> bool {
         let known = self.blank.get(&(topic.id(), index.0));
-        known.is_some_and(|it| it.contains(&broker))
+        let mut known = known.into_iter().flatten();
+        known.any(|it| it.0 == broker && it.1 != partition.directory_of(broker))
     }
 
     /// The replicas of a partition without a leader that this record adds, or moves out of an
     /// offline directory.
-    pub(super) fn blanked_by(&self, record: &PartitionChangeRecord) -> Option<Vec<i32>> {
+    pub(super) fn blanked_by(&self, record: &PartitionChangeRecord) -> Option<Vec<Blank>> {
         let directories = record.directories.as_ref()?;
         let old = self
             .topic_by_id(record.topic_id)?
@@ -33,16 +37,19 @@ impl Image {
             old.directory_of(**id)
                 .is_none_or(|it| it != **new && !is_online(it))
         });
-        Some(Vec::from_iter(blank.map(|it| *it.0))).filter(|it| !it.is_empty())
+        Some(Vec::from_iter(
+            blank.map(|(id, _)| (*id, old.directory_of(*id))),
+        ))
+        .filter(|it| !it.is_empty())
     }
 
     /// After the record was applied, with the result of [`Self::blanked_by`] from before.
-    pub(super) fn note_blank(&mut self, record: &PartitionChangeRecord, blank: Option<Vec<i32>>) {
+    pub(super) fn note_blank(&mut self, record: &PartitionChangeRecord, blank: Option<Vec<Blank>>) {
         let key = (record.topic_id, record.partition_id);
         if let Some(mut blank) = blank {
-            blank.extend(self.blank.get(&key).into_iter().flatten());
-            blank.sort_unstable();
-            blank.dedup();
+            let known = self.blank.get(&key).map_or(&[][..], Vec::as_slice);
+            blank.retain(|new| known.iter().all(|it| it.0 != new.0));
+            blank.extend(known);
             self.blank.insert(key, blank);
         }
         if record.leader >= 0 && !self.blank.is_empty() {

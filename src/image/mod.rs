@@ -93,7 +93,7 @@ pub struct Image {
     controllers: Arc<BTreeMap<NodeId, Controller>>,
     topics: Topics,
     /// By topic and partition; see [`Self::is_blank`].
-    blank: OrderedMap<(Uuid, i32), Vec<i32>>,
+    blank: OrderedMap<(Uuid, i32), Vec<blank::Blank>>,
     configs: Configs,
     quotas: OrderedMap<QuotaEntity, QuotaValues>,
     next_producer_id: Option<i64>,

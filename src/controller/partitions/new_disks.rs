@@ -68,8 +68,8 @@ impl<'a> Hold<'a> {
         directory: Uuid,
     ) -> Option<Refusal> {
         let is_protected = |id: &i32| {
-            self.rules.has_online_replica(found.2, *id)
-                && (!self.rules.image.is_blank(found, *id) || self.trusted.contains(*id))
+            let is_online = self.rules.has_online_replica(found.2, *id);
+            (is_online && !self.rules.image.is_blank(found, *id)) || self.trusted.contains(*id)
         };
         let (leader, is_new) = (
             found.2.leader(),
@@ -130,10 +130,26 @@ pub(super) enum Refusal {
 
 type Key = (Uuid, PartitionId, NodeId);
 
+#[derive(Debug)]
+struct Report {
+    epoch: BrokerEpoch,
+    directory: Uuid,
+    /// The broker has been unfenced with this directory.
+    has_run: bool,
+}
+
+impl Report {
+    /// Whether the reporting process has ended. The next one may have the old disk again.
+    fn check_outdated(&mut self, broker: &Broker) -> bool {
+        self.has_run |= !broker.fenced && broker.directories.contains(&self.directory);
+        self.has_run && broker.fenced
+    }
+}
+
 /// The reports of new directories that wait for the end of a hold, or for their election.
 #[derive(Debug, Default)]
 pub(in crate::controller) struct NewDisks {
-    reports: BTreeMap<Key, (BrokerEpoch, Uuid)>,
+    reports: BTreeMap<Key, Report>,
     /// When a report of each broker was last refused.
     pub(in crate::controller) refusals: BTreeMap<NodeId, Instant>,
     /// When the next step begins, and with which report.
@@ -163,7 +179,15 @@ impl NewDisks {
         // With `*`, the replica waits for the next unfencing or periodic election, as in Kafka.
         let is_wanted = is_new && (hold.trusted.0 != Some("*") || self.reports.contains_key(&key));
         if is_wanted || refusal.is_some() {
-            self.reports.insert(key, (broker.epoch, directory));
+            let has_run = !broker.fenced && broker.directories.contains(&directory);
+            self.reports.insert(
+                key,
+                Report {
+                    epoch: broker.epoch,
+                    directory,
+                    has_run,
+                },
+            );
         } else if found.2.directory_of(broker.id.0) != Some(directory) {
             self.reports.remove(&key);
         }
@@ -195,11 +219,12 @@ impl NewDisks {
         let (hold, now) = (Hold::new(view, sessions), view.now.instant);
         let (mut records, mut done, mut changed) = (Vec::new(), Vec::new(), None);
         let mut reports = match self.next.1 {
-            Some(from) => self.reports.range(from..),
-            None => self.reports.range(..),
+            Some(from) => self.reports.range_mut(from..),
+            None => self.reports.range_mut(..),
         };
-        for (&key, &(epoch, directory)) in reports.by_ref().take(view.settings.slice) {
-            let record = match find(view.image, key) {
+        for (&key, report) in reports.by_ref().take(view.settings.slice) {
+            let (epoch, directory) = (report.epoch, report.directory);
+            let record = match find(view.image, key).filter(|it| !report.check_outdated(it.1)) {
                 // Each record starts from the state before this step.
                 _ if changed == Some((key.0, key.1)) => None,
                 Some((found, broker)) if hold.comes_online(found.2, broker, directory) => {

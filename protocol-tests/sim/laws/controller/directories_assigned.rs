@@ -28,8 +28,12 @@ impl Found<'_> {
         let broker = model::broker(self.image, id);
         let is_new =
             !self.is_online(id) && broker.is_some_and(|it| it.directories.contains(&directory));
-        let could_erase =
-            self.old.leader < 0 && self.old.replicas.iter().any(|it| self.is_online(*it));
+        let could_erase = self.old.leader < 0
+            && self
+                .old
+                .replicas
+                .iter()
+                .any(|it| self.is_online(*it) || !self.is_guarded_from(*it));
         is_new && could_erase && self.is_guarded_from(id)
     }
 
@@ -85,6 +89,12 @@ impl Found<'_> {
     }
 }
 
+fn codes_of(reply: &AssignReplicasToDirsResponse) -> Vec<i16> {
+    let topics = reply.directories.iter().flat_map(|it| &it.topics);
+    let partitions = topics.flat_map(|it| &it.partitions);
+    partitions.map(|it| it.error_code).collect()
+}
+
 /// `reply` is `None` for LEADER_NOT_AVAILABLE.
 pub(super) fn holds(
     it: &mut Decision<'_>,
@@ -106,16 +116,7 @@ pub(super) fn holds(
         own.any(|it| !model::is_online(broker, it.1))
     };
     let refusal = Code::LeaderNotAvailable.code();
-    let codes: Vec<i16> = reply.map_or_else(
-        || vec![refusal; named.len()],
-        |reply| {
-            let topics = reply.directories.iter().flat_map(|it| &it.topics);
-            topics
-                .flat_map(|it| &it.partitions)
-                .map(|it| it.error_code)
-                .collect()
-        },
-    );
+    let codes = reply.map_or_else(|| vec![refusal; named.len()], codes_of);
     let are_all_held = !codes.is_empty() && codes.iter().all(|it| *it == refusal);
     law!(
         codes.len() == named.len() && (are_all_held && it.records.is_empty()) == reply.is_none(),

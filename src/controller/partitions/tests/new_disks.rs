@@ -23,11 +23,20 @@ impl World {
 
     /// Reports the first `count` replicas in the new directory of the broker.
     fn report_disk(&mut self, id: i32, count: i32) -> Result<Vec<i16>, ErrorCode> {
+        self.report_directory(id, dir(10 + id), count)
+    }
+
+    fn report_directory(
+        &mut self,
+        id: i32,
+        directory: Uuid,
+        count: i32,
+    ) -> Result<Vec<i16>, ErrorCode> {
         let partitions =
             (0..count).map(|it| requested::PartitionData::default().with_partition_index(it));
         let topic = requested::TopicData::default().with_topic_id(TOPIC);
         let directory = requested::DirectoryData::default()
-            .with_id(dir(10 + id))
+            .with_id(directory)
             .with_topics(vec![topic.with_partitions(partitions.collect())]);
         let request = AssignReplicasToDirsRequest::default()
             .with_broker_id(id.into())
@@ -111,6 +120,28 @@ fn blank_replica_is_not_protected_after_a_failover() {
             .partitions()
             .any(|it| world.image.is_blank(it, 2))
     );
+}
+
+#[test]
+fn disk_that_was_missing_for_one_start_is_protected_again() {
+    let mut world = replaced(true);
+    assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
+    world.change(1, |it| it.fenced = 1);
+    for directory in [dir(12), dir(2)] {
+        world.start_on(2, directory);
+        world.work_for_a_moment();
+        assert_eq!(world.report_directory(2, directory, 3), Ok(vec![0; 3]));
+    }
+    world.start_on(1, dir(11));
+    assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
+}
+
+#[test]
+fn trusted_copy_is_protected_before_its_report() {
+    let mut world = replaced(true);
+    world.config(BROKER, "", TRUSTED_DISKS, "2");
+    world.start_on(2, dir(12));
+    assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
 }
 
 #[test]
