@@ -4,12 +4,9 @@
 //! Only the order of records shows this. Snapshots lack it, so comparisons of images ignore it, and
 //! an image from a snapshot takes such a replica for one that has data.
 
-use super::{FoundPartition, Image};
+use super::{Blank, FoundPartition, Image};
 use crate::records::PartitionChangeRecord;
-use crate::types::{NodeId, PartitionId, Uuid};
-
-/// The broker, and the directory that has the data, unless the replica is new.
-pub(super) type Blank = (i32, Option<Uuid>);
+use crate::types::{NodeId, PartitionId};
 
 impl Image {
     /// Whether the replica of this broker is known to be such a replica.

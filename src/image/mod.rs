@@ -93,7 +93,7 @@ pub struct Image {
     controllers: Arc<BTreeMap<NodeId, Controller>>,
     topics: Topics,
     /// By topic and partition; see [`Self::is_blank`].
-    blank: OrderedMap<(Uuid, i32), Vec<blank::Blank>>,
+    blank: OrderedMap<(Uuid, i32), Vec<Blank>>,
     configs: Configs,
     quotas: OrderedMap<QuotaEntity, QuotaValues>,
     next_producer_id: Option<i64>,
@@ -102,6 +102,9 @@ pub struct Image {
     tokens: OrderedMap<String, Arc<DelegationToken>>,
     transaction: Option<Arc<Transaction>>,
 }
+
+/// The broker of a blank replica, and the directory that has its data, unless the replica is new.
+type Blank = (i32, Option<Uuid>);
 
 /// An open metadata transaction (KIP-868).
 #[derive(Clone, Debug)]

@@ -30,7 +30,8 @@ fn dropped_metadata_versions_are_reported_by_level() {
 fn java_directories_have_no_findings_and_stay_unchanged() {
     let mut checkpoints = 0;
     let readable = recorded().into_iter();
-    for name in readable.filter(|name| !name.contains("/old-levels/")) {
+    // The sample of version 2 has the mark of two histories.
+    for name in readable.filter(|it| !it.contains("/old-levels/") && it != "kraftd/vote-v2") {
         let dir = fixture(&name);
         let before = contents(dir.path());
         let report = report(dir.path());
