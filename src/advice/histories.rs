@@ -27,10 +27,12 @@ pub fn finding(split: Split, side: impl Fn(NodeId) -> Option<Side>) -> Finding {
     });
     let start = match split.kept {
         Some(id) => format!("The history of voter {id} was chosen, but not on all voters."),
-        None => "Choose the voter whose history stays; the other history is lost.".to_owned(),
+        None => "Choose the voter whose history stays; the other history is lost. The longer log \
+                 may have less metadata: compare them with `kraftd diff DIR DIR`."
+            .to_owned(),
     };
     let advice = format!(
-        "{start} Read \"Two histories\" in the manual's page on recovery, for the brokers. Then \
+        "{start} Read \"Two histories\" in docs/recovery.md, for the brokers. Then \
          restart every voter with the same value, which begins with the id of that voter, in {} \
          or in this option:",
         Choice::VARIABLE

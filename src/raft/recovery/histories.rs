@@ -1,7 +1,7 @@
 //! Two histories with one cluster id, as after a majority of empty voters has started a cluster.
 //!
 //! 1. **Proof.** An epoch has two leaders, or two first records; or a leader lacks committed
-//!    records of a replica. Both nodes must be voters for each other. A jump of the epoch since the
+//!    records of a replica. The other node must be a known voter. A jump of the epoch since the
 //!    replica's last record means that the loss was accepted: that replica only rejects the leader.
 //! 2. **Mark.** The voter stores a [`Split`] with its vote. From then on it is *frozen*: it does
 //!    not vote, lead, fetch or serve. Its refusals carry the mark, and the other voters adopt it.

@@ -113,7 +113,9 @@ impl fmt::Display for ProvenLoss {
             f,
             "Committed metadata is lost: node {0} has committed records up to offset {1}, and the \
              leader lacks those from offset {2} on. Stop node {0} before it restarts and drops \
-             them; its log directory is the source for `kraftd recover`.",
+             them; its log directory is the source for `kraftd recover`. If voters were added or \
+             formatted, first compare both logs with `kraftd diff DIR DIR`: that node may have an \
+             empty history.",
             self.replica, self.committed, self.shared_end
         )
     }
