@@ -110,9 +110,7 @@ pub(super) fn holds(it: &mut Decision<'_>, request: &Request, reply: &Reply) {
                 let due = configs
                     .iter()
                     .filter_map(|(key, it)| Some((*key, it.as_deref()?)));
-                let mut own = values(it.before, resource);
-                own.retain(|key, _| key.starts_with("kraftd.") && !configs.contains_key(key));
-                check(it, resource, is_done.then(|| due.chain(own).collect()));
+                check(it, resource, is_done.then(|| due.collect()));
             }
         }
         (Request::IncrementalAlterConfigs(request), Reply::IncrementalAlterConfigs(reply))
