@@ -180,7 +180,10 @@ impl Law {
         truth.doubtful = new.elr().iter().copied().filter(is_doubtful).collect();
         let &[only] = new.isr() else { return None };
         if was_doubtful.contains(&only) {
-            truth.give_up(only, logs(only, key), new.leader_epoch());
+            // A broker with old metadata has yet to delete the replica that was removed.
+            let is_added_again = old.adding().contains(&only);
+            let log = if is_added_again { &[] } else { logs(only, key) };
+            truth.give_up(only, log, new.leader_epoch());
             return Some("doubtful replica elected from the ELR");
         }
         if old.elr().contains(&only) {
