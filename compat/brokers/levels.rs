@@ -29,7 +29,8 @@ const DOWNGRADE: Table = Table {
 const DIRECTORIES: Table = Table {
     file: "fixtures/4.4.0/levels/directories.tsv",
     session_ms: 600_000,
-    line: "",
+    // Otherwise a replica that comes online is elected at once.
+    line: "kraftd.trusted.disk.brokers=*",
 };
 
 /// The first level with eligible leader replicas and the last one.

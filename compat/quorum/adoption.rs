@@ -257,11 +257,8 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
         &[Kind::Java(release()); 3],
         &[super::LINES],
     );
-    // While the only broker restarts. A controller of 3.9 that starts assumes metadata.version 3.0.
-    quorum.tolerated = Some(match release() {
-        OLDEST => "InvalidReplicationFactorException|UnsupportedVersionException",
-        _ => "InvalidReplicationFactorException",
-    });
+    // While the only broker restarts, and while a Java controller that starts has no metadata.
+    quorum.tolerated = Some("InvalidReplicationFactorException|UnsupportedVersionException");
     quorum.start_all(&[]);
     // A segment must hold the changes of all partitions.
     let segment = format!(
