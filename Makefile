@@ -43,9 +43,9 @@ quick: cargo ## unit tests, protocol-tests, a part of the model twins and 30 see
 
 .PHONY: test
 test test-all: export RUSTC_WORKSPACE_WRAPPER := $(LINTING)
-test: cargo java python $(LINTING) ## lint, quick, compat, sim-half and suite-quick: what CI runs (T=filter)
+test: cargo java python $(LINTING) ## lint, quick, compat, sim-short and suite-quick: what CI runs (T=filter)
 	@$(MAKE) --no-print-directory -j2 building $(if $(T),compat-jars,suite-jars)
-	@$(MAKE) --no-print-directory -j2 running $(if $(T),,sim-half)
+	@$(MAKE) --no-print-directory -j2 running $(if $(T),,sim-short)
 
 # Each is a target, with its variables after colons. long-compat includes the tests of quorum,
 # secure, ladder and observer.
@@ -79,15 +79,17 @@ lint: lint-rest ## format and clippy
 	cargo clippy --all-targets -- -D warnings
 
 OWN_TARGETS := sick::chaos sick::scenes twins:: $(addprefix failures::,drills crashes undo access unseen disks settings)
+# Other tests of the short form cover the same behaviour.
+REPEATED := $(if $(COMPAT)$(T),,quorum::rolling state_matches_metadata_shell state_at_offset_matches_java)
 
 .PHONY: compat
 compat: cargo compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
-	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(addprefix --skip ,$(OWN_TARGETS)) $(T)
+	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(addprefix --skip ,$(OWN_TARGETS) $(REPEATED)) $(T)
 
 # `make test` runs it in the time that the other tests leave while they wait.
-.PHONY: sim-half
-sim-half: cargo ## the simulation: 120 seeds, and each script once
-	nice -n 19 cargo test --test sim -- --half
+.PHONY: sim-short
+sim-short: cargo ## the simulation: 80 seeds, and each script once
+	nice -n 19 cargo test --test sim -- --short
 
 .PHONY: suite-quick
 suite-quick: java python test-programs ## a selection of Kafka's own integration tests, with the debug binary

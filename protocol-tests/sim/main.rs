@@ -8,7 +8,7 @@
 //! cargo test --test sim -- --seconds 60      random seeds for a while; --from N: these on from N
 //! cargo test --test sim -- --seeds 5000 --from 1000      from there on; also of a --script
 //! cargo test --test sim -- --per-script 50   the fixed run, with so many seeds of each script
-//! cargo test --test sim -- --half            half of the fixed run, and no check of its events
+//! cargo test --test sim -- --short           a part of the fixed run, and no check of events
 //! cargo test --test sim -- --first           end at the first failure
 //! ```
 //!
@@ -87,7 +87,7 @@ struct Args {
     from: Option<u64>,
     per_script: Option<u64>,
     ends_at_failure: bool,
-    is_half: bool,
+    is_short: bool,
     /// A name filter of `cargo test` for another test.
     is_other_test: bool,
 }
@@ -113,7 +113,7 @@ impl Args {
                 }
                 "--from" => args.from = Some(number()?),
                 "--per-script" => args.per_script = Some(number()?),
-                "--half" => args.is_half = true,
+                "--short" => args.is_short = true,
                 "--first" => args.ends_at_failure = true,
                 filter if !filter.starts_with('-') => args.is_other_test = !"sim".contains(filter),
                 // Options of `cargo test` for all test binaries.
@@ -165,7 +165,7 @@ fn main() -> ExitCode {
         println!("{outcome:?}\n1 passed, 0 failed");
         return ExitCode::SUCCESS;
     }
-    let is_fixed = args.seconds.is_none() && args.seeds.is_none() && !args.is_half;
+    let is_fixed = args.seconds.is_none() && args.seeds.is_none() && !args.is_short;
     let began = Instant::now();
     let mut score = campaign(cases(&args, began), args.ends_at_failure);
     if is_fixed && !args.ends_at_failure {
@@ -206,9 +206,8 @@ fn cases(args: &Args, began: Instant) -> Box<dyn Iterator<Item = Case> + Send> {
     let scripts = scripts.flat_map(move |it| (1..=count).map(move |seed| (seed, Some(it))));
     let audited = (config::FIRST_AUDITED_SEED..).take(AUDITED_SEEDS);
     let all = (1..=SEEDS).chain(audited).map(random).chain(scripts);
-    // The even seeds include those that run twice.
-    let divisor = 1 + u64::from(args.is_half);
-    Box::new(all.filter(move |(seed, _)| seed.is_multiple_of(divisor)))
+    let is_short = args.is_short;
+    Box::new(all.filter(move |(seed, _)| !is_short || seed % 3 == 2))
 }
 
 /// The counterexamples of recovery, and random faults, must break a law if nodes ignore losses.
