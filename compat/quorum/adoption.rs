@@ -13,8 +13,8 @@ use serde_json::Value;
 
 use super::Cluster;
 use crate::harness::{
-    BROKER, Kind, OLDEST, Quorum, SMALL_FETCHES, Server, Voters, free_port, kraftd, now, release,
-    run, run_java, until,
+    BROKER, Kind, Quorum, SMALL_FETCHES, Server, Voters, free_port, kraftd, now, release, run,
+    run_java, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);

@@ -1,7 +1,7 @@
 //! Changes of configurations and of feature levels (KIP-339, KIP-584, KIP-778).
 //!
 //! * A resource that fails keeps its configuration. One that succeeds exists, and has exactly the
-//!   requested values: AlterConfigs replaces all but kraftd's own keys,
+//!   requested values: AlterConfigs replaces all keys,
 //!   IncrementalAlterConfigs only the named ones.
 //! * Feature levels change all or not at all. A higher level needs an upgrade and a lower one a
 //!   downgrade, all registered nodes must support it, and no downgrade may drop metadata.
