@@ -41,6 +41,8 @@ struct Truth {
     /// Members of the ELR that Kafka's rules allow to lack messages.
     doubtful: BTreeSet<i32>,
     blank: BTreeSet<i32>,
+    /// All replicas that got a new directory since the last leader.
+    renewed: BTreeSet<i32>,
     /// Brokers whose whole log was an unflushed tail when they crashed.
     unflushed: BTreeSet<i32>,
     /// The ELR may lack replicas that have all messages.
@@ -274,7 +276,12 @@ impl Truth {
             let place = image.broker(NodeId(id)).zip(it.directory_of(id));
             place.is_some_and(|(broker, directory)| broker.has_online_dir(directory))
         };
-        let has_messages = |id: &i32| is_registered(old, *id) && !logs(*id, key).is_empty();
+        // A new disk can have messages that a deposed leader has never acknowledged.
+        let has_messages = |id: &i32| {
+            let counts = |first| !self.renewed.contains(id) || self.acknowledged.contains(first);
+            is_registered(old, *id) && logs(*id, key).first().is_some_and(counts)
+        };
+        let could_erase = old.replicas().iter().any(has_messages);
         let defaults = image.config(&ConfigResource::all_brokers());
         let trusted = defaults
             .and_then(|it| it.get("kraftd.trusted.disk.brokers"))
@@ -285,11 +292,10 @@ impl Truth {
                 && !trusted.contains(&id.to_string())
         };
         let topic = image.topic_by_id(key.0).expect("it has a partition");
+        self.renewed.extend(old.replicas().iter().filter(is_blank));
         if old.leader() >= 0 {
-            self.blank.clear();
-        } else if !is_unclean_allowed(image, topic.name())
-            && old.replicas().iter().any(has_messages)
-        {
+            (self.blank, self.renewed) = Default::default();
+        } else if could_erase && !is_unclean_allowed(image, topic.name()) {
             self.blank.extend(old.replicas().iter().filter(is_blank));
         }
         law!(
