@@ -59,6 +59,11 @@ fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChange
         .any(|id| found.released(soft, *id).as_ref() == Some(&new))
         && new != *old
     {
+        // The election follows in the next round over the reports.
+        let moved = members
+            .iter()
+            .filter(|id| new.directory(**id) != old.directory(**id));
+        soft.moved.extend(moved);
         return it.count("replica on a new disk released");
     }
     let mut elections = vec![Election::Preferred];
