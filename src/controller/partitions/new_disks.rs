@@ -218,6 +218,7 @@ impl NewDisks {
     ) -> Vec<VersionedRecord> {
         let (hold, now) = (Hold::new(view, sessions), view.now.instant);
         let (mut records, mut done, mut changed) = (Vec::new(), Vec::new(), None);
+        let mut waiting = BTreeSet::new();
         let mut reports = match self.next.1 {
             Some(from) => self.reports.range_mut(from..),
             None => self.reports.range_mut(..),
@@ -233,10 +234,9 @@ impl NewDisks {
                             .directory(broker.id.0, directory)
                             .assignment_record()
                     };
-                    hold.refusal(found, broker, directory)
-                        .is_none()
-                        .then(write)
-                        .flatten()
+                    let refusal = hold.refusal(found, broker, directory);
+                    waiting.extend((refusal == Some(Refusal::CouldErase)).then_some(broker.id));
+                    refusal.is_none().then(write).flatten()
                 }
                 Some((_, broker)) if broker.epoch == epoch && !broker.has_online_dir(directory) => {
                     None
@@ -261,6 +261,10 @@ impl NewDisks {
             0
         };
         self.next = (now.plus_ms(pause_ms), rest);
+        // An early report becomes a hold without another request, and `status` must know at once.
+        waiting
+            .into_iter()
+            .for_each(|id| self.note_refusal(view, id));
         for key in done {
             self.reports.remove(&key);
         }

@@ -154,6 +154,7 @@ fn report_before_the_registration_waits_for_it() {
     world.work_for_a_moment();
     let places = Vec::from_iter(world.image.partitions().flat_map(|it| it.2.directory_of(1)));
     assert_eq!(places, [1, 1, 1, 11].map(dir));
+    assert_eq!(world.soft.new_disks.refusals.len(), 1, "for `status`");
 }
 
 #[test]
