@@ -22,7 +22,10 @@ pub(super) fn is_exception(image: &Image, step: &Step, records: &[Logged], diffe
                     .broker(NodeId(request.broker_id.0))
                     .expect("Java knows it");
                 let mut named = request.directories.iter().map(|it| it.id);
-                if differs && named.any(|it| !is_reserved(it) && !broker.has_online_dir(it)) {
+                if differs
+                    && named
+                        .any(|it| !is_reserved(it) && (broker.fenced || !broker.has_online_dir(it)))
+                {
                     return true;
                 }
                 // kraftd elects a moment after its response, and Java much later.

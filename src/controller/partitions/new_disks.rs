@@ -76,7 +76,11 @@ impl<'a> Hold<'a> {
             self.comes_online(found.2, broker, directory),
         );
         let is_unknown = !is_reserved(directory) && !broker.has_online_dir(directory);
-        let is_early = (is_unknown && self.absent.contains(&broker.id.0))
+        // A process that lacks one of several disks creates its replicas on the remaining ones.
+        let is_left = |old| old != directory && broker.directories.contains(&old);
+        let is_move =
+            !is_reserved(directory) && found.2.directory_of(broker.id.0).is_some_and(is_left);
+        let is_early = ((is_unknown || is_move) && self.absent.contains(&broker.id.0))
             || (is_new && self.absent.contains(&leader));
         let why = match is_new && leader < 0 && found.2.replicas().iter().any(is_protected) {
             true => Some(Refusal::CouldErase),
@@ -238,7 +242,14 @@ impl NewDisks {
                     waiting.extend((refusal == Some(Refusal::CouldErase)).then_some(broker.id));
                     refusal.is_none().then(write).flatten()
                 }
-                Some((_, broker)) if broker.epoch == epoch && !broker.has_online_dir(directory) => {
+                // An early report waits for the next registration.
+                Some((found, broker))
+                    if broker.epoch == epoch
+                        && found
+                            .2
+                            .directory_of(broker.id.0)
+                            .is_some_and(|it| it != directory) =>
+                {
                     None
                 }
                 other => {

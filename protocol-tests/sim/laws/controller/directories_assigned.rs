@@ -53,7 +53,10 @@ impl Found<'_> {
     fn may_be_early(&self, id: i32, directory: Uuid) -> bool {
         let broker = model::broker(self.image, id);
         let is_unknown = broker.is_some_and(|it| !model::is_online(it, directory));
-        (is_unknown || (!self.is_online(id) && self.old.leader >= 0))
+        let is_left = |old| old != directory && !is_reserved(old) && self.is_online(id);
+        (is_unknown
+            || self.old.directory(id).is_some_and(is_left)
+            || (!self.is_online(id) && self.old.leader >= 0))
             && !is_reserved(directory)
             && self.is_guarded_from(id)
     }

@@ -158,6 +158,18 @@ fn report_before_the_registration_waits_for_it() {
 }
 
 #[test]
+fn move_to_the_remaining_disk_before_the_registration_waits_for_it() {
+    let mut world = replaced(true);
+    world.broker(1, &[dir(1), dir(11)]);
+    assert_eq!(world.report_disk(1, 4), Err(REFUSAL));
+    world.work_for_a_moment();
+    world.start_on(1, dir(11));
+    world.work_for_a_moment();
+    let places = Vec::from_iter(world.image.partitions().flat_map(|it| it.2.directory_of(1)));
+    assert_eq!(places, [1, 1, 1, 11].map(dir));
+}
+
+#[test]
 fn report_is_dropped_when_the_old_disk_is_back() {
     let mut world = replaced(false);
     assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
