@@ -158,6 +158,8 @@ pub(in crate::controller) struct NewDisks {
     pub(in crate::controller) refusals: BTreeMap<NodeId, Instant>,
     /// When the next step begins, and with which report.
     next: (Instant, Option<Key>),
+    /// So many reports were checked since the last change.
+    unchanged: usize,
 }
 
 impl NewDisks {
@@ -200,7 +202,7 @@ impl NewDisks {
 
     /// A registration can end a hold, and the unfencing that follows must find the replicas online.
     pub(in crate::controller) fn check_now(&mut self) {
-        self.next = Default::default();
+        (self.next, self.unchanged) = Default::default();
     }
 
     pub(super) fn note_refusal(&mut self, view: &View<'_>, id: NodeId) {
@@ -228,6 +230,7 @@ impl NewDisks {
             None => self.reports.range_mut(..),
         };
         for (&key, report) in reports.by_ref().take(view.settings.slice) {
+            self.unchanged += 1;
             let (epoch, directory) = (report.epoch, report.directory);
             let record = match find(view.image, key).filter(|it| !report.check_outdated(it.1)) {
                 // Each record starts from the state before this step.
@@ -240,7 +243,9 @@ impl NewDisks {
                     };
                     let refusal = hold.refusal(found, broker, directory);
                     waiting.extend((refusal == Some(Refusal::CouldErase)).then_some(broker.id));
-                    refusal.is_none().then(write).flatten()
+                    // A dead broker would be elected, and then count as a replica with data.
+                    let seems_dead = !broker.fenced && hold.absent.contains(&broker.id.0);
+                    (refusal.is_none() && !seems_dead).then(write).flatten()
                 }
                 // An early report waits for the next registration.
                 Some((found, broker))
@@ -266,11 +271,11 @@ impl NewDisks {
             }
         }
         let rest = reports.next().map(|it| *it.0);
-        let pause_ms = if records.is_empty() && done.is_empty() {
-            PERIOD_MS
-        } else {
-            0
-        };
+        if !records.is_empty() || !done.is_empty() {
+            self.unchanged = 0;
+        }
+        let is_settled = self.unchanged >= self.reports.len();
+        let pause_ms = if is_settled { PERIOD_MS } else { 0 };
         self.next = (now.plus_ms(pause_ms), rest);
         // An early report becomes a hold without another request, and `status` must know at once.
         waiting

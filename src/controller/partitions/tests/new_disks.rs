@@ -8,7 +8,7 @@ use crate::controller::partitions::stop::UNCLEAN;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, TRUSTED_DISKS};
-use crate::types::{ErrorCode, Uuid};
+use crate::types::{ErrorCode, Instant, NodeId, Uuid};
 
 const TOPIC: Uuid = Uuid::from_u128(0x70);
 const REFUSAL: ErrorCode = ErrorCode::LeaderNotAvailable;
@@ -48,7 +48,16 @@ impl World {
         Ok(results.map(|it| it.error_code).collect())
     }
 
+    /// Broker 1 sends a heartbeat, and the background work runs.
     fn work_for_a_moment(&mut self) {
+        let broker = self.image.broker(NodeId(1)).unwrap();
+        let (sessions, now) = (&mut self.soft.brokers, Instant::default());
+        sessions.renew(broker.id, broker.epoch, now.plus_ms(self.now_ms));
+        sessions.report(broker.id, broker.fenced, 0);
+        self.work_without_heartbeats();
+    }
+
+    fn work_without_heartbeats(&mut self) {
         for _ in 0..200 {
             self.now_ms += 1;
             self.rule(periodic::run)
@@ -102,6 +111,17 @@ fn each_end_of_a_hold_elects_without_another_report() {
             assert_eq!(world.led_by(1), 3);
         }
     }
+}
+
+#[test]
+fn end_of_a_hold_elects_no_silent_broker() {
+    let mut world = replaced(true);
+    assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
+    world.start_on(2, dir(12));
+    world.work_without_heartbeats();
+    assert_eq!(world.led_by(1), 0);
+    world.work_for_a_moment();
+    assert_eq!(world.led_by(1), 3);
 }
 
 #[test]
