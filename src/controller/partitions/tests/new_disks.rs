@@ -15,6 +15,7 @@ const REFUSAL: ErrorCode = ErrorCode::LeaderNotAvailable;
 
 impl World {
     fn start_on(&mut self, id: i32, directory: Uuid) {
+        while self.soft.brokers.take_expired(Instant::NEVER, 0).is_some() {}
         let request = self.registration(id, self.next_offset() as u128 + 100, -1);
         let request = Request::BrokerRegistration(request.with_log_dirs(vec![directory]));
         self.steps_of(4, request).1.unwrap();
