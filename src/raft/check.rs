@@ -1,4 +1,4 @@
-//! Invariants of one node, checked after every call in debug builds.
+//! Invariants of one node, checked after every call.
 //!
 //! ```text
 //! start <= end of the newest snapshot <= high watermark <= end

@@ -215,10 +215,7 @@ impl Raft {
             self.step(now, Some(Input::WakeUp), outputs);
         }
         self.report_quorum(outputs);
-        if cfg!(debug_assertions) {
-            let state = self.state();
-            self.invariants.check(state);
-        }
+        self.invariants.check(self.state());
     }
 
     /// When to call [`Self::handle`] with [`Input::WakeUp`] at the latest.
