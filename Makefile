@@ -112,8 +112,8 @@ twins: cargo java ## failures and everyday operations of Java brokers, under bot
 	cargo test --test compat -- --test-threads=1 --nocapture twins::$(T)
 
 .PHONY: sim-fixed
-sim-fixed: cargo ## the simulation: 240 seeds and each script twice, which must show every expected event
-	$(FAST_SIM)
+sim-fixed: cargo ## the simulation: 240 seeds and each script twice, which must show every expected event (HASHES=1)
+	$(FAST_SIM) $(if $(HASHES),--hashes)
 
 .PHONY: sim
 sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed; the trace of SEED=n or SCRIPT=n (0: list)
@@ -130,25 +130,37 @@ power: cargo ## storage with a power cut at every call of 30 random lives, and o
 ELECTION_BUGS := 10 11 47 51 52 61
 REHEARSED := $(addprefix fixtures/4.4.0/,full/dynamic-killed answers/elections.log answers/disks.log)
 
-# The patch puts each bug behind a switch, so one build serves all.
+# The patch puts each bug behind a switch, so one build serves all. That build shares the libraries,
+# and its own level of optimisation keeps its files apart from those of the other builds.
+PLANTING := cd target/planted && RUSTC_WORKSPACE_WRAPPER= CARGO_TARGET_DIR=$(or $(CARGO_TARGET_DIR),..) \
+  cargo --config profile.dev.package.kraftd.opt-level=1
+BUGS ?= $(shell grep -oE 'bug.[0-9]+' protocol-tests/sim/planted.patch | tr -cd '0-9\n' | sort -nu)
+
 .PHONY: planted
-planted: cargo ## the seeds of sim-fixed must find each bug in protocol-tests/sim/planted.patch
-	rm -rf target/planted/{src,protocol-tests,compat} && mkdir -p target/planted/compat
+planted: cargo planted-programs ## the seeds of sim-fixed must find each bug in protocol-tests/sim/planted.patch (BUGS="n m")
+	@PLANTED=0 target/planted/sim --first | tail -1 | sed 's/^/no bug: /'
+	@differences() { for log in $(REHEARSED); do \
+	  PLANTED=$$1 target/planted/kraftd rehearse --json $$log || (($$? == 2)); \
+	done | grep -oE '"different":[0-9]+' | paste -s; }; \
+	missed=; without=$$(differences 0); echo "no bug: $$without"; \
+	for bug in $(filter $(BUGS),$(ELECTION_BUGS)); do \
+	  with=$$(differences $$bug); echo "bug $$bug: $$with"; \
+	  [[ $$with != "$$without" ]] || missed+=" $$bug (by the rehearsal)"; \
+	done; \
+	for bug in $(BUGS); do \
+	  PLANTED=$$bug target/planted/sim --first &>target/planted/output || true; \
+	  grep -m1 -oE 'SEED=[0-9]+( SCRIPT=[0-9]+)? fails:( law broken: [a-z_:]+)?' target/planted/output \
+	    | sed "s/^/bug $$bug: /" || missed+=" $$bug"; \
+	done; \
+	[[ -z $$missed ]] || { echo "These bugs are not found:$$missed" >&2; exit 1; }
+
+.PHONY: planted-programs
+planted-programs: cargo
+	rm -rf target/planted && mkdir -p target/planted/compat
 	cp -R Cargo.* src protocol-tests packaging target/planted && cp -R compat/{main.rs,bench,kerberos} target/planted/compat
 	patch --quiet -d target/planted -p1 <protocol-tests/sim/planted.patch
-	cd target/planted && cargo test --no-run --test sim
-	@differences() { for log in $(REHEARSED); do \
-	  PLANTED=$$1 target/planted/target/debug/kraftd rehearse --json $$log || (($$? == 2)); \
-	done | grep -oE '"different":[0-9]+' | paste -s; }; \
-	without=$$(differences 0); echo "no bug: $$without"; for bug in $(ELECTION_BUGS); do \
-	  with=$$(differences $$bug); echo "bug $$bug: $$with"; \
-	  [[ $$with != "$$without" ]] || { echo "The rehearsal does not show bug $$bug." >&2; exit 1; }; \
-	done
-	@cd target/planted && for bug in $$(grep -rhoE 'bug\([0-9]+' src | tr -cd '0-9\n' | sort -nu); do \
-	  PLANTED=$$bug cargo test --quiet --test sim -- --first >output 2>&1 || true; \
-	  grep -m1 -oE 'SEED=[0-9]+( SCRIPT=[0-9]+)? fails:( law broken: [a-z_:]+)?' output | sed "s/^/bug $$bug: /" \
-	    || { echo "The simulation does not find bug $$bug." >&2; exit 1; }; \
-	done
+	$(PLANTING) test --no-run --test sim --message-format json-render-diagnostics \
+	  | sed -nE 's/.*"executable":"([^"]+)".*/\1/p' | while read -r it; do cp "$$it" .; done && mv sim-* sim
 
 .PHONY: quorum
 quorum: cargo java ## quorums of kraftd and Java controllers: every fault with each kind leading

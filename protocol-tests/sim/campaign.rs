@@ -78,6 +78,8 @@ pub(crate) fn law_without_recovery((seed, script): Case) -> Option<String> {
 pub(crate) struct Score {
     pub passed: u64,
     pub failed: u64,
+    /// By the number of the script, and the seed.
+    hashes: BTreeMap<(usize, u64), u64>,
     events: u64,
     simulated_ms: u64,
     slowest_ms: u64,
@@ -86,14 +88,16 @@ pub(crate) struct Score {
 
 impl Score {
     fn note(&mut self, (seed, script): Case, result: Result<Outcome, String>) {
+        let at = Scenario::all().position(|it| Some(it) == script);
         let outcome = match result {
             Ok(outcome) => outcome,
             Err(why) => {
-                let at = Scenario::all().position(|it| Some(it) == script);
                 let script = at.map_or_else(String::new, |at| format!(" SCRIPT={}", at + 1));
                 return self.fail(&format!("make sim SEED={seed}{script} fails: {why}"));
             }
         };
+        let number = at.map_or(0, |at| at + 1);
+        self.hashes.insert((number, seed), outcome.hash);
         self.passed += 1;
         if self.passed.is_multiple_of(PROGRESS_EVERY) {
             println!("{} passed so far", self.passed);
@@ -120,6 +124,12 @@ impl Score {
                     "occurred {count} times instead of {least}: {what}"
                 ));
             }
+        }
+    }
+
+    pub(crate) fn print_hashes(&self) {
+        for ((script, seed), hash) in &self.hashes {
+            println!("trace {hash:016x} script {script} seed {seed}");
         }
     }
 

@@ -5,7 +5,8 @@ use kraftd::node::{RetentionRules, SnapshotRules};
 use kraftd::types::SplitMix;
 
 use crate::chance::{Chance, Span, pick, rate};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, NEWEST_LEVEL};
+use crate::edges::Edge;
 use crate::scenarios::{Episode, Failover, Scenario, Story, Takeover};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,10 +63,11 @@ pub(crate) const fn has_audit_records(seed: u64) -> bool {
 }
 
 /// `kraftd.shutdown.guard.ms`: set for three of four seeds from the first audited one on.
-pub(crate) const fn guard_ms(seed: u64) -> u64 {
-    match seed < FIRST_AUDITED_SEED {
-        true => 0,
-        false => [0, 1_000, 3_000, 6_000][(seed % 4) as usize],
+pub(crate) const fn guard_ms(seed: u64, script: Option<Scenario>) -> u64 {
+    match script {
+        Some(Scenario::Edge(Edge::RepeatedRegistration)) => 3_000,
+        _ if seed < FIRST_AUDITED_SEED => 0,
+        _ => [0, 1_000, 3_000, 6_000][(seed % 4) as usize],
     }
 }
 
@@ -212,7 +214,10 @@ impl Config {
                 (config.voters, config.observers) = (3, 0);
             }
         }
-        if kind == Kind::Script(Scenario::TwoHistories) {
+        if matches!(
+            kind,
+            Kind::Script(Scenario::TwoHistories | Scenario::Edge(_))
+        ) {
             config.use_defaults(rng);
         }
         if config.faults.damage > 0 {
@@ -232,7 +237,20 @@ impl Config {
         if let Kind::Script(Scenario::Study(study)) = kind {
             study.prepare(&mut config);
         }
+        if let Kind::Script(Scenario::Edge(edge)) = kind {
+            config.prepare_edge(edge);
+        }
         config
+    }
+
+    fn prepare_edge(&mut self, edge: Edge) {
+        let cluster = &mut self.cluster;
+        (cluster.level, cluster.has_elr) = (NEWEST_LEVEL, true);
+        (cluster.brokers, cluster.session_ms) = (3 * usize::from(edge.has_brokers()), 1_500);
+        if edge == Edge::DoubtedSnapshot {
+            self.snapshots.bytes_between = 6_000;
+            self.snapshots.retention.bytes_max = Some(0);
+        }
     }
 
     /// A small quorum that has a leader most of the time, so that much happens to the brokers.

@@ -10,6 +10,7 @@
 //! cargo test --test sim -- --per-script 50   the fixed run, with so many seeds of each script
 //! cargo test --test sim -- --short           a part of the fixed run, and no check of events
 //! cargo test --test sim -- --first           end at the first failure
+//! cargo test --test sim -- --hashes          also print the hash of each trace
 //! ```
 //!
 //! Each seed selects its own mix of faults (`config.rs`, `cluster.rs`). The faults last for some
@@ -40,6 +41,7 @@ mod cluster;
 mod config;
 mod describe;
 mod disk;
+mod edges;
 mod histories;
 mod host;
 mod hostile;
@@ -88,6 +90,7 @@ struct Args {
     per_script: Option<u64>,
     ends_at_failure: bool,
     is_short: bool,
+    prints_hashes: bool,
     /// A name filter of `cargo test` for another test.
     is_other_test: bool,
 }
@@ -114,6 +117,7 @@ impl Args {
                 "--from" => args.from = Some(number()?),
                 "--per-script" => args.per_script = Some(number()?),
                 "--short" => args.is_short = true,
+                "--hashes" => args.prints_hashes = true,
                 "--first" => args.ends_at_failure = true,
                 filter if !filter.starts_with('-') => args.is_other_test = !"sim".contains(filter),
                 // Options of `cargo test` for all test binaries.
@@ -168,6 +172,9 @@ fn main() -> ExitCode {
     let is_fixed = args.seconds.is_none() && args.seeds.is_none() && !args.is_short;
     let began = Instant::now();
     let mut score = campaign(cases(&args, began), args.ends_at_failure);
+    if args.prints_hashes {
+        score.print_hashes();
+    }
     if is_fixed && !args.ends_at_failure {
         check_without_recovery(&mut score);
     }

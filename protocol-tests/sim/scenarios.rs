@@ -1,6 +1,7 @@
 //! The scenarios of Kafka's own raft simulation, of recovery and of failover, with the laws of the
 //! random runs.
 
+use crate::edges::Edge;
 use crate::mishaps::Mishap;
 use crate::studies::Study;
 
@@ -23,6 +24,7 @@ pub(crate) enum Scenario {
     Sick(Episode),
     Takeover(Takeover),
     TwoHistories,
+    Edge(Edge),
 }
 
 /// A voter prefers to lead; see `world/takeovers.rs`.
@@ -236,6 +238,7 @@ impl Scenario {
             .chain(studies)
             .chain(Takeover::ALL.map(Self::Takeover))
             .chain([Self::TwoHistories])
+            .chain(Edge::ALL.map(Self::Edge))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.
@@ -292,6 +295,7 @@ impl Scenario {
             Self::Sick(episode) => episode.name(),
             Self::TwoHistories => "two histories stay apart until the operator chooses",
             Self::Takeover(scene) => scene.name(),
+            Self::Edge(edge) => edge.name(),
         }
     }
 
@@ -315,6 +319,7 @@ impl Scenario {
             | Self::Failover(_)
             | Self::Sick(_)
             | Self::Takeover(_)
+            | Self::Edge(_)
             | Self::TwoHistories => 3,
         }
     }

@@ -46,7 +46,7 @@ impl Broker {
         }
     }
 
-    fn registration(&self, settings: &Settings) -> Request {
+    pub(crate) fn registration(&self, settings: &Settings) -> Request {
         let features = settings.supported_features.iter().map(|(name, range)| {
             registered::Feature::default()
                 .with_name(StrBytes::from_string(name.clone()))

@@ -17,7 +17,7 @@ use crate::cluster::{Cluster, NEWEST_LEVEL};
 use crate::shared::requests::SPARED;
 
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
-pub(super) const UNCLEAN: &str = "unclean.leader.election.enable";
+pub(crate) const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// The number of topics that the administrator always creates.
 const TOPICS_MIN: usize = 2;
@@ -117,6 +117,17 @@ fn create(rng: &mut SplitMix, cluster: &Cluster) -> Request {
         let topic = topic.with_assignments(assignments.collect());
         topic.with_num_partitions(-1).with_replication_factor(-1)
     };
+    Request::CreateTopics(km::CreateTopicsRequest::default().with_topics(vec![topic]))
+}
+
+/// One partition on all brokers, of which two must be in sync.
+pub(crate) fn create_on_all(name: &str, brokers: usize) -> Request {
+    let config = created::CreatableTopicConfig::default().with_name(text(MIN_ISR));
+    let topic = created::CreatableTopic::default()
+        .with_name(km::TopicName(text(name)))
+        .with_configs(vec![config.with_value(Some(text("2")))])
+        .with_num_partitions(1)
+        .with_replication_factor(brokers as i16);
     Request::CreateTopics(km::CreateTopicsRequest::default().with_topics(vec![topic]))
 }
 

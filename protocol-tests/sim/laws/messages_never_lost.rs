@@ -12,7 +12,7 @@
 //! * An unclean election loses messages. It needs the topic's configuration or a request, or it
 //!   elects the last known leader after all members have left. That in turn needs as many unclean
 //!   stops as `min.insync.replicas`, a change of this setting or of the replicas, or an earlier
-//!   unclean election, which has emptied the ELR.
+//!   unclean election, which empties the ELR until the ISR has its minimum again.
 //!
 //! The law counts such stops and changes over the whole run, and a request for the whole epoch of
 //! its controller. It starts anew after a loss of committed metadata.
@@ -25,6 +25,8 @@ use kraftd::records::Record;
 use kraftd::types::{Epoch, NodeId, PartitionId, Uuid};
 
 use crate::brokers::replica::{Key, Message, is_unclean_allowed, life_of, min_isr};
+
+pub(crate) const EXCUSED: &str = "excused lost messages soon after an unclean election";
 
 /// The log of a broker for a partition.
 pub(crate) type Logs<'a> = &'a dyn Fn(i32, Key) -> &'a [Message];
@@ -47,6 +49,8 @@ struct Truth {
     unflushed: BTreeSet<i32>,
     /// The ELR may lack replicas that have all messages.
     is_reconfigured: bool,
+    /// The ISR has been below its minimum since an allowed unclean election.
+    lacks_elr: bool,
 }
 
 #[derive(Default)]
@@ -174,6 +178,7 @@ impl Law {
         if !name.starts_with(crate::shared::requests::SPARED) {
             return None;
         }
+        truth.lacks_elr &= new.isr().len() < min_isr(after, name, new);
         truth.check_blank_replicas(before, key, [old, new], logs);
         let is_allowed = is_unclean_allowed(before, name) || self.unclean_requests.contains(&epoch);
         let mut was_doubtful = std::mem::take(&mut truth.doubtful);
@@ -197,18 +202,21 @@ impl Law {
         }
         let has_lost = truth.give_up(only, logs(only, key), new.leader_epoch());
         if is_allowed {
-            truth.is_reconfigured = true;
+            truth.lacks_elr = true;
             return Some("unclean election");
         }
         let stops = old.replicas().iter();
         let stops = stops.filter(|id| self.unclean_stops.contains(id)).count();
+        let has_cause = !has_lost || truth.is_reconfigured || stops >= min_isr(before, name, old);
         law!(
-            old.last_known_elr() == [only]
-                && (!has_lost || truth.is_reconfigured || stops >= min_isr(before, name, old)),
+            old.last_known_elr() == [only] && (has_cause || truth.lacks_elr),
             "{name}-{} has an unclean election after {stops} unclean stops: {old:?} to {new:?}",
             key.1
         );
-        Some("last known leader elected")
+        Some(match has_cause {
+            true => "last known leader elected",
+            false => EXCUSED,
+        })
     }
 
     /// `image` is the newest committed one.

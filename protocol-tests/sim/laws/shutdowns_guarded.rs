@@ -12,10 +12,12 @@ use std::collections::BTreeMap;
 use kraftd::controller::Settings;
 use kraftd::image::{Image, Partition};
 use kraftd::records::Record;
-use kraftd::types::{Epoch, NodeId};
+use kraftd::types::{Epoch, NodeId, Uuid};
 
 use crate::brokers::replica::min_isr;
 use crate::clients::admin;
+
+pub(crate) const EXCUSED: &str = "excused a shutdown held for a broker in doubt";
 
 /// The heartbeats of one registration at one controller.
 #[derive(Default)]
@@ -34,8 +36,8 @@ pub(crate) struct Law {
     session_ms: u64,
     /// By the epoch of the controller, the broker, and its epoch.
     contacts: BTreeMap<(Epoch, i32, i64), Contact>,
-    /// The time of the last reason of each controller to doubt each broker.
-    doubted: BTreeMap<(Epoch, i32), u64>,
+    /// When each controller last had each reason to doubt each broker; see [`Self::doubts`].
+    doubted: BTreeMap<(Epoch, i32), BTreeMap<Option<Uuid>, u64>>,
 }
 
 /// A heartbeat: the epoch of the controller, the broker, and its epoch.
@@ -64,9 +66,16 @@ impl Law {
         contact.wants_since = contact.wants_since.or_else(|| wants_to_stop.then_some(now));
     }
 
-    /// A registration arrives, or a port refuses: the controller may doubt the registered process.
-    pub(crate) fn doubts(&mut self, epoch: Epoch, id: i32, now: u64) {
-        self.doubted.insert((epoch, id), now);
+    /// The registration of an incarnation arrives, or (`None`) a port refuses.
+    pub(crate) fn doubts(&mut self, epoch: Epoch, id: i32, by: Option<Uuid>, now: u64) {
+        self.doubted.entry((epoch, id)).or_default().insert(by, now);
+    }
+
+    /// A repeated registration of the registered process is no reason for doubt.
+    fn doubted_at(&self, image: &Image, epoch: Epoch, id: i32) -> Option<u64> {
+        let own = Some(image.broker(NodeId(id))?.incarnation);
+        let reasons = self.doubted.get(&(epoch, id))?.iter();
+        reasons.filter(|it| *it.0 != own).map(|it| *it.1).max()
     }
 
     fn contact(&self, image: &Image, epoch: Epoch, id: i32) -> Option<&Contact> {
@@ -90,10 +99,13 @@ impl Law {
         if !wants_to_stop || !self.is_on() || !images.iter().all(is_active) {
             return None;
         }
-        let has_cause = |image: &Image| {
+        let has_cause = |image: &Image, counts_doubts: bool| {
             let is_fine = |it: Partition<'_>, other: i32| {
                 let last = self.contact(image, epoch, other).and_then(|it| it.answered);
-                let last = last.filter(|it| self.doubted.get(&(epoch, other)) < Some(&it.0));
+                let doubted = self
+                    .doubted_at(image, epoch, other)
+                    .filter(|_| counts_doubts);
+                let last = last.filter(|it| doubted < Some(it.0));
                 let is_recent =
                     |(at, replied)| replied < arrived && now - at < at_least(self.session_ms / 2);
                 other == id || (it.isr().contains(&other) && last.is_some_and(is_recent))
@@ -101,7 +113,11 @@ impl Law {
             let mut own = image.partitions().filter(|it| it.2.isr().contains(&id));
             own.any(|(.., it)| !it.replicas().iter().all(|other| is_fine(it, *other)))
         };
-        law!(images.iter().any(has_cause), "{id} is held without a cause");
+        law!(
+            images.iter().any(|it| has_cause(it, true)),
+            "{id} is held without a cause"
+        );
+        let is_excused = !images.iter().any(|it| has_cause(it, false));
         let since = *self.contacts.get_mut(&beat)?.held_since.get_or_insert(now);
         let waited = at_least(arrived.saturating_sub(since));
         law!(waited <= self.limit_ms, "{id} is held for {waited} ms");
@@ -110,6 +126,7 @@ impl Law {
             (it.1, it.2) == (id, broker_epoch) && contact.held_since.is_some()
         });
         Some(match was_held {
+            _ if is_excused => EXCUSED,
             true => "shutdown held by the next controller",
             false => "shutdown held",
         })

@@ -31,6 +31,12 @@ pub(crate) const fn catch_up_ms(transfer_ms: u64) -> u64 {
     MINORITY_MS + 2 * transfer_ms
 }
 
+/// For how long a voter with a hung disk may lead. It waits eight times as long as the others need
+/// for a commit, which is up to two round trips.
+pub(crate) const fn hung_leader_ms(delay_ms: u64) -> u64 {
+    4_000 + 8 * 4 * delay_ms
+}
+
 pub(crate) fn commits(what: &str, pause_ms: u64, limit_ms: u64, state: impl FnOnce() -> String) {
     law!(
         pause_ms <= limit_ms,
@@ -55,8 +61,9 @@ pub(crate) struct Law {
 }
 
 impl Law {
-    /// `sync_ms`: of the slowest disk that does not hang.
-    pub(crate) fn committed(&mut self, end: Offset, sync_ms: u64, now: u64) {
+    /// `sync_ms`: of the slowest disk that a majority needs. Returns whether only that disk
+    /// excuses a claim.
+    pub(crate) fn committed(&mut self, end: Offset, sync_ms: u64, now: u64) -> bool {
         if self.committed.0 != end {
             (self.committed, self.claim) = ((end, now), None);
         }
@@ -66,6 +73,7 @@ impl Law {
                 "{node} was ready at {at}, without commits"
             );
         }
+        self.claim.is_some_and(|(_, at)| now - at >= DETECTION_MS)
     }
 
     /// `hung_ms`: for how long its disk has hung.

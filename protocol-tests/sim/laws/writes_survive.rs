@@ -7,8 +7,12 @@ use kraftd::types::{Epoch, OffsetAndEpoch};
 
 use crate::disk::{self, Change, Disk};
 use crate::journal::Journal;
+use crate::log::Counts;
+
+pub(crate) const EXCUSED: &str = "excused a loss beside a doubted snapshot";
 
 /// A fetched snapshot that seems older than the log looks renamed, so the start admits a loss.
+/// Epoch and vote must survive even then.
 pub(crate) fn is_doubted(disk: &Disk, found: &Recovered, has_clock_stepped: bool) -> bool {
     let loss = found.quorum_state.as_ref().and_then(|it| it.loss);
     let is_ahead = |id: &OffsetAndEpoch| id.offset > disk.durable.end();
@@ -18,12 +22,22 @@ pub(crate) fn is_doubted(disk: &Disk, found: &Recovered, has_clock_stepped: bool
 }
 
 /// `disk` is as the last process left it.
-pub(crate) fn holds(node: usize, disk: &Disk, found: &Recovered, has_clock_stepped: bool) {
-    if disk.is_damaged || is_doubted(disk, found, has_clock_stepped) {
+pub(crate) fn holds(
+    node: usize,
+    disk: &Disk,
+    found: &Recovered,
+    has_clock_stepped: bool,
+    counts: &mut Counts,
+) {
+    if disk.is_damaged {
         return;
     }
+    let is_doubted = is_doubted(disk, found, has_clock_stepped);
+    if is_doubted {
+        *counts.entry(EXCUSED).or_default() += 1;
+    }
     law!(
-        has_log(disk, found),
+        is_doubted || has_log(disk, found),
         "{node} finds a log up to {}, but {} was durable before {:?}",
         disk::last(found),
         disk.durable.last(),
@@ -41,7 +55,10 @@ pub(crate) fn holds(node: usize, disk: &Disk, found: &Recovered, has_clock_stepp
     let vote = |state: &QuorumState| state.voted.map(|it| it.id);
     let is_voted = state.voted.is_none() || of_epoch.any(|it| vote(it) == vote(&state));
     law!(
-        is_voted && states.clone().any(|written| is_kept(written, &state)),
+        is_voted
+            && states
+                .clone()
+                .any(|written| is_kept(written, &state, is_doubted)),
         "{node} finds {state:?}, but {durable:?} was durable before {:?}",
         disk.open
     );
@@ -82,9 +99,9 @@ fn has_log(disk: &Disk, found: &Recovered) -> bool {
 }
 
 /// A directory without any state looks new.
-fn is_kept(written: &QuorumState, found: &QuorumState) -> bool {
+fn is_kept(written: &QuorumState, found: &QuorumState, is_doubted: bool) -> bool {
     let is_new = found.epoch == Epoch(0) && found.loss == Some(Loss::Empty);
     (written.epoch, written.leader) == (found.epoch, found.leader)
         && (written.voted.is_none() || found.voted.is_some())
-        && (written.loss == found.loss || is_new)
+        && (written.loss == found.loss || is_new || is_doubted)
 }

@@ -56,7 +56,8 @@ impl World {
             ..
         } = &call.request
         {
-            self.laws.guard.doubts(epoch, it.broker_id.0, self.now);
+            let (id, by) = (it.broker_id.0, Some(it.incarnation_id));
+            self.laws.guard.doubts(epoch, id, by, self.now);
         }
         self.request(call.by, call.to, call.request);
     }

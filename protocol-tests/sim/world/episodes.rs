@@ -3,6 +3,7 @@
 
 use kraftd::advice::health::{Applied, why_not_ready};
 use kraftd::node::{Reachability, Status};
+use kraftd::types::majority;
 
 use super::World;
 use super::illness::{HUNG, Illness};
@@ -52,12 +53,28 @@ impl World {
         }
     }
 
+    pub(super) fn watch_readiness(&mut self, ms: u64) {
+        for _ in 0..ms / CHECK_MS {
+            self.wait(CHECK_MS);
+            self.check_readiness();
+        }
+    }
+
+    /// A sync of the slowest disk in the fastest majority; 0 if no majority can write.
+    fn needed_sync_ms(&self) -> u64 {
+        let running = (0..self.config.voters).filter(|at| self.hosts[*at].is_up());
+        let mut syncs = Vec::from_iter(running.map(|at| self.sickness.of(at).sync_ms));
+        syncs.sort_unstable();
+        let needed = syncs.get(majority(self.config.voters) - 1);
+        needed.copied().filter(|ms| *ms != HUNG).unwrap_or(0)
+    }
+
     /// As `/readyz` does, after another voter has reached the node.
     fn check_readiness(&mut self) {
-        let syncs = (0..self.hosts.len()).map(|at| self.sickness.of(at).sync_ms);
-        let sync_ms = syncs.filter(|ms| *ms != HUNG).max().unwrap_or(0);
-        let end = self.laws.committed.end();
-        self.laws.sick.committed(end, sync_ms, self.now);
+        let (end, sync_ms) = (self.laws.committed.end(), self.needed_sync_ms());
+        if self.laws.sick.committed(end, sync_ms, self.now) {
+            self.count("excused readiness while the majority needs a slow disk");
+        }
         for at in 0..self.hosts.len() {
             let Some(process) = &self.hosts[at].process else {
                 continue;
@@ -112,10 +129,26 @@ impl World {
         for _ in 0..2 {
             self.expect_commits("beside a sick minority", 8_000, law::MINORITY_MS);
             let leader = self.leader_now();
-            // Behind a long link, the others commit slowly too, so the leader waits for longer.
-            let illness = self.sickness.of(leader);
-            law::leads(leader, illness.sync_ms == HUNG && illness.delay_ms == 0);
-            self.resign(leader);
+            if self.sickness.of(leader).sync_ms == HUNG {
+                self.expect_handover(leader);
+            }
+            self.resign(self.leader_now());
+        }
+    }
+
+    /// The disk of this leader hangs.
+    pub(super) fn expect_handover(&mut self, leader: usize) {
+        let (since, delay_ms) = (
+            self.sickness.since(leader),
+            self.sickness.of(leader).delay_ms,
+        );
+        while self.hosts[leader].is_active() {
+            let hung_ms = self.now - since;
+            law::leads(leader, hung_ms > law::hung_leader_ms(delay_ms));
+            if hung_ms > law::hung_leader_ms(0) {
+                self.count("excused a hung leader behind a long link");
+            }
+            self.expect_commits("while the leader's disk hangs", 0, law::MINORITY_MS);
         }
     }
 

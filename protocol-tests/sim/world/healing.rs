@@ -104,7 +104,7 @@ impl World {
         })
     }
 
-    fn are_brokers_unfenced(&self) -> bool {
+    pub(super) fn are_brokers_unfenced(&self) -> bool {
         self.brokers.iter().all(|broker| {
             let registered = self.laws.images.newest().broker(NodeId(broker.id));
             let own = incarnation(broker.id, broker.life);
@@ -113,7 +113,7 @@ impl World {
     }
 
     /// The conditions are slow, so it checks them only now and then.
-    fn until_cluster(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
+    pub(super) fn until_cluster(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
         let deadline = self.now + HEALING_MS;
         while self.now < deadline && !is_done(self) {
             self.wait(50);

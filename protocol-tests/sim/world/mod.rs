@@ -13,6 +13,7 @@ mod damage;
 mod decisions;
 mod drills;
 mod drive;
+mod edges;
 mod episodes;
 mod event;
 mod failover;
@@ -160,7 +161,7 @@ impl World {
             ..config.cluster.settings()
         };
         let mut laws = Laws::new(&config);
-        laws.guard.configure(&mut settings, guard_ms(seed));
+        laws.guard.configure(&mut settings, guard_ms(seed, script));
         let mut world = Self {
             requests: Requests::new(settings.clone(), rng.workload.next_u64()),
             settings,

@@ -40,7 +40,7 @@ impl World {
             return;
         };
         if let Sign::Knocked(knock, PortState::Refuses) = &*sign {
-            (self.laws.guard).doubts(raft.epoch(), knock.broker.0, self.now);
+            (self.laws.guard).doubts(raft.epoch(), knock.broker.0, None, self.now);
         }
         self.input(at, kraftd::node::Event::Broker(sign));
     }

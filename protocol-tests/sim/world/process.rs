@@ -90,9 +90,15 @@ impl World {
         self.input(at, node::Event::WakeUp);
     }
 
-    fn check_start(&self, at: usize, found: &Recovered) {
+    fn check_start(&mut self, at: usize, found: &Recovered) {
         let disk = &self.hosts[at].disk;
-        writes_survive::holds(at, disk, found, self.wall_clock.has_stepped);
+        writes_survive::holds(
+            at,
+            disk,
+            found,
+            self.wall_clock.has_stepped,
+            &mut self.counts,
+        );
         if !disk.open.is_empty() {
             let fork = disk.memory.fork();
             fork.set_free_bytes(None);
@@ -165,7 +171,7 @@ impl World {
             match self.recover(at, disk, &fork, true) {
                 Ok(opened) => {
                     let (found, has_stepped) = (&opened.recovered, self.wall_clock.has_stepped);
-                    writes_survive::holds(at, disk, found, has_stepped);
+                    writes_survive::holds(at, disk, found, has_stepped, &mut self.counts);
                     let disk = &mut self.hosts[at].disk;
                     disk.is_damaged |= writes_survive::is_doubted(disk, found, has_stepped);
                     disk.found(found, &self.laws.logs);
@@ -237,7 +243,8 @@ impl World {
         fork.cut_power(&mut self.rng.disk);
         match self.recover(at, disk, &fork, false) {
             Ok(opened) => {
-                writes_survive::holds(at, disk, &opened.recovered, self.wall_clock.has_stepped)
+                let (found, has_stepped) = (&opened.recovered, self.wall_clock.has_stepped);
+                writes_survive::holds(at, disk, found, has_stepped, &mut self.counts);
             }
             Err(fault) => liveness::halts(at, false, &fault.sentence),
         }

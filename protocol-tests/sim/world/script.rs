@@ -141,6 +141,7 @@ impl Scenario {
             Self::Sick(episode) => world.episode(episode),
             Self::Takeover(scene) => world.takeover(scene),
             Self::TwoHistories => crate::histories::run(&world.config, world.rng.faults.next_u64()),
+            Self::Edge(edge) => world.edge(edge),
             Self::Study(study) => world.study(study),
             Self::Recovery(example) => world.counterexample(example),
             Self::ElectsANewLeaderAfterTheLeaderFailed => {

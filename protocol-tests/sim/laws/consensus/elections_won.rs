@@ -28,7 +28,8 @@ pub(super) struct Elections {
     votes: BTreeSet<(Epoch, NodeId)>,
     /// The last epoch in which a voter did not support the pre-vote.
     unsupported_in: Option<Epoch>,
-    /// It has sent a poll for the next epoch since it last stood.
+    /// Its last request for a vote was a poll for the next epoch, and it has not voted or found a
+    /// new leader since.
     has_detached: bool,
 }
 
@@ -46,6 +47,9 @@ fn may_stand(node: &Node<'_>) -> bool {
 impl Law for Elections {
     fn sends(&mut self, node: &mut Node<'_>, (to, request): &Sent) {
         let (saved, own) = (&node.facts.saved, node.key);
+        if let Request::Vote(vote) = request {
+            self.has_detached = vote.is_poll() && vote.epoch > saved.epoch;
+        }
         match request {
             Request::Vote(poll) if poll.is_poll() => {
                 law!(
@@ -58,7 +62,6 @@ impl Law for Elections {
                         && (saved.epoch..=saved.epoch.next()).contains(&poll.epoch),
                     "{own:?} with {saved:?} sends {to} {poll:?}"
                 );
-                self.has_detached |= poll.epoch > saved.epoch;
             }
             // A node with an empty disk probes with pre-votes.
             Request::Vote(vote) if !vote.pre_vote || saved.loss.is_none() => {
@@ -143,6 +146,8 @@ impl Law for Elections {
             if !voters.contains(node.key) {
                 node.count("candidate whose removal is uncommitted");
             }
+        } else if state.leader.is_some() || state.voted.is_some() {
+            self.has_detached &= (state.epoch, state.leader) == (old.epoch, old.leader);
         }
     }
 

@@ -11,7 +11,7 @@
 //! session. After its interval without changes, no periodic election is possible.
 //!
 //! As in Kafka, a replica that an unfenced broker gets, or that comes online there, waits for a
-//! periodic election.
+//! periodic election. A replica whose hold has ended does not.
 
 use kraftd::controller::{Request, Settings};
 use kraftd::image::Image;
@@ -59,11 +59,7 @@ fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChange
         .any(|id| found.released(soft, *id).as_ref() == Some(&new))
         && new != *old
     {
-        // The election follows in the next round over the reports.
-        let moved = members
-            .iter()
-            .filter(|id| new.directory(**id) != old.directory(**id));
-        soft.moved.extend(moved);
+        soft.released.insert(found.key);
         return it.count("replica on a new disk released");
     }
     let mut elections = vec![Election::Preferred];
@@ -174,6 +170,7 @@ pub(super) fn is_done(image: &Image, settings: &Settings, soft: &mut Soft, times
         if is_due && soft.idle_checks >> bit & 1 == 0 {
             soft.idle_checks |= 1 << bit;
             check_leaders(image, soft, election);
+            soft.released.clear();
         }
     }
 }
@@ -187,7 +184,7 @@ fn check_leaders(image: &Image, soft: &Soft, election: Election) {
     for found in all {
         let leader = found.elected(election).leader;
         let may_wait = match election {
-            Election::Clean => soft.moved.contains(&leader),
+            Election::Clean => soft.moved.contains(&leader) && !soft.released.contains(&found.key),
             Election::Preferred => false,
             Election::Unclean => !found.allows_unclean(),
         };

@@ -103,6 +103,10 @@ pub(super) struct Soft {
     pub works: BTreeMap<Ticket, (i16, Request)>,
     /// Brokers whose replicas may have come online without an election.
     pub moved: BTreeSet<i32>,
+    /// The partitions in which a hold has ended since the controller was last idle.
+    pub released: BTreeSet<super::model::Key>,
+    /// Brokers with a heartbeat at this controller, and no registration of another process since.
+    pub heard: BTreeSet<i32>,
     /// The time of the last change of brokers, partitions or configurations.
     pub changed_at: u64,
     /// The checks of an idle controller that have passed since then.

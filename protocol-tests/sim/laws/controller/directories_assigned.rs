@@ -50,13 +50,12 @@ impl Found<'_> {
     }
 
     /// The directory can belong to the broker's next process, or the leader can be dead.
-    fn may_be_early(&self, id: i32, directory: Uuid) -> bool {
+    fn may_be_early(&self, id: i32, directory: Uuid, is_absent: impl Fn(i32) -> bool) -> bool {
         let broker = model::broker(self.image, id);
         let is_unknown = broker.is_some_and(|it| !model::is_online(it, directory));
         let is_left = |old| old != directory && !is_reserved(old) && self.is_online(id);
-        (is_unknown
-            || self.old.directory(id).is_some_and(is_left)
-            || (!self.is_online(id) && self.old.leader >= 0))
+        let is_moved = is_unknown || self.old.directory(id).is_some_and(is_left);
+        ((is_moved && is_absent(id)) || (!self.is_online(id) && is_absent(self.old.leader)))
             && !is_reserved(directory)
             && self.is_guarded_from(id)
     }
@@ -90,6 +89,14 @@ impl Found<'_> {
             .filter(|_| is_due)
             .map(|it| self.with_directory(id, *it))
     }
+}
+
+/// No heartbeat within half a session shows that the registered process runs.
+fn is_absent(it: &Decision<'_>, soft: &Soft, id: i32) -> bool {
+    let is_old = |at: &u64| it.now.instant.0 - at > it.settings.session_timeout_ms / 2;
+    model::broker(it.before, id).is_some_and(|broker| {
+        !soft.heard.contains(&id) || soft.contacts.get(&(id, broker.epoch.0)).is_none_or(is_old)
+    })
 }
 
 fn codes_of(reply: &AssignReplicasToDirsResponse) -> Vec<i16> {
@@ -129,12 +136,14 @@ pub(super) fn holds(
     for (&(key, directory), code) in named.iter().zip(codes) {
         let topic = image.topic_by_id(key.0);
         let found = Found::new(image, topic, key.1);
+        let absent = |id| is_absent(it, soft, id);
         let due = match &found {
             None if topic.is_none() => Some((Code::UnknownTopicId, "directory of no topic")),
             None => Some((Code::UnknownTopicOrPartition, "directory of no partition")),
             Some(found) if found.old.replicas.contains(&id) => (found.must_hold(id, directory)
                 || (code == refusal
-                    && (found.may_hold(id, directory) || found.may_be_early(id, directory))))
+                    && (found.may_hold(id, directory)
+                        || found.may_be_early(id, directory, absent))))
             .then_some((Code::LeaderNotAvailable, "replica on a new disk held back")),
             Some(_) => Some((Code::NotLeaderOrFollower, "directory of no replica")),
         };

@@ -138,6 +138,7 @@ pub(super) fn holds(
     let is_ready = is_caught_up && failed.is_empty();
     let step = step(it, soft, (old, is_ready), (request, reply));
     refused(it, soft, request);
+    soft.heard.insert(id);
     check_directories(it, soft, request, &failed);
     if soft.shutdowns.get(&id) == Some(&None) {
         soft.leaving.insert(id);

@@ -184,6 +184,12 @@ fn check_request(
 ) -> bool {
     match request {
         Request::BrokerRegistration(request) => {
+            let id = request.broker_id.0;
+            if model::broker(it.before, id)
+                .is_none_or(|it| it.incarnation != request.incarnation_id)
+            {
+                soft.heard.remove(&id);
+            }
             return brokers_registered::registration(it, soft, (version, request), outcome);
         }
         Request::UnregisterBroker(request) => {
