@@ -8,6 +8,7 @@ mod docs;
 mod finding;
 mod fixtures;
 mod idioms;
+mod readers;
 mod rules;
 mod samples;
 
@@ -104,6 +105,11 @@ fn wall_clock_is_read_only_for_timestamps() {
 #[test]
 fn concepts_have_one_type() {
     check_rust(concepts::retired);
+}
+
+#[test]
+fn readers_of_the_log_share_their_parts() {
+    assert_none(&readers::second_parts(&RUST_FILES));
 }
 
 #[test]

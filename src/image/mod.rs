@@ -32,6 +32,7 @@ pub mod gap;
 mod quotas;
 mod replay;
 mod replay_topics;
+pub mod replayer;
 mod scan;
 mod scram;
 mod store;

@@ -7,8 +7,8 @@ use super::leader::audit::AuditLog;
 use super::leader::batching::OpenBatch;
 use super::leader::deferred::Deferred;
 use super::leader::forks::Forks;
-use super::load::incomplete::Incomplete;
-use super::load::replayer::{Elected, Policy, Replayer};
+use super::load::incomplete::log_skipped;
+use super::load::replayer::{Elected, NodeImage, Policy};
 use super::responses::validate;
 use super::snapshots::snapshot_state::Snapshots;
 use super::state::{
@@ -24,6 +24,7 @@ use crate::controller::brokers::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::disk::{Command, SnapshotPart};
 use crate::image::Image;
+use crate::image::replayer::Incomplete;
 use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response};
 use crate::records::VersionedRecord;
 use crate::types::features::METADATA_VERSION;
@@ -43,8 +44,8 @@ pub struct Node {
     pub(super) registration_state: RegistrationState,
     pub(super) seed: u64,
     /// On the leader the image with uncommitted records, else like `committed`.
-    pub(super) working: Replayer,
-    pub(super) committed: Replayer,
+    pub(super) working: NodeImage,
+    pub(super) committed: NodeImage,
     pub(super) published: Published,
     /// The high watermark that the leader reported last.
     pub(super) reported: Option<Offset>,
@@ -107,14 +108,12 @@ impl Node {
     /// A node that is not a controller: it never registers, and skips records that it cannot apply.
     /// `incomplete` has those of the first image.
     pub fn observer(parts: Parts, incomplete: Option<Incomplete>) -> Self {
-        if let Some(incomplete) = &incomplete {
-            incomplete.log_new(None);
-        }
+        log_skipped(incomplete.as_ref(), None);
         Self::with(parts, Policy::Skip, incomplete)
     }
 
     pub fn only_observes(&self) -> bool {
-        self.working.policy == Policy::Skip
+        self.working.policy() == Policy::Skip
     }
 
     fn with(parts: Parts, policy: Policy, incomplete: Option<Incomplete>) -> Self {
@@ -134,15 +133,7 @@ impl Node {
         published.last_epoch = parts.raft.epoch_of(parts.image_end.prev());
         published.last_timestamp = timestamp;
         published.log_start = parts.raft.log_start();
-        let working = Replayer {
-            image: parts.image,
-            end: parts.image_end,
-            timestamp,
-            written: timestamp,
-            policy,
-            incomplete,
-            features_end: parts.image_end,
-        };
+        let working = NodeImage::new(parts.image, parts.image_end, timestamp, incomplete, policy);
         Self {
             start_check: StartCheck::new(&working, parts.raft.log_end()),
             checked: None,
@@ -466,17 +457,17 @@ impl Node {
     }
 
     /// Publishes a committed image, without the changes of an open metadata transaction.
-    pub(super) fn publish(&mut self, committed: Replayer, effects: &mut Vec<Effect>) {
-        let end = committed.end;
+    pub(super) fn publish(&mut self, committed: NodeImage, effects: &mut Vec<Effect>) {
+        let end = committed.end();
         tracing::debug!(target: super::LOAD, end = end.0, "Publishing the committed metadata");
         self.report_elections(end);
-        let image = committed.image.settled().clone();
+        let image = committed.image().settled().clone();
         let is_current = self.published.is_current || self.reaches_quorum(&image, end);
         self.published = Published {
-            features_end: committed.features_end,
+            features_end: committed.features_end(),
             last_epoch: self.epoch_below(end),
-            last_timestamp: committed.timestamp,
-            has_open_transaction: committed.image.open_transaction().is_some(),
+            last_timestamp: committed.timestamp(),
+            has_open_transaction: committed.image().open_transaction().is_some(),
             replaced_end: self.published.replaced_end,
             log_start: self.published.replaced_end.max(self.raft.log_start()),
             image,
@@ -491,9 +482,7 @@ impl Node {
             is_provisional: false,
             own_log: self.published.own_log.take().filter(|_| !is_current),
         };
-        if let Some(incomplete) = &committed.incomplete {
-            incomplete.log_new(self.committed.incomplete.as_ref());
-        }
+        log_skipped(committed.incomplete(), self.committed.incomplete());
         self.committed = committed;
         effects.push(Effect::Publish(Box::new(self.published.clone())));
     }
@@ -517,7 +506,7 @@ impl Node {
             false => self.reported,
         };
         let has_records =
-            image.features().metadata_version().is_some() || self.working.incomplete.is_some();
+            image.features().metadata_version().is_some() || self.working.incomplete().is_some();
         has_records && committed.is_some_and(|committed| committed <= end)
     }
 

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{Incomplete, SnapshotRules, StoredFiles};
+use super::{SnapshotRules, StoredFiles};
 use crate::controller::brokers::crashes::Sign;
 use crate::controller::brokers::ports::Knock;
 use crate::controller::brokers::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::disk::{Command, Completion, StoredSnapshot};
 use crate::image::Image;
+use crate::image::replayer::Incomplete;
 use crate::raft::{self, CallFault, ControlRecord, Peer, PeerName, PeerRequest, Raft};
 use crate::records::VersionedRecord;
 use crate::types::{

@@ -37,7 +37,8 @@ mod tests;
 pub use crate::raft::Loss;
 pub use core::Node;
 pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published, Request};
-pub use load::incomplete::Incomplete;
+#[cfg(test)]
+pub(crate) use load::replayer::first_fault;
 #[cfg(test)]
 pub(crate) use responses::validate;
 pub use snapshots::retention::{RetentionRules, StoredFiles};

@@ -1,7 +1,7 @@
 //! Small parts of a node's state.
 
 use super::interface::Event;
-use super::load::replayer::Replayer;
+use super::load::replayer::NodeImage;
 use crate::controller::{Context, SoftState};
 use crate::image::ScanPosition;
 use crate::raft::{FetchResponse, FetchSnapshotResponse};
@@ -125,7 +125,7 @@ impl RegistrationState {
 
 /// The image after the records that were checked.
 pub(in crate::node) struct Checked {
-    pub(super) state: Replayer,
+    pub(super) state: NodeImage,
     /// Size of the batches after the newest snapshot.
     pub(super) bytes: usize,
 }

@@ -13,11 +13,12 @@ use super::burst::Burst;
 use super::change::Change;
 use super::changes::Changes;
 use super::{Provenance, iso_time};
+use crate::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
 use crate::image::{Image, QuotaEntity, configs, quota_record};
 use crate::raft::ControlRecord;
 use crate::records::audit::Audit;
 use crate::records::batch::{Batch, RawRecord};
-use crate::records::{ConfigRecord, Record, VersionedRecord};
+use crate::records::{ConfigRecord, Record};
 use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// One committed change.
@@ -67,13 +68,10 @@ impl Event {
 /// An image that follows the log and reports its changes.
 #[derive(Debug)]
 pub struct Feed {
-    /// With the changes of an open transaction.
-    pub image: Image,
-    /// End of the records in `image`, exclusive.
-    pub end: Offset,
+    replayer: Replayer,
     /// Records below this offset cause no events.
     pub from: Offset,
-    pub show_secrets: bool,
+    show_secrets: bool,
 }
 
 /// Records of a batch whose changes are found with one comparison.
@@ -111,9 +109,33 @@ impl Group {
 }
 
 impl Feed {
+    /// Continues after `image`, which has the records below `end`.
+    pub const fn new(image: Image, end: Offset, from: Offset, show_secrets: bool) -> Self {
+        Self {
+            replayer: Replayer::new(image, end, OnFault::Skip),
+            from,
+            show_secrets,
+        }
+    }
+
+    /// With the changes of an open transaction.
+    pub const fn image(&self) -> &Image {
+        self.replayer.image()
+    }
+
+    /// End of the records in the image, exclusive.
+    pub const fn end(&self) -> Offset {
+        self.replayer.end()
+    }
+
+    /// Continues after another image, without events.
+    pub fn adopt(&mut self, image: Image, end: Offset) {
+        self.replayer = Replayer::new(image, end, OnFault::Skip);
+    }
+
     /// The offset from which events are still to come.
     pub fn position(&self) -> Offset {
-        self.end.max(self.from)
+        self.end().max(self.from)
     }
 
     /// Applies the next batch and adds its events.
@@ -134,7 +156,7 @@ impl Feed {
             self.apply_with(None, Some(&burst), batch, events);
         }
         if let Some(image) = result {
-            self.image = image.clone();
+            self.adopt(image.clone(), self.end());
         }
     }
 
@@ -150,95 +172,139 @@ impl Feed {
         batch: &Batch,
         events: &mut Vec<Event>,
     ) {
-        let at = |offset| Provenance {
-            offset,
-            epoch: batch.epoch(),
-            time: batch.max_timestamp(),
-            committed: None,
+        let mut collector = Collector {
+            batch,
+            topic,
+            burst,
+            from: self.from,
+            show_secrets: self.show_secrets,
+            group: None,
+            audits: BTreeMap::new(),
+            events: Vec::new(),
         };
-        let (mut new, mut audits) = (Vec::new(), BTreeMap::new());
-        if batch.is_control() {
-            let records = crate::disk::control::fetched(batch);
-            let records = records.unwrap_or_default().into_iter();
-            new.extend(records.map(|(offset, record)| control(at(offset), record)));
-        } else {
-            let mut group = None;
-            let is_wanted = |raw: &RawRecord| burst.is_none_or(|it| it.needs_replay(raw));
-            for (offset, decoded) in batch.metadata_records_if(is_wanted) {
-                let at = at(offset);
-                let applied = decoded.and_then(|VersionedRecord { record, .. }| {
-                    if let Some(audit) = Audit::of(&record) {
-                        self.close(group.take(), &mut new);
-                        audits.insert(offset, Arc::new(audit));
-                    }
-                    if !is_needed(topic, &self.image, &record) {
-                        return Ok(());
-                    }
-                    if burst.is_some_and(|it| it.hides(&record, offset)) {
-                        self.close(group.take(), &mut new);
-                    } else if batch.end_offset() > self.from {
-                        self.add_to_group(&mut group, &record, at, &mut new);
-                    }
-                    let excerpt = group.as_mut().and_then(|it: &mut Group| it.after.as_mut());
-                    let mut images = std::iter::once(&mut self.image).chain(excerpt);
-                    let replayed = images.try_for_each(|it| it.replay(&record, offset));
-                    replayed.map_err(|fault| format!("{}: {fault}", record.name()))
-                });
-                if let Err(reason) = applied {
-                    new.push(Event::new(at, Change::Unknown(reason)));
-                }
-            }
-            self.close(group, &mut new);
-        }
-        new.sort_by_key(|event| event.offset);
-        for event in &mut new {
-            if let Some((offset, audit)) = audits.range(..event.offset).next_back()
-                && event.offset.0 - offset.0 <= i64::from(audit.records)
-            {
-                event.by = Some(Arc::clone(audit));
-            }
-        }
-        events.extend(new.into_iter().filter(|event| event.offset >= self.from));
-        self.end = batch.end_offset();
+        // A bad record becomes an event.
+        let _ = self.replayer.batch(batch, &mut collector);
+        events.extend(collector.finish(self.image()));
     }
 
     /// Continues with the image of a snapshot, because the log before it is missing. Reports the
     /// gap, and with `compares` its net changes, if the image before it is known.
     pub fn jump(&mut self, image: Image, at: Provenance, compares: bool, events: &mut Vec<Event>) {
-        let before = std::mem::replace(&mut self.image, image);
         let (first, last) = (self.position(), at.offset);
         if first <= last {
-            let is_known = compares && self.end == first;
+            let is_known = compares && self.end() == first;
             events.push(Event::new(at, Change::Gap(first, last, is_known)));
             if is_known {
-                self.compare(&before, &self.image, |difference| {
-                    events.push(Event::new(at, difference))
-                });
+                compare(
+                    (self.image(), &image),
+                    &image,
+                    self.show_secrets,
+                    |difference| events.push(Event::new(at, difference)),
+                );
             }
         }
-        self.end = last.next();
+        self.adopt(image, last.next());
+    }
+}
+
+/// Collects the events of one batch during its replay.
+struct Collector<'a> {
+    batch: &'a Batch,
+    topic: Option<&'a str>,
+    burst: Option<&'a Burst>,
+    from: Offset,
+    show_secrets: bool,
+    group: Option<Group>,
+    audits: BTreeMap<Offset, Arc<Audit>>,
+    events: Vec<Event>,
+}
+
+impl Visitor for Collector<'_> {
+    fn wants(&self, raw: &RawRecord) -> bool {
+        self.burst.is_none_or(|it| it.needs_replay(raw))
+    }
+
+    fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
+        if let Some(audit) = Audit::of(record) {
+            self.close_group(image);
+            self.audits.insert(offset, Arc::new(audit));
+        }
+        if !is_needed(self.topic, image, record) {
+            return Admission::Ignore;
+        }
+        if self.burst.is_some_and(|it| it.hides(record, offset)) {
+            self.close_group(image);
+        } else if self.batch.end_offset() > self.from {
+            self.add_to_group(image, record, self.at(offset));
+        }
+        Admission::Replay
+    }
+
+    fn after(&mut self, _: &Image, record: &Record, offset: Offset) {
+        if let Some(excerpt) = self.group.as_mut().and_then(|it| it.after.as_mut())
+            && let Err(fault) = excerpt.replay(record, offset)
+        {
+            self.add_unknown(offset, format!("{}: {fault}", record.name()));
+        }
+    }
+
+    fn skip(&mut self, bad: &BadRecord) -> String {
+        let reason = bad.without_offset();
+        self.add_unknown(bad.offset, reason.clone());
+        reason
+    }
+}
+
+impl Collector<'_> {
+    fn at(&self, offset: Offset) -> Provenance {
+        Provenance {
+            offset,
+            epoch: self.batch.epoch(),
+            time: self.batch.max_timestamp(),
+            committed: None,
+        }
+    }
+
+    fn add_unknown(&mut self, offset: Offset, reason: String) {
+        let event = Event::new(self.at(offset), Change::Unknown(reason));
+        self.events.push(event);
+    }
+
+    /// The events in order, each with its request. `image` has the whole batch.
+    fn finish(mut self, image: &Image) -> Vec<Event> {
+        if self.batch.is_control() {
+            for (offset, record) in crate::disk::control::fetched(self.batch).unwrap_or_default() {
+                self.events.push(control(self.at(offset), record));
+            }
+        }
+        self.close_group(image);
+        self.events.retain(|event| event.offset >= self.from);
+        self.events.sort_by_key(|event| event.offset);
+        for event in &mut self.events {
+            if let Some((offset, audit)) = self.audits.range(..event.offset).next_back()
+                && event.offset.0 - offset.0 <= i64::from(audit.records)
+            {
+                event.by = Some(Arc::clone(audit));
+            }
+        }
+        self.events
     }
 
     /// Adds a record to the open group, or closes that and opens another.
-    fn add_to_group(
-        &self,
-        group: &mut Option<Group>,
-        record: &Record,
-        at: Provenance,
-        events: &mut Vec<Event>,
-    ) {
-        if self.image.open_transaction().is_some() && !record.is_transaction_mark() {
+    fn add_to_group(&mut self, image: &Image, record: &Record, at: Provenance) {
+        if image.open_transaction().is_some() && !record.is_transaction_mark() {
             return;
         }
-        let partition = self.partition_of(record);
-        self.close(
-            group.take_if(|it| !it.accepts(record, partition.as_ref())),
-            events,
-        );
-        let group = group.get_or_insert_with(|| {
-            let after = excerpt(&self.image, record);
+        let partition = partition_of(image, record);
+        if let Some(group) = &self.group
+            && !group.accepts(record, partition.as_ref())
+        {
+            self.close_group(image);
+        }
+        let group = self.group.get_or_insert_with(|| {
+            let after = excerpt(image, record);
             Group {
-                before: after.as_ref().unwrap_or(&self.image).clone(),
+                before: after.as_ref().unwrap_or(image).clone(),
                 after,
                 at,
                 topic: match record {
@@ -252,47 +318,53 @@ impl Feed {
         group.partitions.extend(partition.map(|it| (it, at.offset)));
     }
 
-    fn partition_of(&self, record: &Record) -> Option<(Uuid, i32)> {
-        let (topic, index) = match record {
-            Record::Partition(it) => (it.topic_id, it.partition_id),
-            Record::PartitionChange(it) => (it.topic_id, it.partition_id),
-            _ => return None,
+    fn close_group(&mut self, image: &Image) {
+        let Some(group) = self.group.take() else {
+            return;
         };
-        self.image.topic_by_id(topic).map(|_| (topic, index))
-    }
-
-    fn close(&self, group: Option<Group>, events: &mut Vec<Event>) {
-        let Some(group) = group else { return };
-        let after = group.after.as_ref().unwrap_or(&self.image);
-        self.compare(&group.before, after, |difference| {
+        let images = (&group.before, group.after.as_ref().unwrap_or(image));
+        let events = &mut self.events;
+        compare(images, image, self.show_secrets, |difference| {
             let own = difference.partition();
             let own = own.and_then(|it| group.partitions.get(&(it.topic_id, it.index.0)));
             let offset = own.copied().unwrap_or(group.at.offset);
             events.push(Event::new(Provenance { offset, ..group.at }, difference));
         });
     }
+}
 
-    fn compare(&self, before: &Image, after: &Image, mut sink: impl FnMut(Change)) {
-        let changes = Changes {
-            before: (before, Provenance::NONE),
-            after: (after, Provenance::NONE),
-            show_secrets: self.show_secrets,
-        };
-        let compared = changes.each(&mut |mut difference| {
-            // An excerpt lacks the topic.
-            if let Change::Config(it) = &mut difference
-                && it.resource.kind == configs::TOPIC
-            {
-                it.topic_id = self
-                    .image
-                    .topic_by_name(&it.resource.name)
-                    .map(|it| it.id());
-            }
-            sink(difference);
-            Ok(())
-        });
-        compared.expect("the sink does not fail");
-    }
+fn partition_of(image: &Image, record: &Record) -> Option<(Uuid, i32)> {
+    let (topic, index) = match record {
+        Record::Partition(it) => (it.topic_id, it.partition_id),
+        Record::PartitionChange(it) => (it.topic_id, it.partition_id),
+        _ => return None,
+    };
+    image.topic_by_id(topic).map(|_| (topic, index))
+}
+
+/// Finds the changes between two images. `after` is `whole`, or an excerpt of that.
+fn compare(
+    (before, after): (&Image, &Image),
+    whole: &Image,
+    show_secrets: bool,
+    mut sink: impl FnMut(Change),
+) {
+    let changes = Changes {
+        before: (before, Provenance::NONE),
+        after: (after, Provenance::NONE),
+        show_secrets,
+    };
+    let compared = changes.each(&mut |mut difference| {
+        // An excerpt lacks the topic.
+        if let Change::Config(it) = &mut difference
+            && it.resource.kind == configs::TOPIC
+        {
+            it.topic_id = whole.topic_by_name(&it.resource.name).map(|it| it.id());
+        }
+        sink(difference);
+        Ok(())
+    });
+    compared.expect("the sink does not fail");
 }
 
 /// Whether a record can cause an event; with `topic`, one of that topic or of a broker. The image
@@ -405,12 +477,7 @@ mod tests {
     }
 
     fn feed(from: i64) -> Feed {
-        Feed {
-            image: Image::empty(),
-            end: Offset::ZERO,
-            from: Offset(from),
-            show_secrets: false,
-        }
+        Feed::new(Image::empty(), Offset::ZERO, Offset(from), false)
     }
 
     fn batch(records: &[Record]) -> Batch {
@@ -478,7 +545,7 @@ mod tests {
             let (mut whole, mut all) = (feed(0), Vec::new());
             whole.apply(&batches[0], &mut all);
             all.retain(|it| it.change.partition().is_none() || it.offset.0 > 26);
-            for result in [None, Some(&whole.image)] {
+            for result in [None, Some(whole.image())] {
                 let (mut fast, mut events) = (feed(0), Vec::new());
                 let burst = Burst::find(&batches, 20, 2).unwrap();
                 assert_eq!(burst.last, Offset(26));
@@ -490,7 +557,7 @@ mod tests {
                     )
                 };
                 assert_eq!(changes(&events), changes(&all));
-                assert_eq!(fast.image, whole.image);
+                assert_eq!(fast.image(), whole.image());
             }
         }
         assert!(Burst::find(&[batch(&start[..25])], 20, 2).is_none());

@@ -7,6 +7,8 @@ use super::change::Change;
 use super::feed::{Event, Feed, is_needed};
 use super::past::{self, At, Past, Start};
 use crate::image::Image;
+use crate::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
+use crate::records::Record;
 use crate::records::batch::Batch;
 use crate::storage::reader::{Replay, Target};
 use crate::types::{Failure, FailureKind, Offset};
@@ -112,21 +114,17 @@ fn follow(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Image, Failure> {
     let first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
-    let mut feed = Feed {
-        image: Image::empty(),
-        end: first,
-        from: first,
-        show_secrets: false,
+    let describe = |bad: BadRecord| {
+        format!(
+            "the checkpoint that ends at offset {first}: {}.",
+            bad.without_offset()
+        )
     };
-    while let Some((batch, is_checkpoint)) = replay.batch()? {
+    let image = load_checkpoint(replay, span.topic, describe, progress)?;
+    let mut feed = Feed::new(image, first, first, false);
+    while let Some(batch) = replay.batch()? {
         let (total, done) = replay.progress();
         progress(total, done);
-        if is_checkpoint {
-            load(&mut feed.image, &batch, first.prev(), span.topic)
-                .map_err(|why| format!("the checkpoint that ends at offset {first}: {}.", why.text))
-                .map_err(|text| FailureKind::Unreadable.with(text))?;
-            continue;
-        }
         let mut events = Vec::new();
         feed.from = span.first_in(&batch).unwrap_or(Offset(i64::MAX));
         feed.apply_of(span.topic, &batch, &mut events);
@@ -137,25 +135,34 @@ fn follow(
             break;
         }
     }
-    Ok(feed.image)
+    Ok(feed.image().clone())
 }
 
-/// Replays a batch of a checkpoint.
-pub(super) fn load(
-    image: &mut Image,
-    batch: &Batch,
-    at: Offset,
+/// The image before the log of `replay`; with `topic`, only what [`is_needed`] for that.
+pub(super) fn load_checkpoint(
+    replay: &mut Replay<'_>,
     topic: Option<&str>,
-) -> Result<(), Failure> {
-    if batch.is_control() {
-        return Ok(());
+    describe: impl Fn(BadRecord) -> String,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Image, Failure> {
+    let end = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
+    let mut replayer = Replayer::new(Image::empty(), end, OnFault::Stop);
+    while let Some(batch) = replay.checkpoint_batch()? {
+        let (total, done) = replay.progress();
+        progress(total, done);
+        let replayed = replayer.snapshot_batch(&batch, &mut OfTopic(topic));
+        replayed.map_err(|bad| FailureKind::Unreadable.with(describe(bad)))?;
     }
-    for (_, decoded) in batch.metadata_records() {
-        let record = decoded.map_err(Failure::from)?.record;
-        if is_needed(topic, image, &record) {
-            let replayed = image.replay(&record, at);
-            replayed.map_err(|fault| format!("{}: {fault}", record.name()))?;
+    Ok(replayer.into_image())
+}
+
+struct OfTopic<'a>(Option<&'a str>);
+
+impl Visitor for OfTopic<'_> {
+    fn before(&mut self, image: &Image, record: &Record, _: Offset) -> Admission {
+        match is_needed(self.0, image, record) {
+            true => Admission::Replay,
+            false => Admission::Ignore,
         }
     }
-    Ok(())
 }

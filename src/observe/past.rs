@@ -8,6 +8,7 @@ use jiff::tz::TimeZone;
 use super::{Provenance, iso_time};
 use crate::advice::Timeline;
 use crate::image::Image;
+use crate::image::replayer::{OnFault, Replayer};
 use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
@@ -280,12 +281,11 @@ fn replay_all(
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Image, Failure> {
-    let mut image = Image::empty();
+    let mut replayer = Replayer::empty(OnFault::Stop);
     while let Some(step) = replay.next() {
         let step = step?;
-        let replayed = image.replay(&step.record.record, step.offset);
-        replayed.map_err(|fault| {
-            let name = step.record.record.name();
+        let replayed = replayer.record(&step.record.record, step.offset);
+        replayed.map_err(|bad| {
             let begin = replay.checkpoint().map_or_else(String::new, |id| {
                 format!(
                     " (the replay started with {:020}-{:010}.checkpoint)",
@@ -293,15 +293,14 @@ fn replay_all(
                 )
             });
             FailureKind::Unreadable.with(format!(
-                "{}: {name} at offset {}: {fault}{begin}; `kraftd fsck` shows which file is wrong.",
-                path.display(),
-                step.offset
+                "{}: {bad}{begin}; `kraftd fsck` shows which file is wrong.",
+                path.display()
             ))
         })?;
         let (total, done) = replay.progress();
         progress(total, done);
     }
-    Ok(image)
+    Ok(replayer.into_image())
 }
 
 const fn is_directory(source: &Source) -> bool {

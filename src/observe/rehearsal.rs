@@ -9,6 +9,7 @@ use super::past::{self, Past, Target};
 use crate::controller::Settings;
 use crate::controller::rehearsal::{Counts, Difference, Rehearsal, Report};
 use crate::image::Image;
+use crate::image::replayer::BadRecord;
 use crate::records::VersionedRecord;
 use crate::storage::listing::{self, Location};
 use crate::types::format::{age_ms, count, duration, examples};
@@ -29,10 +30,7 @@ pub fn read(
     settings: &Settings,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<(Rehearsal, Past), Failure> {
-    let (mut rehearsal, mut image) = (None, Image::empty());
-    let begin = |image: &mut Image| {
-        Rehearsal::new(std::mem::replace(image, Image::empty()), settings.clone())
-    };
+    let mut rehearsal = None;
     let (since, target) = (
         Target::Offset(Offset::ZERO),
         end.map_or(Target::Newest, Target::Offset),
@@ -40,17 +38,13 @@ pub fn read(
     let mut first = Offset::ZERO;
     let mut past = past::load_with(path, since, target, |replay| {
         first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
-        while let Some((batch, is_checkpoint)) = replay.batch()? {
+        let describe = |bad: BadRecord| format!("{}.", bad.without_offset());
+        let image = history::load_checkpoint(replay, None, describe, progress)?;
+        let rehearsal = rehearsal.insert(silently(|| Rehearsal::new(image, settings.clone())));
+        while let Some(batch) = replay.batch()? {
             let (total, done) = replay.progress();
             progress(total, done);
-            let applied = match is_checkpoint {
-                true => history::load(&mut image, &batch, first.prev(), None).map_err(|it| it.text),
-                false => silently(|| {
-                    rehearsal
-                        .get_or_insert_with(|| begin(&mut image))
-                        .apply(&batch)
-                }),
-            };
+            let applied = silently(|| rehearsal.apply(&batch));
             applied.map_err(|why| FailureKind::Unreadable.with(format!("{why}.")))?;
         }
         Ok(Image::empty())
@@ -61,7 +55,7 @@ pub fn read(
             "the log before offset {first} cannot be read: see `kraftd fsck`"
         ));
     }
-    Ok((rehearsal.unwrap_or_else(|| begin(&mut image)), past))
+    Ok((rehearsal.expect("the files were read"), past))
 }
 
 /// Where a replay begins if no file is damaged.

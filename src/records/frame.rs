@@ -40,28 +40,32 @@ impl super::batch::Batch {
     pub fn metadata_records(
         &self,
     ) -> impl Iterator<Item = (Offset, Result<VersionedRecord, String>)> {
-        self.metadata_records_if(|_| true)
+        let records = self.numbered_records();
+        records.map(|(offset, raw)| (offset, raw.and_then(|it| it.decode())))
     }
 
-    /// Decodes only the records that `is_wanted`.
-    pub fn metadata_records_if(
+    /// [`Self::metadata_records`] before they are decoded.
+    pub fn numbered_records(
         &self,
-        is_wanted: impl Fn(&super::batch::RawRecord) -> bool,
-    ) -> impl Iterator<Item = (Offset, Result<VersionedRecord, String>)> {
+    ) -> impl Iterator<Item = (Offset, Result<super::batch::RawRecord, String>)> {
         let (mut next, last) = (self.base_offset(), self.last_offset());
-        self.records().filter_map(move |raw| match raw {
+        self.records().map(move |raw| match raw {
             Ok(raw) => {
                 next = raw.offset.next();
-                let raw = Some(raw).filter(&is_wanted)?;
-                let decoded = VersionedRecord::decode(&raw.value.unwrap_or_default());
-                Some((raw.offset, decoded.map_err(|fault| fault.to_string())))
+                (raw.offset, Ok(raw))
             }
-            Err(fault) => Some((next.min(last), Err(fault.to_string()))),
+            Err(fault) => (next.min(last), Err(fault.to_string())),
         })
     }
 }
 
 impl super::batch::RawRecord {
+    /// This metadata record, or why it cannot be read.
+    pub fn decode(&self) -> Result<VersionedRecord, String> {
+        let value = self.value.as_deref().unwrap_or_default();
+        VersionedRecord::decode(value).map_err(|fault| fault.to_string())
+    }
+
     /// The name of the type of this metadata record, without decoding the record.
     #[must_use]
     pub fn type_name(&self) -> Option<&'static str> {

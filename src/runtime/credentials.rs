@@ -13,6 +13,7 @@ use arc_swap::ArcSwap;
 use crate::auth::{Credentials, TokenCredential};
 use crate::config::Config;
 use crate::controller::security::tokens::{self, TokenSecret};
+use crate::image::replayer::{Admission, OnFault, Replayer, Visitor};
 use crate::image::{Image, ScramCredential};
 use crate::node::Published;
 use crate::records::batch::RawRecord;
@@ -96,7 +97,8 @@ pub(super) fn of_own_log(
     (image, end): (&Image, Offset),
     bootstrap: &[VersionedRecord],
 ) -> Result<Image> {
-    let mut image = image.clone();
+    // A bad record stops the node as soon as it is committed, and is ignored until then.
+    let mut replayer = Replayer::new(image.clone(), end, OnFault::Skip);
     let source = Source::open(dir)?;
     let begins = |base: Offset| base <= end;
     let segments = &source.segments;
@@ -105,52 +107,50 @@ pub(super) fn of_own_log(
         .saturating_sub(1);
     for segment in &segments[first..] {
         for item in source.walk(segment) {
-            let Item::Batch { batch, .. } = item? else {
-                continue;
-            };
-            if batch.is_control() || batch.last_offset() < end {
-                continue;
-            }
-            let records = batch.records().flatten();
-            for raw in records.filter(|it| it.offset >= end && may_matter(it)) {
-                if let Ok(decoded) = VersionedRecord::decode(&raw.value.unwrap_or_default()) {
-                    replay(&mut image, raw.offset, decoded.record);
-                }
+            if let Item::Batch { batch, .. } = item?
+                && batch.last_offset() >= end
+            {
+                let _ = replayer.batch(&batch, &mut AccessRecords { from: end });
             }
         }
     }
     // An open transaction will be aborted by the next leader.
-    let mut image = image.settled().clone();
-    if image.features().metadata_version().is_none() {
+    let mut replayer = Replayer::new(replayer.image().settled().clone(), end, OnFault::Skip);
+    if replayer.image().features().metadata_version().is_none() {
         for record in bootstrap {
             // The leader reports an invalid record when it writes it.
-            let _ = image.replay(&record.record, end);
+            let _ = replayer.record(&record.record, end);
         }
     }
-    Ok(image)
+    Ok(replayer.into_image())
 }
 
-/// False for the records of which a log mostly consists, so that only the node decodes them.
-fn may_matter(record: &RawRecord) -> bool {
-    let is_frequent = |name| matches!(name, "PARTITION_RECORD" | "TOPIC_RECORD" | "NO_OP_RECORD");
-    !record.changes_partition() && !record.type_name().is_some_and(is_frequent)
+/// Selects the records that logins and permissions depend on.
+struct AccessRecords {
+    from: Offset,
 }
 
-/// Replays a record if it matters here. One that this release cannot read or replay stops the node
-/// as soon as it is committed, and is ignored until then.
-fn replay(image: &mut Image, offset: Offset, record: Record) {
-    let matters = matches!(
-        record,
-        Record::UserScramCredential(_)
+impl Visitor for AccessRecords {
+    /// False for the records of which a log mostly consists, so that only the node decodes them.
+    fn wants(&self, raw: &RawRecord) -> bool {
+        let is_frequent =
+            |name| matches!(name, "PARTITION_RECORD" | "TOPIC_RECORD" | "NO_OP_RECORD");
+        raw.offset >= self.from
+            && !raw.changes_partition()
+            && !raw.type_name().is_some_and(is_frequent)
+    }
+
+    fn before(&mut self, _: &Image, record: &Record, _: Offset) -> Admission {
+        match record {
+            Record::UserScramCredential(_)
             | Record::RemoveUserScramCredential(_)
             | Record::AccessControlEntry(_)
             | Record::RemoveAccessControlEntry(_)
-            | Record::FeatureLevel(_)
-    );
-    let is_of_listener =
-        matches!(&record, Record::Config(it) if it.name.starts_with("listener.name."));
-    if matters || is_of_listener || record.is_transaction_mark() {
-        let _ = image.replay(&record, offset);
+            | Record::FeatureLevel(_) => Admission::Replay,
+            Record::Config(it) if it.name.starts_with("listener.name.") => Admission::Replay,
+            _ if record.is_transaction_mark() => Admission::Replay,
+            _ => Admission::Ignore,
+        }
     }
 }
 

@@ -77,12 +77,7 @@ impl Reader {
             false => (Image::empty(), Offset::ZERO),
         };
         Self {
-            feed: Feed {
-                image,
-                end,
-                from,
-                show_secrets,
-            },
+            feed: Feed::new(image, end, from, show_secrets),
             begin,
             cursor: Cursor::new(live.dir()),
             pending: Vec::new(),
@@ -105,7 +100,7 @@ impl Reader {
         while events.is_empty() {
             match self.read_log(committed, None, &mut events)? {
                 true => {}
-                false if self.feed.end < log_start => self.jump(log_start, &mut events)?,
+                false if self.feed.end() < log_start => self.jump(log_start, &mut events)?,
                 false => break,
             }
         }
@@ -126,23 +121,23 @@ impl Reader {
         let run = async move {
             let mut pause = PAUSES.0;
             while stop.has_changed().is_ok() {
-                let (before, published) = (self.feed.end, self.live.published());
+                let (before, published) = (self.feed.end(), self.live.published());
                 let mut events = std::mem::take(&mut self.pending);
                 let read = self.read(&published, &mut events);
                 let has_begun = !matches!(self.begin, Begin::Now);
                 if has_begun
-                    && self.feed.end >= self.feed.from
+                    && self.feed.end() >= self.feed.from
                     && sink(events, self.feed.position()).is_break()
                 {
                     break;
                 }
-                let is_behind = has_begun && self.feed.end < published.end.max(self.backlog_end);
+                let is_behind = has_begun && self.feed.end() < published.end.max(self.backlog_end);
                 drop(published);
                 let is_burst = std::mem::take(&mut self.has_skipped) && !is_behind;
                 if is_burst && !self.live.recent().has_subscribers() {
                     tokio::time::sleep(BURST_PAUSE).await;
                 }
-                if self.feed.end > before {
+                if self.feed.end() > before {
                     pause = PAUSES.0;
                     if is_behind {
                         continue;
@@ -175,13 +170,13 @@ impl Reader {
         match self.begin {
             Begin::Now if !published.is_current => return Ok(()),
             Begin::Now => (self.feed.from, self.begin) = (published.end, Begin::At(published.end)),
-            Begin::Snapshot if self.feed.end == Offset::ZERO => {
+            Begin::Snapshot if self.feed.end() == Offset::ZERO => {
                 self.feed.from = published.log_start;
                 self.live.recent().begin_at(self.feed.from);
             }
             Begin::Snapshot | Begin::At(_) => {}
         }
-        if self.feed.end < self.backlog_end && self.read_log(self.backlog_end, None, events)? {
+        if self.feed.end() < self.backlog_end && self.read_log(self.backlog_end, None, events)? {
             return Ok(());
         }
         self.backlog_end = Offset::ZERO;
@@ -190,22 +185,23 @@ impl Reader {
             self.cursor = Cursor::new(self.live.dir());
         }
         self.share_image(published);
-        let has_read = self.feed.end >= published.replaced_end
+        let has_read = self.feed.end() >= published.replaced_end
             && self.read_log(published.end, Some(published), events)?;
-        if !has_read && self.feed.end < published.log_start {
+        if !has_read && self.feed.end() < published.log_start {
             self.jump(published.log_start, events)?;
         }
         self.share_image(published);
-        self.has_caught_up |= published.is_current && self.feed.end >= published.end;
+        self.has_caught_up |= published.is_current && self.feed.end() >= published.end;
         Ok(())
     }
 
     /// Uses the node's image if that skips no event, so that the metadata is in memory only once.
     fn share_image(&mut self, published: &Published) {
         let feed = &mut self.feed;
-        if !published.has_open_transaction && (feed.end..=feed.position()).contains(&published.end)
+        if !published.has_open_transaction
+            && (feed.end()..=feed.position()).contains(&published.end)
         {
-            (feed.image, feed.end) = (published.image.clone(), published.end);
+            feed.adopt(published.image.clone(), published.end);
         }
     }
 
@@ -216,7 +212,7 @@ impl Reader {
         known: Option<&Published>,
         events: &mut Vec<Event>,
     ) -> Result<bool, String> {
-        let (mut batches, mut end) = (Vec::new(), self.feed.end);
+        let (mut batches, mut end) = (Vec::new(), self.feed.end());
         for _ in 0..if self.fills_recent { READS_MAX } else { 1 } {
             match self.cursor.read(end, until) {
                 Ok(more) if more.is_empty() => break,
@@ -264,7 +260,7 @@ impl Reader {
         };
         // The recent changes could keep only a part of the net changes.
         let compares = !matches!(self.begin, Begin::Snapshot);
-        if !compares && self.feed.end == Offset::ZERO {
+        if !compares && self.feed.end() == Offset::ZERO {
             let (offset, time) = (id.offset, at.time);
             self.live.recent().start_at(Start { offset, time });
         }

@@ -8,7 +8,8 @@ use super::message::Message;
 use super::progress::Loading;
 use crate::disk::StoredSnapshot;
 use crate::image::Image;
-use crate::node::{Event, Incomplete, Loaded};
+use crate::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
+use crate::node::{Event, Loaded};
 use crate::records::{Record, VersionedRecord};
 use crate::storage::snapshot::{self, SnapshotFile};
 use crate::types::{Offset, OffsetAndEpoch};
@@ -146,6 +147,15 @@ fn decode_record(value: &[u8]) -> Result<Record, String> {
     }
 }
 
+/// The number of a record in the snapshot, where all records have the same offset.
+struct Numbered(Offset);
+
+impl Visitor for Numbered {
+    fn skip(&mut self, bad: &BadRecord) -> String {
+        format!("record {} of the snapshot: {}", self.0, bad.cause)
+    }
+}
+
 fn replay(
     batches: impl Iterator<Item = Decoded>,
     used: &Sender<Decoded>,
@@ -153,28 +163,22 @@ fn replay(
     skips: bool,
     mut loading: Loading,
 ) -> Result<(Image, Option<Incomplete>), String> {
-    let (mut image, mut incomplete) = (Image::empty(), None);
+    let mut replayer = Replayer::empty(if skips { OnFault::Skip } else { OnFault::Stop });
     for batch in batches {
-        loading.at(batch.position, image.partition_count());
+        loading.at(batch.position, replayer.image().partition_count());
         for (number, record) in &batch.records {
-            let why = match record.as_ref().map(|it| image.replay(it, offset)) {
-                Ok(Ok(())) => continue,
-                Ok(Err(fault)) => fault.to_string(),
-                Err(why) => why.clone(),
-            };
-            let (path, position) = (path.display(), batch.position);
-            let place = format!("record {number} of the snapshot");
-            if !skips {
-                return Err(format!(
-                    "{path}: {place}, in the batch at byte {position}: {why}"
-                ));
-            }
-            Incomplete::add(&mut incomplete, offset, format!("{place}: {why}"));
+            let replayed = replayer.visit(record.as_ref(), offset, &mut Numbered(*number));
+            replayed.map_err(|bad| {
+                let (path, position, why) = (path.display(), batch.position, bad.cause);
+                let place = format!("record {number} of the snapshot");
+                format!("{path}: {place}, in the batch at byte {position}: {why}")
+            })?;
         }
         // The reader may have ended.
         let _ = used.send(batch);
     }
-    Ok((image, incomplete))
+    let incomplete = replayer.incomplete().cloned();
+    Ok((replayer.into_image(), incomplete))
 }
 
 #[cfg(test)]

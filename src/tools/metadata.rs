@@ -1,13 +1,19 @@
 //! The image as the state that `fsck` replays and compares.
 
-use crate::image::Image;
+use crate::image::replayer::{OnFault, Replayer};
 use crate::records::{Record, VersionedRecord};
 use crate::storage::verify::State;
 use crate::types::Offset;
 
 /// The image that the records lead to.
-#[derive(Debug, Default)]
-pub(crate) struct Metadata(Image);
+#[derive(Debug)]
+pub(crate) struct Metadata(Replayer);
+
+impl Default for Metadata {
+    fn default() -> Self {
+        Self(Replayer::empty(OnFault::Stop))
+    }
+}
 
 impl Metadata {
     /// The records of a snapshot as text, sorted, each with the name of its type. An image can have
@@ -17,7 +23,7 @@ impl Metadata {
         let mut add = |record: VersionedRecord| {
             records.push((format!("{record:?}"), record.record.name()));
         };
-        let _ = self.0.settled().emit(&mut add);
+        let _ = self.0.image().settled().emit(&mut add);
         records.sort_unstable();
         records
     }
@@ -38,20 +44,20 @@ fn missing(one: &[(String, &'static str)], other: &[(String, &'static str)]) -> 
 impl State for Metadata {
     fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), String> {
         self.0
-            .replay(record, offset)
-            .map_err(|fault| fault.to_string())
+            .record(record, offset)
+            .map_err(|bad| bad.cause.to_string())
     }
 
     fn check(&self) -> Result<(), String> {
-        self.0.settled().check()
+        self.0.image().settled().check()
     }
 
     fn open_transaction(&self) -> Option<Offset> {
-        self.0.open_transaction()
+        self.0.image().open_transaction()
     }
 
     fn difference(&self, other: &Self) -> Option<String> {
-        if self.0 == other.0 {
+        if self.0.image() == other.0.image() {
             return None;
         }
         let (ours, theirs) = (self.written(), other.written());

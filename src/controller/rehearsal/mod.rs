@@ -25,6 +25,7 @@ use super::brokers::handover::Handovers;
 use super::brokers::sessions::Sessions;
 use super::{Context, Reply, Settings, SoftState, View, decide};
 use crate::image::Image;
+use crate::image::replayer::{OnFault, Replayer};
 use crate::records::batch::Batch;
 use crate::records::control::ControlRecord;
 use crate::records::{Record, VersionedRecord};
@@ -51,7 +52,7 @@ struct Open {
 /// The state of the comparison.
 pub struct Rehearsal {
     /// Without `waiting`.
-    image: Image,
+    replayer: Replayer,
     settings: Settings,
     soft: SoftState,
     /// Records of one kind whose decision may not be complete.
@@ -75,7 +76,7 @@ impl Rehearsal {
         settings.static_configs.remove(crate::keys::SHUTDOWN_GUARD);
         Self {
             soft: SoftState::new(&settings, &image, Now::default(), 1),
-            image,
+            replayer: Replayer::new(image, Offset::ZERO, OnFault::Stop),
             settings,
             waiting: Vec::new(),
             paused_at: 0,
@@ -106,10 +107,17 @@ impl Rehearsal {
             }
             return Ok(());
         }
-        batch.metadata_records().try_for_each(|(offset, record)| {
-            let record = record.map_err(|why| format!("record at offset {offset}: {why}"))?;
-            self.add((offset, record))
-        })
+        // A record waits for the end of its decision, so the replayer gets each by itself.
+        for (offset, decoded) in batch.metadata_records() {
+            match decoded {
+                Ok(record) => self.add((offset, record))?,
+                Err(why) => {
+                    let replayed = self.replayer.visit(Err(&why), offset, &mut ());
+                    replayed.map_err(|bad| bad.to_string())?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Ends the log, or the part of one leader, whose last decision may be cut short.
@@ -125,7 +133,7 @@ impl Rehearsal {
     fn flush_all(&mut self, is_whole: bool) -> Result<(), String> {
         self.flush(is_whole)?;
         for (_, (cause, (offset, own))) in self.owed.drain(..) {
-            (self.report).compare(&self.image, &cause, offset, None, Ok(Some(&own)));
+            (self.report).compare(self.replayer.image(), &cause, offset, None, Ok(Some(&own)));
         }
         Ok(())
     }
@@ -153,7 +161,8 @@ impl Rehearsal {
             return self.replay(&next);
         }
         self.close();
-        if let Some(cause) = Cause::of_broker(record).filter(|_| !causes::is_bootstrap(&self.image))
+        if let Some(cause) =
+            Cause::of_broker(record).filter(|_| !causes::is_bootstrap(self.replayer.image()))
         {
             return self.broker_changed(cause, next);
         }
@@ -165,15 +174,15 @@ impl Rehearsal {
     }
 
     fn replay(&mut self, (offset, it): &Written) -> Result<(), String> {
-        let replayed = self.image.replay(&it.record, *offset);
-        replayed.map_err(|fault| format!("{} at offset {offset}: {fault}", it.record.name()))
+        let replayed = self.replayer.record(&it.record, *offset);
+        replayed.map_err(|bad| bad.to_string())
     }
 
     /// What this controller writes for the request.
     fn decide(&mut self, request: causes::VersionedRequest, next_offset: Offset) -> Decided {
         let view = View {
-            image: &self.image,
-            committed: &self.image,
+            image: self.replayer.image(),
+            committed: self.replayer.image(),
             settings: &self.settings,
             now: Now::default(),
             next_offset,
@@ -201,7 +210,7 @@ impl Rehearsal {
         let is_changes = waiting.first().is_some_and(|it| change_of(&it.1).is_some());
         let length = if is_changes { 1 } else { waiting.len().max(1) };
         for records in waiting.chunks(length) {
-            match Cause::of(&self.image, records) {
+            match Cause::of(self.replayer.image(), records) {
                 _ if self.compare_owed(&records[0]) => {}
                 _ if !is_whole && is_changes => self.report.skip(causes::CUT_SHORT),
                 Ok(cause) => self.compare(&cause, records),
@@ -218,7 +227,13 @@ impl Rehearsal {
     fn compare_owed(&mut self, (offset, record): &Written) -> bool {
         let owed = change_of(record).and_then(|it| self.owed.swap_remove(&key_of(it)));
         if let Some((cause, (_, own))) = &owed {
-            (self.report).compare(&self.image, cause, *offset, Some(record), Ok(Some(own)));
+            (self.report).compare(
+                self.replayer.image(),
+                cause,
+                *offset,
+                Some(record),
+                Ok(Some(own)),
+            );
         }
         owed.is_some()
     }
@@ -226,7 +241,7 @@ impl Rehearsal {
     /// The first request of the cause that explains all records counts, or else the first one.
     fn compare(&mut self, cause: &Cause, records: &[Written]) {
         let mut first = None;
-        for request in cause.requests(&self.image, records) {
+        for request in cause.requests(self.replayer.image(), records) {
             let decided = self.decide(request, records[0].0);
             let decided = decided.map(|it| causes::comparable(it, records));
             if decided
@@ -242,7 +257,7 @@ impl Rehearsal {
         let decided = first.expect("a cause has a request");
         for (at, (offset, record)) in records.iter().enumerate() {
             let own = decided.as_ref().map(|it| it.get(at));
-            (self.report).compare(&self.image, cause, *offset, Some(record), own);
+            (self.report).compare(self.replayer.image(), cause, *offset, Some(record), own);
         }
         for own in decided.iter().flatten().skip(records.len()) {
             let offset = records[0].0;
@@ -251,7 +266,9 @@ impl Rehearsal {
                     self.owed
                         .insert(key_of(it), (*cause, (offset, own.clone()))),
                 ),
-                None => (self.report).compare(&self.image, cause, offset, None, Ok(Some(own))),
+                None => {
+                    (self.report).compare(self.replayer.image(), cause, offset, None, Ok(Some(own)))
+                }
             }
         }
     }
@@ -267,8 +284,9 @@ impl Rehearsal {
         // Only now does the image have the state before each of these changes.
         let is_one_batch = changes.len() < STEP_MIN;
         let last_other = changes.iter().rposition(|(offset, record)| {
-            let is_other =
-                |it| self.owed.contains_key(&key_of(it)) || cause.excludes(&self.image, it);
+            let is_other = |it| {
+                self.owed.contains_key(&key_of(it)) || cause.excludes(self.replayer.image(), it)
+            };
             (is_one_batch && *offset < self.batch_start) || change_of(record).is_some_and(is_other)
         });
         let Some(last_other) = last_other else {
@@ -283,7 +301,7 @@ impl Rehearsal {
         let changes = self.take_changes_of(cause)?;
         let first = changes.first().unwrap_or(&marker).0;
         let mut best: Option<(_, Decided, IndexMap<Key, VersionedRecord>)> = None;
-        for request in cause.requests(&self.image, std::slice::from_ref(&marker)) {
+        for request in cause.requests(self.replayer.image(), std::slice::from_ref(&marker)) {
             let (mut decided, mut expected) = (self.decide(request, first), IndexMap::new());
             if let Ok(records) = &mut decided {
                 let changes = records.extract_if(.., |it| change_of(it).is_some());
@@ -305,7 +323,13 @@ impl Rehearsal {
         self.report.decided(&cause);
         let decided = decided.map(|it| causes::comparable(it, std::slice::from_ref(&marker)));
         let own = decided.as_ref().map(|it| it.first());
-        (self.report).compare(&self.image, &cause, marker.0, Some(&marker.1), own);
+        (self.report).compare(
+            self.replayer.image(),
+            &cause,
+            marker.0,
+            Some(&marker.1),
+            own,
+        );
         self.open = Some(Open {
             cause,
             expected,
@@ -333,14 +357,14 @@ impl Rehearsal {
             return false;
         };
         let own = open.expected.swap_remove(&key_of(change));
-        let old = partition_of(&self.image, key_of(change));
+        let old = partition_of(self.replayer.image(), key_of(change));
         let concerns = |old| {
             !open.has_paused && *offset >= open.batch_start && open.cause.concerns(old, change)
         };
         let belongs = own.is_some() || old.is_some_and(concerns);
         if belongs {
             (self.report).compare(
-                &self.image,
+                self.replayer.image(),
                 &open.cause,
                 *offset,
                 Some(record),
@@ -354,7 +378,13 @@ impl Rehearsal {
     fn close(&mut self) {
         let Some(open) = self.open.take() else { return };
         for own in open.expected.values() {
-            (self.report).compare(&self.image, &open.cause, open.offset, None, Ok(Some(own)));
+            (self.report).compare(
+                self.replayer.image(),
+                &open.cause,
+                open.offset,
+                None,
+                Ok(Some(own)),
+            );
         }
     }
 }

@@ -22,7 +22,7 @@ impl Node {
         let Leading::Elected(epoch) = self.leading else {
             return;
         };
-        if self.stopping || self.working.end != self.raft.log_end() {
+        if self.stopping || self.working.end() != self.raft.log_end() {
             return;
         }
         let position = ScanPosition::default();
@@ -40,7 +40,7 @@ impl Node {
         if !needs_gap {
             return self.activate(now, epoch, effects);
         }
-        let first = Vec::from_iter(gap::begin(&self.working.image, epoch));
+        let first = Vec::from_iter(gap::begin(self.working.image(), epoch));
         if self.write_activation(now, first, true, effects) {
             self.continue_gap(now, effects);
         }
@@ -48,13 +48,13 @@ impl Node {
 
     /// Returns whether this leader has to write a gap.
     fn report_gap(&self) -> bool {
-        let is_unfinished = gap::is_unfinished(&self.working.image);
+        let is_unfinished = gap::is_unfinished(self.working.image());
         if self.raft.leads_unproven() {
             tracing::warn!(
                 "The quorum continues without proof that it has all committed metadata. Its newest \
                  record is of {}. Producer ids and leader epochs skip ahead. If there were later \
                  changes, they are lost: `kraftd recover` takes them from a broker's directory",
-                iso_time(self.working.written)
+                iso_time(self.working.written())
             );
         } else if is_unfinished {
             tracing::info!("Skipping leader epochs after a loss: the last leader did not finish");
@@ -70,7 +70,7 @@ impl Node {
         if !self.can_run_periodic() {
             return;
         }
-        let (image, count) = (&self.working.image, self.settings.slice);
+        let (image, count) = (self.working.image(), self.settings.slice);
         let (records, next) = Gap::of_leader(epoch).piece(image, position, count);
         if !self.write_activation(now, records, false, effects) {
             return;
@@ -86,13 +86,13 @@ impl Node {
 
     /// The sessions of the brokers begin now: their heartbeats were rejected until here.
     fn activate(&mut self, now: Now, epoch: Epoch, effects: &mut Vec<Effect>) {
-        let last = Vec::from_iter(gap::skip_producer_ids(&self.working.image, epoch));
+        let last = Vec::from_iter(gap::skip_producer_ids(self.working.image(), epoch));
         if !self.write_activation(now, last, true, effects) {
             return;
         }
         // Other random numbers in each epoch, all determined by the seed.
         let mut rng = SplitMix::new(self.seed ^ u64::from(epoch.0.cast_unsigned()));
-        let soft = SoftState::new(&self.settings, &self.working.image, now, rng.next_u64());
+        let soft = SoftState::new(&self.settings, self.working.image(), now, rng.next_u64());
         let mut soft = Box::new(soft);
         self.hand_over_ports(now, &mut soft);
         self.leading = Leading::Active { epoch, soft };
@@ -100,7 +100,7 @@ impl Node {
         let voters = self.raft.voter_ids();
         if let limit @ 1.. = controller::brokers::guard::limit_ms(&self.view(now, &voters)) {
             tracing::info!("The shutdown guard holds a broker for up to {limit} ms");
-            if Defaults::new(&self.working.image, self.settings.min_isr()).is_guessed() {
+            if Defaults::new(self.working.image(), self.settings.min_isr()).is_guessed() {
                 tracing::warn!(
                     "The shutdown guard assumes min.insync.replicas=1 for topics without it: set \
                      the brokers' value in this controller's file, or as a default of the cluster"

@@ -5,7 +5,7 @@ use super::batching::{EncodedRecords, OpenBatch, encode, server_error};
 use crate::controller::audit::{Origin, Summary, is_logged};
 use crate::node::core::Node;
 use crate::node::interface::Effect;
-use crate::node::load::replayer::{Elected, Replayer};
+use crate::node::load::replayer::{Elected, NodeImage};
 use crate::raft::{Input, Proposal};
 use crate::records::VersionedRecord;
 use crate::records::batch::BatchBuilder;
@@ -52,7 +52,7 @@ impl Node {
         if records.is_empty() {
             return self.active_epoch().map(drop);
         }
-        let level = self.working.image.features().metadata_version();
+        let level = self.working.image().features().metadata_version();
         let has_audit_records =
             self.settings.has_audit_records && level.is_some_and(MetadataVersion::supports_no_op);
         let recorded = origin.filter(|_| has_audit_records);
@@ -60,7 +60,7 @@ impl Node {
         // That of a part of the records is not larger.
         let whole = audit_record(records.len())?;
         let encoded = EncodedRecords::new(&records, atomic, whole.as_ref().map(Vec::len))?;
-        let (begin, features_end) = (self.next_offset(), self.working.features_end);
+        let (begin, features_end) = (self.next_offset(), self.working.features_end());
         let mut done = 0;
         while done < records.len() {
             let open = self.open_batch.as_ref();
@@ -76,12 +76,12 @@ impl Node {
                 self.open_batch(now)?.push(value);
             }
             let (logged, first) = (origin.filter(|_| is_logged()), self.next_offset());
-            let line = logged.map(|it| (it, Summary::of(part, &self.working.image)));
+            let line = logged.map(|it| (it, Summary::of(part, self.working.image())));
             for (record, value) in part.iter().zip(encoded.values(done)) {
                 let offset = self.open_batch(now)?.push(value);
-                let elected = Elected::by(&record.record, offset, &self.working.image);
+                let elected = Elected::by(&record.record, offset, self.working.image());
                 self.elected.extend(elected);
-                if let Err(reason) = self.working.replay(&record.record, offset) {
+                if let Err(reason) = self.working.replay_record(&record.record, offset) {
                     self.counters.metadata_errors += 1;
                     tracing::error!("Rejected a decision with an invalid record (bug): {reason}");
                     self.undo(begin, features_end, effects);
@@ -120,7 +120,7 @@ impl Node {
             }
         }
         if self.open_batch.is_some() {
-            state.features_end = features_end;
+            state.keep_features_end(features_end);
         }
         self.working = state;
     }
@@ -130,7 +130,7 @@ impl Node {
         &self,
         begin: Offset,
         open: OpenBatch,
-        state: &mut Replayer,
+        state: &mut NodeImage,
     ) -> Result<Option<OpenBatch>, String> {
         let (since, first) = (open.since, self.raft.log_end());
         if begin <= first {
@@ -145,7 +145,7 @@ impl Node {
             }
             let value = record.value.unwrap_or_default();
             let decoded = VersionedRecord::decode(&value).map_err(|fault| fault.to_string())?;
-            state.replay(&decoded.record, record.offset)?;
+            state.replay_record(&decoded.record, record.offset)?;
             builder.push(None, Some(&value));
         }
         Ok(Some(OpenBatch { since, builder }))
@@ -181,7 +181,7 @@ impl Node {
         };
         let batch = open.builder.build();
         let mut state = self.working.clone();
-        (state.timestamp, state.written) = (open.since.wall, open.since.wall);
+        state.end_own_batch(open.since.wall);
         let (first, end) = (batch.base_offset(), batch.end_offset());
         let epoch = batch.epoch();
         let batches = batch.into_bytes();

@@ -6,12 +6,12 @@
 
 use std::collections::VecDeque;
 
-use crate::node::load::replayer::Replayer;
+use crate::node::load::replayer::NodeImage;
 use crate::node::status::counters::Series;
 use crate::types::{Instant, Offset};
 
 pub(in crate::node) struct Fork {
-    pub(in crate::node) state: Replayer,
+    pub(in crate::node) state: NodeImage,
     /// Bytes of the batch.
     pub(in crate::node) bytes: usize,
     appended: Instant,
@@ -34,8 +34,8 @@ impl Forks {
     const BUSY_BYTES: usize = 4 << 20;
 
     /// Adds the image after a batch of this size.
-    pub(super) fn push(&mut self, bytes: usize, state: Replayer, appended: Instant) {
-        debug_assert!(self.end().is_none_or(|last| last < state.end));
+    pub(super) fn push(&mut self, bytes: usize, state: NodeImage, appended: Instant) {
+        debug_assert!(self.end().is_none_or(|last| last < state.end()));
         self.bytes += bytes;
         self.queue.push_back(Fork {
             bytes,
@@ -53,7 +53,7 @@ impl Forks {
         latency_ms: &mut Series,
     ) -> Option<Fork> {
         let mut newest: Option<Fork> = None;
-        while let Some(fork) = self.queue.pop_front_if(|fork| fork.state.end <= commit) {
+        while let Some(fork) = self.queue.pop_front_if(|fork| fork.state.end() <= commit) {
             self.bytes -= fork.bytes;
             latency_ms.add(now.since(fork.appended));
             let bytes = fork.bytes + newest.map_or(0, |older| older.bytes);
@@ -63,13 +63,13 @@ impl Forks {
     }
 
     /// The image after the newest uncommitted batch.
-    pub(super) fn newest(&self) -> Option<&Replayer> {
+    pub(super) fn newest(&self) -> Option<&NodeImage> {
         self.queue.back().map(|fork| &fork.state)
     }
 
     /// End of the newest uncommitted batch.
     pub(crate) fn end(&self) -> Option<Offset> {
-        self.newest().map(|state| state.end)
+        self.newest().map(|state| state.end())
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -97,15 +97,8 @@ mod tests {
     fn forks_of(sizes: &[usize]) -> Forks {
         let mut forks = Forks::default();
         for (number, bytes) in (1..).zip(sizes) {
-            let state = Replayer {
-                image: Image::empty(),
-                end: Offset(10 * number),
-                timestamp: Timestamp(0),
-                written: Timestamp(0),
-                policy: Policy::Skip,
-                incomplete: None,
-                features_end: Offset::ZERO,
-            };
+            let end = Offset(10 * number);
+            let state = NodeImage::new(Image::empty(), end, Timestamp(0), None, Policy::Skip);
             forks.push(*bytes, state, Instant(0));
         }
         forks
@@ -113,7 +106,7 @@ mod tests {
 
     fn commit(forks: &mut Forks, end: i64) -> Option<(i64, usize)> {
         let fork = forks.commit(Offset(end), Instant(0), &mut Series::default())?;
-        Some((fork.state.end.0, fork.bytes))
+        Some((fork.state.end().0, fork.bytes))
     }
 
     /// The bytes determine when the next snapshot is due.

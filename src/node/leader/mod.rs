@@ -234,7 +234,7 @@ impl Node {
 
     pub(super) fn view<'a>(&'a self, now: Now, voters: &'a [NodeId]) -> View<'a> {
         View {
-            image: &self.working.image,
+            image: self.working.image(),
             committed: &self.published.image,
             settings: &self.settings,
             now,

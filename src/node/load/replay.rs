@@ -50,7 +50,7 @@ impl Node {
             committed = fork.state;
             self.snapshots.add_committed(fork.bytes);
         }
-        committed.end = end;
+        committed.pass_control_batches(end);
         self.publish(committed, effects);
         self.snapshot_if_due(now, effects);
         while let Some((ticket, reply)) = self.deferred.pop(end) {
@@ -67,10 +67,10 @@ impl Node {
         if is_reading || self.halted || self.leading.writing_epoch().is_some() {
             return;
         }
-        let from = self.working.end;
+        let from = self.working.end();
         self.adopt_checked();
-        while self.working.end < self.high_watermark
-            && let Some(batch) = self.tail.batch(self.working.end)
+        while self.working.end() < self.high_watermark
+            && let Some(batch) = self.tail.batch(self.working.end())
         {
             let bytes = batch.len();
             match self.replay_batches(batch) {
@@ -79,13 +79,13 @@ impl Node {
                 Err(fault) => return self.halt_for_record(fault, effects),
             }
         }
-        if self.working.end > from {
+        if self.working.end() > from {
             self.publish_if_complete(now, effects);
         }
-        if self.working.end >= self.high_watermark {
+        if self.working.end() >= self.high_watermark {
             self.activate_if_ready(now, effects);
-        } else if self.tail.batch(self.working.end).is_none() {
-            let from = self.working.end;
+        } else if self.tail.batch(self.working.end()).is_none() {
+            let from = self.working.end();
             let range = ReadRange {
                 from,
                 until: self.high_watermark,
@@ -97,7 +97,7 @@ impl Node {
 
     /// Publishes only complete replays: a published image makes the next changes copy its parts.
     fn publish_if_complete(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.working.end >= self.high_watermark {
+        if self.working.end() >= self.high_watermark {
             self.publish(self.working.clone(), effects);
             self.snapshot_if_due(now, effects);
             self.register_self(now, effects);
@@ -112,13 +112,13 @@ impl Node {
         batches: Bytes,
         effects: &mut Vec<Effect>,
     ) {
-        if from != self.working.end {
+        if from != self.working.end() {
             // The image was reset meanwhile.
             return self.replay_more(now, effects);
         }
         self.snapshots.add_committed(batches.len());
         let result = self.replay_batches(batches);
-        let has_replayed = self.working.end > from;
+        let has_replayed = self.working.end() > from;
         match result {
             Err(fault) => self.halt_for_record(fault, effects),
             Ok(_) if has_replayed => {
@@ -141,11 +141,11 @@ impl Node {
     fn replay_batches(&mut self, mut bytes: Bytes) -> Result<Stop, (Offset, String)> {
         loop {
             let next = Batch::take_from(&mut bytes);
-            let next = next.map_err(|fault| (self.working.end, fault.to_string()))?;
+            let next = next.map_err(|fault| (self.working.end(), fault.to_string()))?;
             let Some(batch) = next else {
                 return Ok(Stop::AtEnd);
             };
-            if batch.last_offset() < self.working.end {
+            if batch.last_offset() < self.working.end() {
                 continue;
             }
             if batch.last_offset() >= self.high_watermark {

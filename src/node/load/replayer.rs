@@ -1,7 +1,7 @@
-//! An image that is replayed record by record.
+//! What a node adds to a replay: its limit of features, their epoch, and the elections.
 
-use super::incomplete::Incomplete;
-use crate::image::Image;
+use crate::image::replayer::{Admission, Incomplete, OnFault, Replayer, Visitor};
+use crate::image::{Features, Image};
 use crate::records::Record;
 use crate::records::batch::Batch;
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
@@ -47,75 +47,185 @@ impl Policy {
     }
 }
 
+/// An image of the node: the working one, the committed one, or a fork.
 #[derive(Clone)]
-pub(in crate::node) struct Replayer {
-    pub(in crate::node) image: Image,
-    /// End of the records in `image`, exclusive.
-    pub(in crate::node) end: Offset,
-    /// Timestamp of the last batch in `image`; 0 without one.
-    pub(in crate::node) timestamp: Timestamp,
-    /// The same without control batches, which a new leader writes first.
-    pub(in crate::node) written: Timestamp,
-    /// End of the decision that last changed the features, exclusive. The batch may contain other
-    /// decisions after it. For a loaded snapshot, the end of the snapshot.
-    pub(in crate::node) features_end: Offset,
-    pub(in crate::node) policy: Policy,
-    pub(in crate::node) incomplete: Option<Incomplete>,
+pub(in crate::node) struct NodeImage {
+    replayer: Replayer,
+    written: Timestamp,
+    features_end: Offset,
+    policy: Policy,
 }
 
-impl Replayer {
-    /// The error is a message with the record type and its offset.
-    pub(in crate::node) fn replay(
+impl NodeImage {
+    /// Begins with a snapshot that ends at `end`, or with the empty image.
+    pub(in crate::node) fn new(
+        image: Image,
+        end: Offset,
+        timestamp: Timestamp,
+        incomplete: Option<Incomplete>,
+        policy: Policy,
+    ) -> Self {
+        let on_fault = match policy {
+            Policy::Strict { .. } => OnFault::Stop,
+            Policy::Skip => OnFault::Skip,
+        };
+        Self {
+            replayer: Replayer::new(image, end, on_fault).with_past(timestamp, incomplete),
+            written: timestamp,
+            features_end: end,
+            policy,
+        }
+    }
+
+    pub(in crate::node) const fn image(&self) -> &Image {
+        self.replayer.image()
+    }
+
+    /// End of the records in the image, exclusive.
+    pub(in crate::node) const fn end(&self) -> Offset {
+        self.replayer.end()
+    }
+
+    /// Timestamp of the last batch in the image; 0 without one.
+    pub(in crate::node) const fn timestamp(&self) -> Timestamp {
+        self.replayer.time()
+    }
+
+    /// The same without control batches, which a new leader writes first.
+    pub(in crate::node) const fn written(&self) -> Timestamp {
+        self.written
+    }
+
+    /// End of the decision that last changed the features, exclusive. The batch may contain other
+    /// decisions after it. For a loaded snapshot, the end of the snapshot.
+    pub(in crate::node) const fn features_end(&self) -> Offset {
+        self.features_end
+    }
+
+    pub(in crate::node) const fn policy(&self) -> Policy {
+        self.policy
+    }
+
+    pub(in crate::node) const fn incomplete(&self) -> Option<&Incomplete> {
+        self.replayer.incomplete()
+    }
+
+    /// Replays a record of this leader. The error is a message with the type and the offset.
+    pub(in crate::node) fn replay_record(
         &mut self,
         record: &Record,
         offset: Offset,
     ) -> Result<(), String> {
-        // The end of a transaction publishes the changes in it.
-        let may_change_features =
-            matches!(record, Record::FeatureLevel(_)) || record.is_transaction_mark();
-        let before = may_change_features.then(|| self.image.settled().features().clone());
-        let blame = |why| format!("{} at offset {offset}: {why}", record.record_type().name);
-        self.policy.check_record(record).map_err(blame)?;
-        let replayed = self.image.replay(record, offset);
-        replayed.map_err(|fault| blame(fault.to_string()))?;
-        self.end = offset.next();
-        if before.is_some_and(|before| before != *self.image.settled().features()) {
-            self.features_end = self.end;
-        }
-        Ok(())
+        let mut watch = Watch::new(self.policy, &mut self.features_end, None);
+        let replayed = self.replayer.visit(Ok(record), offset, &mut watch);
+        replayed.map_err(|bad| bad.to_string())
     }
 
     /// The records from `begin` on are one decision: if it changed the features, they have its end.
     pub(in crate::node) fn end_decision(&mut self, begin: Offset) {
         if self.features_end > begin {
-            self.features_end = self.end;
+            self.features_end = self.end();
         }
     }
 
-    /// Replays a batch of the log. A control batch only moves the end. The error has the offset of
-    /// the record.
-    pub(super) fn replay_batch(&mut self, batch: &Batch) -> Result<Vec<Elected>, (Offset, String)> {
-        let mut elected = Vec::new();
+    /// The last records are a batch of this leader with this timestamp.
+    pub(in crate::node) const fn end_own_batch(&mut self, timestamp: Timestamp) {
+        self.replayer.advance(self.end(), timestamp);
+        self.written = timestamp;
+    }
+
+    /// This leader has written no further metadata below `end`.
+    pub(in crate::node) const fn pass_control_batches(&mut self, end: Offset) {
+        self.replayer.advance(end, self.timestamp());
+    }
+
+    /// This image replaces one with the same features, which keep their epoch.
+    pub(in crate::node) const fn keep_features_end(&mut self, features_end: Offset) {
+        self.features_end = features_end;
+    }
+
+    /// Replays a batch of the log. The error has the offset of the record.
+    pub(in crate::node) fn replay_batch(
+        &mut self,
+        batch: &Batch,
+    ) -> Result<Vec<Elected>, (Offset, String)> {
         if !batch.is_control() {
             self.written = batch.max_timestamp();
-            for (offset, decoded) in batch.metadata_records() {
-                let decoded = decoded.map_err(|why| format!("record at offset {offset}: {why}"));
-                let replayed = decoded.and_then(|decoded| {
-                    elected.extend(Elected::by(&decoded.record, offset, &self.image));
-                    self.replay(&decoded.record, offset)
-                });
-                match (replayed, self.policy) {
-                    (Ok(()), _) => {}
-                    (Err(why), Policy::Skip) => Incomplete::add(&mut self.incomplete, offset, why),
-                    (Err(why), Policy::Strict { .. }) => return Err((offset, why)),
-                }
-            }
         }
-        self.end = batch.end_offset();
-        self.timestamp = batch.max_timestamp();
+        let mut elected = Vec::new();
+        let mut watch = Watch::new(self.policy, &mut self.features_end, Some(&mut elected));
+        let replayed = self.replayer.batch(batch, &mut watch);
+        replayed.map_err(|bad| (bad.offset, bad.to_string()))?;
         self.end_decision(batch.base_offset());
         Ok(elected)
     }
+
+    #[cfg(test)]
+    pub(in crate::node) const fn set_policy(&mut self, policy: Policy) {
+        self.policy = policy;
+    }
+}
+
+/// Applies the policy, and notices changed features and elections.
+struct Watch<'a> {
+    policy: Policy,
+    /// The features before a record that may change them.
+    features: Option<Features>,
+    features_end: &'a mut Offset,
+    elected: Option<&'a mut Vec<Elected>>,
+}
+
+impl<'a> Watch<'a> {
+    const fn new(
+        policy: Policy,
+        features_end: &'a mut Offset,
+        elected: Option<&'a mut Vec<Elected>>,
+    ) -> Self {
+        Self {
+            policy,
+            features: None,
+            features_end,
+            elected,
+        }
+    }
+}
+
+impl Visitor for Watch<'_> {
+    fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
+        if let Some(elected) = &mut self.elected {
+            elected.extend(Elected::by(record, offset, image));
+        }
+        // The end of a transaction publishes the changes in it.
+        let may_change_features =
+            matches!(record, Record::FeatureLevel(_)) || record.is_transaction_mark();
+        self.features = may_change_features.then(|| image.settled().features().clone());
+        match self.policy.check_record(record) {
+            Ok(()) => Admission::Replay,
+            Err(why) => Admission::Reject(why),
+        }
+    }
+
+    fn after(&mut self, image: &Image, _: &Record, offset: Offset) {
+        if let Some(before) = &self.features
+            && before != image.settled().features()
+        {
+            *self.features_end = offset.next();
+        }
+    }
+}
+
+/// What a controller or an observer reports about the first bad record of the first batch.
+#[cfg(test)]
+pub(crate) fn first_fault(batch: &Batch, is_observer: bool) -> Result<Option<Incomplete>, String> {
+    let policy = match is_observer {
+        true => Policy::Skip,
+        false => Policy::Strict {
+            metadata_version_max: i16::MAX,
+        },
+    };
+    let mut image = NodeImage::new(Image::empty(), Offset::ZERO, Timestamp(0), None, policy);
+    image.replay_batch(batch).map_err(|(_, why)| why)?;
+    Ok(image.incomplete().cloned())
 }
 
 /// An election that is replayed, but not published yet.

@@ -10,7 +10,7 @@
 
 use bytes::Bytes;
 
-use super::replayer::Replayer;
+use super::replayer::NodeImage;
 use crate::node::core::Node;
 use crate::node::interface::{Effect, Event};
 use crate::node::state::{Checked, ReadRange, Reading, StartCheck};
@@ -23,8 +23,8 @@ const READ_BYTES_MAX: usize = 4 << 20;
 
 impl StartCheck {
     /// `None` if the log ends in `image`.
-    pub(in crate::node) fn new(image: &Replayer, log_end: Offset) -> Option<Self> {
-        (image.end < log_end).then(|| Self {
+    pub(in crate::node) fn new(image: &NodeImage, log_end: Offset) -> Option<Self> {
+        (image.end() < log_end).then(|| Self {
             checked: Checked {
                 state: image.clone(),
                 bytes: 0,
@@ -38,8 +38,8 @@ impl Checked {
     fn replay(&mut self, mut batches: Bytes) -> Result<(), (Offset, String)> {
         loop {
             let next = Batch::take_from(&mut batches);
-            match next.map_err(|fault| (self.state.end, fault.to_string()))? {
-                Some(batch) if batch.last_offset() < self.state.end => {}
+            match next.map_err(|fault| (self.state.end(), fault.to_string()))? {
+                Some(batch) if batch.last_offset() < self.state.end() => {}
                 Some(batch) => {
                     self.state.replay_batch(&batch)?;
                     self.bytes += batch.size();
@@ -56,8 +56,8 @@ impl Node {
     /// # Errors
     /// Why this controller must not start.
     pub fn check_first_image(&self) -> Result<(), String> {
-        let policy = self.working.policy;
-        policy.check_image(&self.working.image)?;
+        let policy = self.working.policy();
+        policy.check_image(self.working.image())?;
         let is_new = self.raft.log_end() == Offset::ZERO;
         let mut bootstrap = self.bootstrap.iter().filter(|_| is_new);
         bootstrap.try_for_each(|it| policy.check_record(&it.record))
@@ -85,7 +85,7 @@ impl Node {
     fn read_unchecked(&mut self, effects: &mut Vec<Effect>) {
         if let Some(check) = &self.start_check {
             let range = ReadRange {
-                from: check.checked.state.end,
+                from: check.checked.state.end(),
                 until: self.raft.log_end(),
                 max_bytes: READ_BYTES_MAX,
             };
@@ -104,13 +104,13 @@ impl Node {
             return;
         };
         let checked = &mut check.checked;
-        let from = checked.state.end;
+        let from = checked.state.end();
         if let Err((offset, why)) = checked.replay(batches) {
             let reason = format!("A record in the log cannot be replayed: {why}");
             return self.halt(reason, Some(offset), effects);
         }
         // Missing batches are reported once they are committed.
-        let end = checked.state.end;
+        let end = checked.state.end();
         if end > from && end < self.raft.log_end() {
             return self.read_unchecked(effects);
         }
@@ -133,9 +133,9 @@ impl Node {
     /// Uses the image of the check if all records in it are committed.
     pub(super) fn adopt_checked(&mut self) {
         let committed = self.high_watermark;
-        let checked = self.checked.take_if(|it| it.state.end <= committed);
+        let checked = self.checked.take_if(|it| it.state.end() <= committed);
         if let Some(checked) = checked
-            && checked.state.end > self.working.end
+            && checked.state.end() > self.working.end()
         {
             self.working = checked.state;
             self.snapshots.add_committed(checked.bytes);

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use self::snapshot_state::CHECK_INTERVAL_MS;
 use super::core::Node;
 use super::interface::{Effect, Loaded};
-use super::load::replayer::Replayer;
+use super::load::replayer::NodeImage;
 use super::state::Leading;
 use crate::disk::{self, Command, Content, ReceiveError, SnapshotOrder, StoredSnapshot};
 use crate::image::Image;
@@ -49,7 +49,7 @@ impl Node {
         if self.stopping {
             return tracing::info!("No snapshot is written during the shutdown");
         }
-        if self.committed.end <= newest {
+        if self.committed.end() <= newest {
             return tracing::info!(
                 "No snapshot is needed: no records were committed after the newest one, which \
                  ends at {newest}"
@@ -58,9 +58,9 @@ impl Node {
         self.snapshots.requested = true;
         if self.snapshots.writing {
             tracing::info!("Another snapshot follows the current one");
-        } else if self.committed.incomplete.is_some() {
+        } else if self.committed.incomplete().is_some() {
             tracing::info!("Snapshot skipped: the view is incomplete");
-        } else if self.committed.image.open_transaction().is_some() {
+        } else if self.committed.image().open_transaction().is_some() {
             tracing::info!("The snapshot waits for the end of a metadata transaction");
         }
         self.snapshot_if_due(now, effects);
@@ -69,12 +69,7 @@ impl Node {
     /// Writes a snapshot of the committed image if one is due. A snapshot must contain all records
     /// below its end, so it waits for the end of a metadata transaction.
     pub(super) fn snapshot_if_due(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Replayer {
-            image,
-            end,
-            timestamp,
-            ..
-        } = &self.committed;
+        let (image, end) = (self.committed.image(), self.committed.end());
         if self.stopping || self.halted || image.open_transaction().is_some() {
             return;
         }
@@ -83,23 +78,23 @@ impl Node {
             return;
         }
         // Skipped records must stay on disk, for a restart and for a newer release.
-        if self.committed.incomplete.is_some() {
+        if self.committed.incomplete().is_some() {
             return;
         }
-        let Some(why) = self.snapshots.is_due(now.instant, *end) else {
+        let Some(why) = self.snapshots.is_due(now.instant, end) else {
             return;
         };
         let id = OffsetAndEpoch {
-            offset: *end,
+            offset: end,
             epoch: self.raft.epoch_of(end.prev()),
         };
         tracing::info!("Writing snapshot {id}: {why}");
         self.snapshots.begin(now.instant);
         effects.push(Effect::Disk(Command::WriteSnapshot(SnapshotOrder {
             id,
-            last_timestamp: *timestamp,
+            last_timestamp: self.committed.timestamp(),
             timestamp: now.wall,
-            control: self.control_records(*end),
+            control: self.control_records(end),
             content: Arc::new(ImageContent(image.clone())),
             bytes_expected: self.snapshots.stored.newest_bytes(),
         })));
@@ -238,12 +233,12 @@ impl Node {
             Err(reason) => return self.halt(reason, None, effects),
         };
         let id = stored.id;
-        let is_new = id.offset > self.committed.end && self.raft.accepts_snapshot(id);
+        let is_new = id.offset > self.committed.end() && self.raft.accepts_snapshot(id);
         if self.stopping || !is_new {
             tracing::warn!(target: super::LOAD, "Ignored the loaded snapshot {id}: not needed");
             return self.drive(now, Input::SnapshotFailed(id), effects);
         }
-        let policy = self.working.policy;
+        let policy = self.working.policy();
         if let Err(why) = policy.check_image(&image) {
             return self.halt(format!("The leader's snapshot {id}: {why}"), None, effects);
         }
@@ -251,18 +246,11 @@ impl Node {
         tracing::info!(target: super::LOAD, "Adopting the leader's snapshot {id}");
         let restarts = self.raft.log_ends_before(id);
         let same_features = image.settled().features() == self.published.image.features();
-        self.working = Replayer {
-            image,
-            end: id.offset,
-            policy,
-            incomplete,
-            timestamp: stored.last_timestamp.unwrap_or(Timestamp(0)),
-            written: stored.last_timestamp.unwrap_or(Timestamp(0)),
-            features_end: match same_features {
-                true => self.published.features_end,
-                false => id.offset,
-            },
-        };
+        let timestamp = stored.last_timestamp.unwrap_or(Timestamp(0));
+        self.working = NodeImage::new(image, id.offset, timestamp, incomplete, policy);
+        if same_features {
+            self.working.keep_features_end(self.published.features_end);
+        }
         if restarts {
             self.published.replaced_end = id.offset;
             // Open appends are lost with the old log.

@@ -9,8 +9,8 @@ mod report;
 use std::collections::BTreeMap;
 
 use self::counters::Counters;
-use super::load::incomplete::Incomplete;
 use crate::disk::StoredSnapshot;
+use crate::image::replayer::Incomplete;
 use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState};
 use crate::types::split::Split;
 use crate::types::{BrokerNote, Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};

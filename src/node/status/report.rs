@@ -20,7 +20,7 @@ impl Node {
         let leader = self.responding_leader(now);
         let since = contact.map(|it| now.wall_at(leader.map_or(it.last, |_| it.since)));
         let snapshots = self.snapshots.stored.snapshots.iter();
-        let incomplete = self.committed.incomplete.clone();
+        let incomplete = self.committed.incomplete().cloned();
         let mut counters = self.counters.clone();
         counters.metadata_errors += incomplete.as_ref().map_or(0, |it| it.skipped);
         let mut status = Status {
@@ -162,16 +162,16 @@ impl Node {
     pub(in crate::node) fn topics_of_split(&self) -> Option<usize> {
         let checked = self.checked.as_ref().map(|it| &it.state);
         let newest = checked
-            .filter(|it| it.end > self.committed.end)
+            .filter(|it| it.end() > self.committed.end())
             .unwrap_or(&self.committed);
-        self.raft.split().map(|_| newest.image.topic_count())
+        self.raft.split().map(|_| newest.image().topic_count())
     }
 
     fn heartbeat_ages(&self, now: Now) -> BTreeMap<NodeId, u64> {
         let Leading::Active { soft, .. } = &self.leading else {
             return BTreeMap::new();
         };
-        let brokers = self.working.image.brokers().iter();
+        let brokers = self.working.image().brokers().iter();
         let ages = brokers.filter_map(|(id, broker)| {
             let last = soft.brokers.last_contact(*id, broker.epoch)?;
             Some((*id, now.instant.since(last)))

@@ -207,7 +207,7 @@ fn batch_on_disk_is_not_read_again_until_all_of_it_is_committed() {
     assert!(end.prev() > first);
     let mut bench = Bench::observing(log, 9);
     assert!(reads_end_after_commit(&mut bench, end.prev()));
-    assert_eq!((bench.node.working.end, &bench.halted), (first, &None));
+    assert_eq!((bench.node.working.end(), &bench.halted), (first, &None));
     bench.output(Output::Committed(end));
     bench.settle();
     assert_eq!(bench.published.end, end);

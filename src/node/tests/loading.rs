@@ -271,6 +271,6 @@ fn first_image_has_the_timestamp_of_a_snapshot_with_records() {
         parts.stored.snapshots.push(loaded(id, &[]).stored);
         let node = Node::new(parts);
         assert_eq!(node.published().last_timestamp, Timestamp(timestamp));
-        assert_eq!(node.working.written, Timestamp(timestamp));
+        assert_eq!(node.working.written(), Timestamp(timestamp));
     }
 }

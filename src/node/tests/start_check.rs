@@ -58,7 +58,7 @@ fn snapshot_above_the_supported_level_is_rejected() {
         &[],
     );
     let mut own = Bench::active();
-    own.node.working.policy = policy;
+    own.node.working.set_policy(policy);
     assert!(
         own.node
             .check_first_image()
@@ -66,7 +66,7 @@ fn snapshot_above_the_supported_level_is_rejected() {
             .contains("at most 32")
     );
     let mut follower = Bench::observing(Vec::new(), 9);
-    follower.node.working.policy = policy;
+    follower.node.working.set_policy(policy);
     follower.follow(4);
     follower.step(Event::SnapshotLoaded(Ok(loaded)));
     assert!(follower.halted.unwrap().contains("at most 32"));

@@ -16,15 +16,10 @@ use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// The events of batches that are 10 s apart, and the image after them.
 fn follow(only: Option<&str>, batches: &[Vec<Record>]) -> (Vec<Event>, Image) {
-    let mut feed = Feed {
-        image: Image::empty(),
-        end: Offset::ZERO,
-        from: Offset::ZERO,
-        show_secrets: false,
-    };
+    let mut feed = Feed::new(Image::empty(), Offset::ZERO, Offset::ZERO, false);
     let mut events = Vec::new();
     for (at, records) in (1..).zip(batches) {
-        let mut builder = BatchBuilder::data(feed.end, Epoch(1), Timestamp(at * 10_000));
+        let mut builder = BatchBuilder::data(feed.end(), Epoch(1), Timestamp(at * 10_000));
         for record in records {
             let version = match record {
                 Record::BrokerRegistrationChange(_) => 1,
@@ -35,7 +30,7 @@ fn follow(only: Option<&str>, batches: &[Vec<Record>]) -> (Vec<Event>, Image) {
         }
         feed.apply_of(only, &builder.build(), &mut events);
     }
-    (events, feed.image)
+    (events, feed.image().clone())
 }
 
 fn lines(filter: &Filter, batches: &[Vec<Record>]) -> Vec<String> {

@@ -7,24 +7,21 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use crate::image::Image;
-use crate::node::{Incomplete, RetentionRules};
+use crate::image::replayer::{BadRecord, OnFault, Replayer, Visitor};
+use crate::node::RetentionRules;
 use crate::records::batch::Batch;
 use crate::runtime::snapshot;
 use crate::storage::listing::{self, checkpoint_name};
 use crate::storage::reader::{Cursor, Tail, log_path};
-use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
+use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 pub(super) struct Copy {
     /// The partition's directory.
     dir: PathBuf,
-    pub(super) image: Image,
-    pub(super) incomplete: Option<Incomplete>,
+    pub(super) replayer: Replayer,
     /// The records from `start` to `end`, exclusive, follow the oldest snapshot.
     pub(super) start: Offset,
     pub(super) end: Offset,
-    /// Of the last batch.
-    pub(super) time: Timestamp,
     /// The first offset of each epoch.
     epochs: BTreeMap<Offset, Epoch>,
     snapshots: BTreeSet<OffsetAndEpoch>,
@@ -67,6 +64,14 @@ impl Comparison {
     }
 }
 
+struct WithoutOffset;
+
+impl Visitor for WithoutOffset {
+    fn skip(&mut self, bad: &BadRecord) -> String {
+        bad.without_offset()
+    }
+}
+
 fn failed(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("Cannot write to {}: {error}", path.display())
 }
@@ -83,11 +88,9 @@ impl Copy {
     fn empty(dir: &Path) -> Self {
         Self {
             dir: dir.to_path_buf(),
-            image: Image::empty(),
-            incomplete: None,
+            replayer: Replayer::empty(OnFault::Skip),
             start: Offset::ZERO,
             end: Offset::ZERO,
-            time: Timestamp(0),
             epochs: BTreeMap::new(),
             snapshots: BTreeSet::new(),
             segment: (Offset::ZERO, None),
@@ -163,8 +166,9 @@ impl Copy {
 
     fn load(&mut self, id: OffsetAndEpoch) -> Result<(), String> {
         let loaded = snapshot::load_whole(&self.dir, id, true)?;
-        (self.image, self.incomplete, self.end) = (loaded.image, loaded.incomplete, id.offset);
-        self.time = loaded.stored.last_timestamp.unwrap_or_default();
+        let time = loaded.stored.last_timestamp.unwrap_or_default();
+        let replayer = Replayer::new(loaded.image, id.offset, OnFault::Skip);
+        (self.replayer, self.end) = (replayer.with_past(time, loaded.incomplete), id.offset);
         Ok(())
     }
 
@@ -177,16 +181,8 @@ impl Copy {
         if batch.end_offset() <= self.end {
             return;
         }
-        for (offset, decoded) in batch.metadata_records_if(|_| !batch.is_control()) {
-            let replayed = decoded.and_then(|it| {
-                let replayed = self.image.replay(&it.record, offset);
-                replayed.map_err(|fault| format!("{}: {fault}", it.record.name()))
-            });
-            if let Err(why) = replayed {
-                Incomplete::add(&mut self.incomplete, offset, why);
-            }
-        }
-        (self.end, self.time) = (batch.end_offset(), batch.max_timestamp());
+        let _ = self.replayer.batch(batch, &mut WithoutOffset);
+        self.end = batch.end_offset();
     }
 
     pub(super) fn epoch_at(&self, offset: Offset) -> Option<Epoch> {

@@ -9,6 +9,8 @@ mod home;
 mod rehearse;
 mod source;
 mod stall;
+#[cfg(test)]
+mod tests;
 
 use std::collections::HashMap;
 use std::path::PathBuf;

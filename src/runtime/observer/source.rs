@@ -213,11 +213,11 @@ impl Mirror {
         let last_epoch = copy.epoch_at(copy.end.prev()).unwrap_or_default();
         if (old.end, old.log_start, old.is_current) != (copy.end, copy.start, status.is_current) {
             self.live.publish(Arc::new(Published {
-                image: copy.image.settled().clone(),
+                image: copy.replayer.image().settled().clone(),
                 end: copy.end,
                 last_epoch,
-                last_timestamp: copy.time,
-                has_open_transaction: copy.image.open_transaction().is_some(),
+                last_timestamp: copy.replayer.time(),
+                has_open_transaction: copy.replayer.image().open_transaction().is_some(),
                 replaced_end: self.replaced_end,
                 log_start: copy.start,
                 role: status.role,
@@ -232,12 +232,13 @@ impl Mirror {
         }
         status.source = Some(SourceState {
             idle_ms: self.grown_at.map(|at| now.instant.since(at)),
-            newest: copy.time,
+            newest: copy.replayer.time(),
             error,
         });
         (status.at, status.uptime_ms) = (now.wall, now.instant.0);
         (status.log_start, status.log_end) = (copy.start, copy.end);
-        (status.log_end_epoch, status.incomplete) = (last_epoch, copy.incomplete.clone());
+        (status.log_end_epoch, status.incomplete) =
+            (last_epoch, copy.replayer.incomplete().cloned());
         self.live.set_status(status.clone());
     }
 }

@@ -247,10 +247,14 @@ impl<'a> Replay<'a> {
         self.oldest
     }
 
-    /// The next batch, and whether it is of the checkpoint; instead of the iterator.
-    pub fn batch(&mut self) -> Result<Option<(Batch, bool)>> {
-        let next = self.next_batch()?;
-        Ok(next.map(|(_, _, batch)| (batch, self.snapshot.is_some())))
+    /// The next batch of the checkpoint; instead of the iterator.
+    pub fn checkpoint_batch(&mut self) -> Result<Option<Batch>> {
+        Ok(self.next_of_checkpoint()?.map(|(_, _, batch)| batch))
+    }
+
+    /// The next batch, which is of the log once [`Self::checkpoint_batch`] has no more.
+    pub fn batch(&mut self) -> Result<Option<Batch>> {
+        Ok(self.next_batch()?.map(|(_, _, batch)| batch))
     }
 
     /// The errors of invalid checkpoints.
@@ -275,8 +279,7 @@ impl<'a> Replay<'a> {
         self.newest
     }
 
-    /// The next batch with records for the target.
-    fn next_batch(&mut self) -> Result<Option<(PathBuf, u64, Batch)>> {
+    fn next_of_checkpoint(&mut self) -> Result<Option<(PathBuf, u64, Batch)>> {
         while let Some(walk) = &mut self.snapshot {
             let path = walk.file().path.clone();
             match walk.next().transpose()? {
@@ -290,6 +293,14 @@ impl<'a> Replay<'a> {
                 }
                 None => self.snapshot = None,
             }
+        }
+        Ok(None)
+    }
+
+    /// The next batch with records for the target.
+    fn next_batch(&mut self) -> Result<Option<(PathBuf, u64, Batch)>> {
+        if let Some(next) = self.next_of_checkpoint()? {
+            return Ok(Some(next));
         }
         while self.next <= self.last {
             let Some((file, item)) = self.log.next().transpose()? else {

@@ -105,12 +105,7 @@ impl World {
     pub(super) fn change_and_undo(&mut self) {
         self.change_at_random(8);
         let (old, end) = (self.laws.images.newest().clone(), self.laws.images.end());
-        let feed = Feed {
-            image: old.clone(),
-            end,
-            from: end,
-            show_secrets: false,
-        };
+        let feed = Feed::new(old.clone(), end, end, false);
         self.operator.feed = Some((feed, Vec::new()));
         self.change_at_random(14);
         let (_, mut events) = self.operator.feed.take().expect("set above");

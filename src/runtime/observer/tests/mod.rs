@@ -1,0 +1,127 @@
+//! The copy of an observer and all other readers of the log get the same bad record.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use super::copy::Copy;
+use crate::controller::Settings;
+use crate::image::replayer::Incomplete;
+use crate::image::{Image, ReplayFault};
+use crate::observe::change::Change;
+use crate::observe::history::{self, Span};
+use crate::observe::past::{self, At};
+use crate::observe::rehearsal;
+use crate::records::batch::{Batch, BatchBuilder};
+use crate::records::{Record, RemoveAccessControlEntryRecord, UserScramCredentialRecord};
+use crate::runtime::{credentials, snapshot};
+use crate::storage::reader::log_path;
+use crate::storage::snapshot::SnapshotWriter;
+use crate::storage::verify::State as _;
+use crate::tools::metadata::Metadata;
+use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Uuid};
+
+const ACL: Uuid = Uuid::from_u128(77);
+const ID: OffsetAndEpoch = OffsetAndEpoch {
+    offset: Offset(2),
+    epoch: Epoch(1),
+};
+
+/// The removal of an unknown ACL, and a valid record.
+fn records() -> [Record; 2] {
+    let bad = RemoveAccessControlEntryRecord {
+        id: ACL,
+        ..Default::default()
+    };
+    let valid = UserScramCredentialRecord {
+        name: "ann".to_owned(),
+        mechanism: 1,
+        iterations: 4_096,
+        ..Default::default()
+    };
+    [bad.into(), valid.into()]
+}
+
+/// Writes the records as a log and as a snapshot.
+fn write(log: &Path, checkpoint: &Path) -> Batch {
+    let time = Timestamp(1);
+    let mut batch = BatchBuilder::data(Offset::ZERO, ID.epoch, time);
+    let mut writer = SnapshotWriter::create(checkpoint, ID, time, time, &[]).unwrap();
+    for record in records().map(|it| it.at(0)) {
+        batch.push_record(&record).unwrap();
+        writer.push(&record).unwrap();
+    }
+    writer.finish().unwrap();
+    let batch = batch.build();
+    std::fs::write(log_path(log, Offset::ZERO), batch.bytes()).unwrap();
+    batch
+}
+
+fn stops<T>(result: Result<T, impl ToString>) -> String {
+    result.err().expect("the reader stops").to_string()
+}
+
+fn skips(incomplete: Option<Incomplete>) -> String {
+    format!("skips {}", incomplete.unwrap().reasons.concat())
+}
+
+fn history(dir: &Path) -> String {
+    let mut events = Vec::new();
+    let mut sink = |more: Vec<_>| {
+        events.extend(more);
+        ControlFlow::Continue(())
+    };
+    let read = history::read(dir, Span::default(), &mut sink, &mut |_, _| ());
+    match events.first().map(|it| &it.change) {
+        Some(Change::Unknown(why)) => format!("1 of {} events: {why}", events.len()),
+        _ => stops(read),
+    }
+}
+
+fn rehearse(dir: &Path) -> String {
+    let read = rehearsal::read(dir, None, &Settings::default(), &mut |_, _| ());
+    stops(read.map_err(|it| it.text).and_then(|mut it| it.0.finish()))
+}
+
+fn copy(dir: &Path) -> String {
+    skips(
+        Copy::open(dir, ID.offset)
+            .unwrap()
+            .replayer
+            .incomplete()
+            .cloned(),
+    )
+}
+
+#[test]
+fn each_reader_stops_at_a_bad_record_or_skips_it() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (log, checkpoint) = (dirs[0].path(), dirs[1].path());
+    let (batch, [bad, _]) = (write(log, checkpoint), records());
+    let node = |is_observer| crate::node::first_fault(&batch, is_observer);
+    let load = |skips| snapshot::load(checkpoint, ID, skips).map(|it| it.1);
+    let state = stops(past::load(log, At::NEWEST, &mut |_, _| ()));
+    let fsck = stops(Metadata::default().replay(&bad, Offset::ZERO));
+    let logins = credentials::of_own_log(log, (&Image::empty(), Offset::ZERO), &[]).unwrap();
+    let logins = format!("{} user", logins.scram().keys().count());
+    for (found, expected) in [
+        (stops(node(false)), "NAME at offset 0: WHY"),
+        (skips(node(true).unwrap()), "skips NAME at offset 0: WHY"),
+        (stops(load(false)), "record 1 of the snapshot, in the batch"),
+        (
+            skips(load(true).unwrap()),
+            "skips record 1 of the snapshot: WHY",
+        ),
+        (logins, "1 user"),
+        (copy(log), "skips NAME: WHY"),
+        (state, "NAME at offset 0: WHY; `kraftd fsck`"),
+        (history(checkpoint), "that ends at offset 2: NAME: WHY."),
+        (history(log), "1 of 2 events: NAME: WHY"),
+        (fsck, "WHY"),
+        (rehearse(log), "NAME at offset 0: WHY"),
+        (rehearse(checkpoint), "NAME: WHY."),
+    ] {
+        let found = found.replace(&ReplayFault::UnknownAcl(ACL).to_string(), "WHY");
+        let found = found.replace(bad.name(), "NAME");
+        assert!(found.contains(expected), "{found} lacks {expected}");
+    }
+}
