@@ -7,6 +7,7 @@
 //! By default a `sample` of steps is cut. `POWER=FIRST..END` cuts every step of these seeds.
 
 mod commands;
+mod download;
 mod examiner;
 mod faults;
 mod laws;

@@ -12,7 +12,7 @@ use super::examiner::Examiner;
 use super::life::Life;
 use super::process::Cut;
 use super::sample::{ALL, Step};
-use super::scripts;
+use super::{download, scripts};
 
 /// Backups are written with `std` and `tar`, which cannot use another file system.
 const NOT_TESTED: &str = "src/storage/backup/";
@@ -117,6 +117,9 @@ fn each_sync_is_needed() {
                 open.remove(&place);
             }
         }
+    }
+    for site in download::needed_syncs() {
+        open.remove(&(site.file().to_owned(), site.line()));
     }
     open.retain(|(file, line)| {
         let is_here = |it: &&Site| (it.file(), it.line()) == (file, *line);

@@ -15,6 +15,13 @@ struct Rule {
     sample: &'static str,
 }
 
+/// The code that writes the log of another node.
+const COPIES: &[&str] = &[
+    "storage/copy/",
+    "runtime/observer/download",
+    "runtime/observer/mirror",
+];
+
 const RULES: &[Rule] = &[
     // No other method of this name takes two arguments. `storage` cannot import an image.
     Rule {
@@ -24,6 +31,38 @@ const RULES: &[Rule] = &[
         exception: Some(("excerpt.", "observe/feed.rs")),
         instead: "`image::replayer::Replayer`",
         sample: "excerpt.replay(&it.record(), offset)",
+    },
+    Rule {
+        inside: &[""],
+        exempt: &["node/", "observe/follower", "runtime/observer/mirror"],
+        pattern: r"\breplaced_end\b",
+        exception: None,
+        instead: "`observe::follower::LogFollower`",
+        sample: "next < log.replaced_end",
+    },
+    Rule {
+        inside: &["cli/", "observe/", "runtime/", "tools/"],
+        exempt: &["observe/follower"],
+        pattern: r"\breader::[^;]*\bCursor\b",
+        exception: None,
+        instead: "`observe::follower::LogFollower`",
+        sample: "use crate::storage::reader::{Cursor, Item};",
+    },
+    Rule {
+        inside: COPIES,
+        exempt: &[],
+        pattern: r"\bstd::(\{[^;]*)?\bfs\b|\.(exists|is_file|is_dir)\(\)",
+        exception: None,
+        instead: "`storage::fs`, which a test can cut the power of",
+        sample: "use std::{fs, io};",
+    },
+    Rule {
+        inside: COPIES,
+        exempt: &[],
+        pattern: "Result<.*, String>",
+        exception: None,
+        instead: "`StorageFault` or `Failure`",
+        sample: "fn copy() -> Result<(), String> {}",
     },
 ];
 

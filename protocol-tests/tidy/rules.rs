@@ -81,6 +81,7 @@ node/leader/ node/snapshots/ raft/leader/mod.rs storage/formats/ | timestamps in
 node/status/report.rs runtime/status.rs runtime/observer/source.rs | the time of a report
 raft/getters.rs | the time of a report
 raft/recovery/ image/gap.rs cli/recover/ | the gaps after a loss
+runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore
 raft/own_view.rs wire/raft/own_view.rs | the clock in the answer to a survey
 net/oauth/ net/tls/ server/login.rs server/peer/login.rs runtime/security.rs | validity periods

@@ -13,6 +13,7 @@ pub mod causes;
 pub mod change;
 pub mod changes;
 pub mod feed;
+pub mod follower;
 pub mod history;
 pub mod json;
 pub(crate) mod leaf;

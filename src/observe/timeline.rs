@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use super::follower::{LogFollower, Read};
 use crate::advice::Timeline;
 use crate::node::Published;
 use crate::storage::listing;
-use crate::storage::reader::{Cursor, Item, Source};
+use crate::storage::reader::{Item, Source};
 use crate::types::{Failure, Offset};
 
 /// Reads of about 1 MiB in one call of [`Follower::catch_up`].
@@ -35,39 +36,33 @@ pub struct Follower {
     timeline: Arc<Timeline>,
     /// The offset at which reading began.
     first: Offset,
-    /// The log, the next offset in it, and [`Published::replaced_end`] of that log.
-    place: Option<(Cursor, Offset, Offset)>,
+    log: Option<LogFollower>,
 }
 
 impl Follower {
     /// Reads a limited part of the log in `dir`. Returns whether more can be read.
     pub fn catch_up(&mut self, dir: &Path, published: &Published) -> bool {
-        let replaced_end = published.replaced_end;
-        let may_lack_older = self.place.is_none() || self.first > Offset::ZERO;
+        let may_lack_older = self.log.is_none() || self.first > Offset::ZERO;
         let oldest = may_lack_older.then(|| listing::list(dir).ok()?.logs.into_iter().min());
         let oldest = oldest.flatten();
         // An observer that copies the log again can get older segments.
         if oldest.is_some_and(|it| it < self.first) {
             *self = Self::default();
         }
-        let (cursor, next, known_end) = self.place.get_or_insert_with(|| {
+        let log = self.log.get_or_insert_with(|| {
             self.first = oldest.unwrap_or(published.log_start);
-            (Cursor::new(dir), self.first, replaced_end)
+            LogFollower::new(dir, self.first, published)
         });
-        if *known_end != replaced_end {
-            (*cursor, *next, *known_end) =
-                (Cursor::new(dir), replaced_end.max(*next), replaced_end);
-        }
         for _ in 0..READS_MAX {
-            // The feed of the changes reports a log that cannot be read.
-            let batches = cursor.read(*next, published.end).unwrap_or_default();
-            for batch in &batches {
-                Arc::make_mut(&mut self.timeline).add_batch(batch, published.end);
-            }
-            match batches.last() {
-                Some(last) => *next = last.end_offset(),
-                None if *next < published.log_start => *next = published.log_start,
-                None => return false,
+            match (log.read(published), log.passed_by(published)) {
+                (Ok(Read::Batches(batches)), _) => {
+                    for batch in &batches {
+                        Arc::make_mut(&mut self.timeline).add_batch(batch, published.end);
+                    }
+                }
+                (Ok(Read::Missing { until }), _) | (Err(_), Some(until)) => log.skip_to(until),
+                // The feed of the changes reports a log that cannot be read.
+                (Ok(Read::Nothing) | Err(_), _) => return false,
             }
         }
         true

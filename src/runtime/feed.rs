@@ -14,13 +14,13 @@ use crate::node::Published;
 use crate::observe::Provenance;
 use crate::observe::burst::Burst;
 use crate::observe::feed::{Event, Feed};
+use crate::observe::follower::{LogFollower, Read};
 use crate::observe::history::{self, Span};
 use crate::observe::live::Live;
 use crate::observe::past::Start;
 use crate::observe::recent::{EVENTS_MAX, Recent};
 use crate::records::batch::Batch;
 use crate::storage::listing;
-use crate::storage::reader::Cursor;
 use crate::types::{Offset, OffsetAndEpoch};
 
 /// The first and the longest pause while committed records are not on this node's disk.
@@ -44,17 +44,24 @@ pub(super) enum Begin {
     Snapshot,
 }
 
+/// How far a read goes.
+#[derive(Clone, Copy)]
+enum Limit<'a> {
+    /// To the commit offset that the node found at its start.
+    Backlog(Offset),
+    /// To the end of this image, which can save the replay.
+    Published(&'a Published),
+}
+
 /// A feed with its files.
 pub(super) struct Reader {
     feed: Feed,
     begin: Begin,
-    cursor: Cursor,
+    log: LogFollower,
     /// The events of [`Self::read_ahead`].
     pending: Vec<Event>,
     /// The log at the start was committed below this offset.
     backlog_end: Offset,
-    /// [`Published::replaced_end`] of the log that `cursor` reads.
-    replaced_end: Offset,
     live: Arc<Live>,
     /// Only the events that the recent changes can keep are needed.
     fills_recent: bool,
@@ -79,10 +86,9 @@ impl Reader {
         Self {
             feed: Feed::new(image, end, from, show_secrets),
             begin,
-            cursor: Cursor::new(live.dir()),
+            log: LogFollower::new(live.dir(), end, &first),
             pending: Vec::new(),
             backlog_end: Offset::ZERO,
-            replaced_end: first.replaced_end,
             live: Arc::clone(live),
             fills_recent: false,
             has_skipped: false,
@@ -96,12 +102,13 @@ impl Reader {
         if !matches!(self.begin, Begin::At(_)) {
             return Ok(());
         }
-        let (log_start, mut events) = (self.live.published().log_start, Vec::new());
+        let (published, mut events) = (self.live.published(), Vec::new());
         while events.is_empty() {
-            match self.read_log(committed, None, &mut events)? {
-                true => {}
-                false if self.feed.end() < log_start => self.jump(log_start, &mut events)?,
-                false => break,
+            if !self.read_log(Limit::Backlog(committed), &mut events)? {
+                let Some(start) = self.log.passed_by(&published) else {
+                    break;
+                };
+                self.jump(start, &mut events)?;
             }
         }
         (self.pending, self.backlog_end) = (events, committed);
@@ -176,19 +183,17 @@ impl Reader {
             }
             Begin::Snapshot | Begin::At(_) => {}
         }
-        if self.feed.end() < self.backlog_end && self.read_log(self.backlog_end, None, events)? {
+        if self.feed.end() < self.backlog_end
+            && self.read_log(Limit::Backlog(self.backlog_end), events)?
+        {
             return Ok(());
         }
         self.backlog_end = Offset::ZERO;
-        if self.replaced_end != published.replaced_end {
-            self.replaced_end = published.replaced_end;
-            self.cursor = Cursor::new(self.live.dir());
-        }
         self.share_image(published);
-        let has_read = self.feed.end() >= published.replaced_end
-            && self.read_log(published.end, Some(published), events)?;
-        if !has_read && self.feed.end() < published.log_start {
-            self.jump(published.log_start, events)?;
+        if !self.read_log(Limit::Published(published), events)?
+            && let Some(start) = self.log.passed_by(published)
+        {
+            self.jump(start, events)?;
         }
         self.share_image(published);
         self.has_caught_up |= published.is_current && self.feed.end() >= published.end;
@@ -205,24 +210,28 @@ impl Reader {
         }
     }
 
-    /// Returns whether there were batches. `known` can save their replay.
-    fn read_log(
-        &mut self,
-        until: Offset,
-        known: Option<&Published>,
-        events: &mut Vec<Event>,
-    ) -> Result<bool, String> {
-        let (mut batches, mut end) = (Vec::new(), self.feed.end());
+    /// Returns whether there were batches.
+    fn read_log(&mut self, limit: Limit<'_>, events: &mut Vec<Event>) -> Result<bool, String> {
+        self.log.skip_to(self.feed.end());
+        let mut batches = Vec::new();
         for _ in 0..if self.fills_recent { READS_MAX } else { 1 } {
-            match self.cursor.read(end, until) {
-                Ok(more) if more.is_empty() => break,
-                Ok(more) => batches.extend(more),
+            let read = match limit {
+                Limit::Backlog(committed) => self.log.read_below(committed),
+                Limit::Published(published) => self.log.read(published),
+            };
+            match read {
+                Ok(Read::Batches(more)) => batches.extend(more),
                 Err(fault) if batches.is_empty() => return Err(fault.sentence),
-                // The cursor may have passed batches that it has not returned.
-                Err(_) => self.cursor = Cursor::new(self.live.dir()),
+                Ok(Read::Missing { .. } | Read::Nothing) | Err(_) => break,
             }
-            end = batches.last().map_or(end, Batch::end_offset);
         }
+        let end = batches.last().map(Batch::end_offset);
+        let result = match limit {
+            Limit::Published(it) if Some(it.end) == end && !it.has_open_transaction => {
+                Some(&it.image)
+            }
+            _ => None,
+        };
         let recent = self.live.recent();
         let kept = match self.has_caught_up && !recent.has_subscribers() {
             true => BURST_EVENTS,
@@ -235,8 +244,7 @@ impl Reader {
             Some(Some(burst)) => {
                 recent.skip(burst.last);
                 self.has_skipped = true;
-                let result = known.filter(|it| it.end == end && !it.has_open_transaction);
-                (self.feed).apply_burst(&batches, burst, result.map(|it| &it.image), events);
+                self.feed.apply_burst(&batches, burst, result, events);
             }
             _ => batches.iter().for_each(|it| self.feed.apply(it, events)),
         }

@@ -1,6 +1,7 @@
 //! The files of the metadata log: the commands of [`crate::disk`], recovery at a start, and checks.
 
 pub mod backup;
+pub mod copy;
 pub mod directory;
 pub mod fault;
 pub mod format;

@@ -4,8 +4,6 @@
 //! The leader sends a snapshot for a Fetch at offset 0, but records for any later offset in its
 //! log if the request names the leader's own epoch as the last one.
 
-use std::fs::File;
-use std::io::{self, Write as _};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -19,9 +17,12 @@ use crate::raft::{
 use crate::records::batch::Batch;
 use crate::server::PeerSettings;
 use crate::server::peer::Connection;
+use crate::storage::copy::{CopiedSegment, CopiedSnapshot};
 use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use crate::storage::snapshot::{self, SnapshotFile, SnapshotWriter};
-use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
+use crate::types::{
+    Epoch, ErrorCode, Failure, FailureKind, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
+};
 
 /// Each response must arrive within the request timeout.
 const RESPONSE_BYTES: i32 = 1 << 20;
@@ -91,11 +92,11 @@ impl Leader {
 
     /// Writes the committed log and the snapshot before it into the empty `dir`, and with
     /// `adds_newest` the newest snapshot. Returns the end of the log, exclusive.
-    pub(super) async fn copy(mut self, dir: &Path, adds_newest: bool) -> Result<Offset, String> {
+    pub(super) async fn copy(mut self, dir: &Path, adds_newest: bool) -> Result<Offset, Failure> {
         let first = self.fetch(Offset::ZERO, Epoch(0), 1).await?;
         let (start, end) = (first.log_start, Offset(first.high_watermark));
         if end <= Offset::ZERO || first.snapshot.is_some_and(|it| it.offset > end) {
-            return Err("the leader does not know yet what is committed".to_owned());
+            return Err(failed("the leader does not know yet what is committed"));
         }
         let (from, base) = match first.snapshot {
             None => (Offset::ZERO, None),
@@ -115,7 +116,7 @@ impl Leader {
             epoch: self.epoch,
             ..QuorumState::default()
         };
-        quorum_state::write(&dir.join(QUORUM_STATE_FILE), &state).map_err(|it| it.sentence)?;
+        quorum_state::write(&dir.join(QUORUM_STATE_FILE), &state)?;
         Ok(end)
     }
 
@@ -125,7 +126,7 @@ impl Leader {
         dir: &Path,
         offset: Offset,
         newest: OffsetAndEpoch,
-    ) -> Result<OffsetAndEpoch, String> {
+    ) -> Result<OffsetAndEpoch, Failure> {
         let mut records = self.fetch(offset.next(), self.epoch, 1).await?.records;
         let last = next_batch(&mut records)?.map_or(newest.epoch, |it| it.epoch());
         for epoch in (0..=last.0).rev().take(EPOCHS_MAX).map(Epoch) {
@@ -134,9 +135,9 @@ impl Leader {
                 return Ok(id);
             }
         }
-        Err(format!(
+        Err(failed(format!(
             "the leader has no snapshot at offset {offset}, where its log starts"
-        ))
+        )))
     }
 
     async fn copy_log(
@@ -145,8 +146,8 @@ impl Leader {
         from: Offset,
         base: Option<OffsetAndEpoch>,
         end: Offset,
-    ) -> Result<(), String> {
-        let (mut next, mut log) = (from, Log::default());
+    ) -> Result<(), Failure> {
+        let (mut next, mut log) = (from, Log::new(dir));
         while next < end {
             let epoch = match base {
                 Some(base) if next == base.offset => base.epoch,
@@ -158,21 +159,26 @@ impl Leader {
             while next < end
                 && let Some(batch) = next_batch(&mut records)?
             {
-                let is_first = log.file.is_none() && base.is_none();
+                let is_first = log.segment.is_none() && base.is_none();
                 match batch.base_offset() {
                     Offset::ZERO if is_first => {}
-                    offset if offset != next => return Err(format!("offset {next} is missing")),
+                    offset if offset != next => {
+                        return Err(failed(format!("offset {next} is missing")));
+                    }
                     _ if is_first => write_empty_snapshot(dir, &batch)?,
                     _ => {}
                 }
-                log.append(dir, &batch).map_err(|it| failed(dir, &it))?;
+                log.append(&batch)?;
                 next = batch.end_offset();
             }
+            log.flush()?;
             if next == before {
-                return Err(format!("the leader sent no records from offset {next} on"));
+                return Err(failed(format!(
+                    "the leader sent no records from offset {next} on"
+                )));
             }
         }
-        log.finish(dir, next).map_err(|it| failed(dir, &it))
+        log.finish(next)
     }
 
     async fn fetch(
@@ -180,7 +186,7 @@ impl Leader {
         offset: Offset,
         last_epoch: Epoch,
         max_bytes: i32,
-    ) -> Result<FetchResponse, String> {
+    ) -> Result<FetchResponse, Failure> {
         let request = Request::Fetch(FetchRequest {
             cluster_id: Some(self.cluster_id.clone()),
             replica: READER,
@@ -194,20 +200,20 @@ impl Leader {
         });
         match self.call(request).await? {
             Response::Fetch(it) if it.error == RaftError::None => Ok(it),
-            Response::Fetch(it) => Err(format!("Fetch failed with {}", it.error.code())),
-            _ => Err("response of another API".to_owned()),
+            Response::Fetch(it) => Err(failed(format!("Fetch failed with {}", it.error.code()))),
+            _ => Err(failed("response of another API")),
         }
     }
 
-    async fn require_snapshot(&mut self, dir: &Path, id: OffsetAndEpoch) -> Result<(), String> {
+    async fn require_snapshot(&mut self, dir: &Path, id: OffsetAndEpoch) -> Result<(), Failure> {
         let exists = self.copy_snapshot(dir, id).await?;
-        let missing = || format!("the leader deleted its snapshot at offset {}", id.offset);
-        exists.then_some(()).ok_or_else(missing)
+        let missing = format!("the leader deleted its snapshot at offset {}", id.offset);
+        exists.then_some(()).ok_or_else(|| failed(missing))
     }
 
     /// Returns whether the leader has it.
-    async fn copy_snapshot(&mut self, dir: &Path, id: OffsetAndEpoch) -> Result<bool, String> {
-        let (path, mut position) = (snapshot::path(dir, id), 0);
+    async fn copy_snapshot(&mut self, dir: &Path, id: OffsetAndEpoch) -> Result<bool, Failure> {
+        let (mut begun, mut position) = (None, 0);
         loop {
             let request = Request::FetchSnapshot(FetchSnapshotRequest {
                 cluster_id: Some(self.cluster_id.clone()),
@@ -218,100 +224,124 @@ impl Leader {
                 max_bytes: RESPONSE_BYTES,
             });
             let Response::FetchSnapshot(response) = self.call(request).await? else {
-                return Err("response of another API".to_owned());
+                return Err(failed("response of another API"));
             };
             let slice = match (response.error.code(), response.slice) {
                 (ErrorCode::SnapshotNotFound, _) if position == 0 => return Ok(false),
                 (ErrorCode::None, Some(slice)) => slice,
-                (code, _) => return Err(format!("FetchSnapshot failed with {code}")),
+                (code, _) => return Err(failed(format!("FetchSnapshot failed with {code}"))),
             };
             let is_too_large = slice.size.unsigned_abs() > BYTES_MAX;
             if slice.position != position || slice.bytes.is_empty() || is_too_large {
-                return Err("the leader sent an invalid part of a snapshot".to_owned());
+                return Err(failed("the leader sent an invalid part of a snapshot"));
             }
             position += slice.bytes.len() as i64;
-            let file = File::options().create(true).append(true).open(&path);
-            let mut file = file.map_err(|it| failed(dir, &it))?;
-            file.write_all(&slice.bytes)
-                .map_err(|it| failed(dir, &it))?;
+            let mut file = begun.map_or_else(|| CopiedSnapshot::create(dir, id), Ok)?;
+            file.append(&slice.bytes[..])?;
             if position >= slice.size {
-                file.sync_all().map_err(|it| failed(dir, &it))?;
-                let verified = SnapshotFile::open(&path).and_then(|it| it.verify());
-                return verified.map(|_| true).map_err(|fault| fault.sentence);
+                file.finish()?;
+                SnapshotFile::open(&snapshot::path(dir, id))?.verify()?;
+                return Ok(true);
             }
+            begun = Some(file);
         }
     }
 
-    async fn call(&mut self, request: Request) -> Result<Response, String> {
+    async fn call(&mut self, request: Request) -> Result<Response, Failure> {
         match self
             .connection
             .request(request)
             .await
-            .map_err(|it| it.text)?
+            .map_err(|it| failed(it.text))?
         {
             PeerAnswer::Raft(response) => Ok(response),
-            _ => Err("response of another API".to_owned()),
+            _ => Err(failed("response of another API")),
         }
     }
 }
 
 /// A response may end inside a batch.
-fn next_batch(records: &mut Bytes) -> Result<Option<Batch>, String> {
+fn next_batch(records: &mut Bytes) -> Result<Option<Batch>, Failure> {
     let verified = |batch: Batch| batch.verify_crc().map(|()| batch);
     let batch = Batch::take_from(records).and_then(|it| it.map(verified).transpose());
-    batch.map_err(|fault| format!("the leader sent an invalid batch: {fault}"))
+    batch.map_err(|fault| failed(format!("the leader sent an invalid batch: {fault}")))
 }
 
 /// The record at offset 0 cannot be fetched if it has a batch of its own. It is an election, so
 /// the metadata after it is empty.
-fn write_empty_snapshot(dir: &Path, next: &Batch) -> Result<(), String> {
+fn write_empty_snapshot(dir: &Path, next: &Batch) -> Result<(), Failure> {
     let (offset, epoch, time) = (next.base_offset(), next.epoch(), next.max_timestamp());
     let writer = SnapshotWriter::create(dir, OffsetAndEpoch { offset, epoch }, time, time, &[]);
-    let written = writer.and_then(SnapshotWriter::finish);
-    written.map(drop).map_err(|fault| fault.sentence)
+    writer?.finish()?;
+    Ok(())
 }
 
-fn failed(dir: &Path, error: &io::Error) -> String {
-    format!("cannot write to {}: {error}", dir.display())
+/// The leader did not send what a copy needs.
+fn failed(why: impl Into<String>) -> Failure {
+    FailureKind::Unreachable.with(why)
 }
 
-/// Segments without indexes, which a start builds.
-#[derive(Default)]
-struct Log {
-    file: Option<io::BufWriter<File>>,
+/// Divides the batches into segments.
+struct Log<'a> {
+    dir: &'a Path,
+    segment: Option<CopiedSegment>,
+    /// The batches of one response are written together.
+    unwritten: Vec<u8>,
+    /// Of all batches.
     bytes: u64,
-    /// `bytes` at the start of `file`.
-    rolled_at: u64,
 }
 
-impl Log {
-    fn append(&mut self, dir: &Path, batch: &Batch) -> io::Result<()> {
-        if self.bytes > BYTES_MAX {
-            return Err(io::Error::other("the log is larger than 16 GiB"));
+impl<'a> Log<'a> {
+    const fn new(dir: &'a Path) -> Self {
+        Self {
+            dir,
+            segment: None,
+            unwritten: Vec::new(),
+            bytes: 0,
         }
-        if self.file.is_none() || self.bytes - self.rolled_at >= SEGMENT_BYTES {
-            self.roll(dir, batch.base_offset())?;
-        }
-        self.bytes += batch.size() as u64;
-        let mut file = self.file.iter_mut();
-        file.try_for_each(|it| it.write_all(batch.bytes()))
     }
 
-    fn roll(&mut self, dir: &Path, base: Offset) -> io::Result<()> {
-        self.close()?;
-        let file = File::create(dir.join(format!("{:020}.log", base.0)))?;
-        (self.file, self.rolled_at) = (Some(io::BufWriter::new(file)), self.bytes);
+    fn append(&mut self, batch: &Batch) -> Result<(), Failure> {
+        if self.bytes > BYTES_MAX {
+            let dir = self.dir.display();
+            let text = format!("cannot write to {dir}: the log is larger than 16 GiB");
+            return Err(text.into());
+        }
+        let is_full =
+            |it: &CopiedSegment| it.bytes() + self.unwritten.len() as u64 >= SEGMENT_BYTES;
+        if self.segment.as_ref().is_none_or(is_full) {
+            self.roll(batch.base_offset())?;
+        }
+        self.bytes += batch.size() as u64;
+        self.unwritten.extend_from_slice(batch.bytes());
         Ok(())
     }
 
-    fn close(&mut self) -> io::Result<()> {
-        let file = self.file.take();
-        file.map_or(Ok(()), |it| it.into_inner()?.sync_all())
+    fn flush(&mut self) -> Result<(), Failure> {
+        if let Some(segment) = &mut self.segment {
+            segment.append(&self.unwritten)?;
+            self.unwritten.clear();
+        }
+        Ok(())
     }
 
-    fn finish(mut self, dir: &Path, end: Offset) -> io::Result<()> {
-        if self.file.is_none() {
-            self.roll(dir, end)?;
+    fn roll(&mut self, base: Offset) -> Result<(), Failure> {
+        self.close()?;
+        self.segment = Some(CopiedSegment::create(self.dir, base)?);
+        Ok(())
+    }
+
+    fn close(&mut self) -> Result<(), Failure> {
+        self.flush()?;
+        if let Some(segment) = self.segment.take() {
+            segment.make_durable()?;
+        }
+        Ok(())
+    }
+
+    fn finish(mut self, end: Offset) -> Result<(), Failure> {
+        if self.segment.is_none() {
+            self.roll(end)?;
         }
         self.close()
     }

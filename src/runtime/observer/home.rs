@@ -12,7 +12,7 @@ use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::fs::lock::DirLock;
 use crate::storage::reader::Source;
-use crate::types::{NodeId, Uuid};
+use crate::types::{Failure, NodeId, Uuid};
 
 /// It lists the known controllers, a host and a port in each line.
 const MARKER_FILE: &str = "kraftd-observer";
@@ -135,8 +135,8 @@ impl<'a> Home<'a> {
     /// Replaces the log with the one that `write` puts into an empty directory, unless that fails.
     pub(super) async fn replace_log<T>(
         &self,
-        write: impl AsyncFnOnce(&Path) -> Result<T, String>,
-    ) -> Result<T, String> {
+        write: impl AsyncFnOnce(&Path) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         let _lock = DirLock::acquire(self.0).map_err(|fault| fault.sentence)?;
         self.discard_download();
         let (new, partition) = (self.0.join(DOWNLOAD_DIR), self.0.join(PARTITION_DIR));
@@ -144,7 +144,8 @@ impl<'a> Home<'a> {
         created.map_err(|error| self.failed(&error))?;
         let written = write(&new).await.inspect_err(|_| self.discard_download())?;
         let moved = fs::remove_dir_all(&partition).and_then(|()| fs::rename(new, partition));
-        moved.map(|()| written).map_err(|error| self.failed(&error))
+        moved.map_err(|error| self.failed(&error))?;
+        Ok(written)
     }
 
     fn discard_download(&self) {

@@ -1,11 +1,11 @@
 //! Runs a node that only follows the log: without listeners, and with an id and a directory of its
 //! own. Its data is only a copy, so it fetches a damaged or deleted directory again.
 
-mod copy;
 mod discovery;
 mod download;
 mod follow;
 mod home;
+pub mod mirror;
 mod rehearse;
 mod source;
 mod stall;
@@ -171,7 +171,7 @@ impl Observer {
     }
 
     /// Replaces the log with all that the leader has, and returns its end.
-    async fn download(&self, home: &Home<'_>, cluster_id: &str) -> Result<Offset, String> {
+    async fn download(&self, home: &Home<'_>, cluster_id: &str) -> Result<Offset, Failure> {
         let servers = &self.client.config.quorum.bootstrap_servers;
         let leader = Leader::find(&self.client.settings, servers, cluster_id).await;
         let leader = leader.ok_or("no leader responded")?;

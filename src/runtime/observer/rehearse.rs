@@ -9,10 +9,11 @@ use tokio::time::timeout;
 
 use crate::controller::Settings;
 use crate::controller::rehearsal::Rehearsal;
+use crate::node::Published;
+use crate::observe::follower::{LogFollower, Read};
 use crate::observe::live::Live;
 use crate::observe::rehearsal::{self, silently};
-use crate::storage::reader::Cursor;
-use crate::types::Offset;
+use crate::types::Failure;
 
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -27,16 +28,16 @@ pub(super) fn spawn(
         let mut running: Option<Running> = None;
         while stop.has_changed().is_ok() {
             let published = live.published();
-            let start = published.log_start.max(published.replaced_end);
-            if running.take_if(|it| it.end < start).is_some() {
+            if let Some(start) = running.as_ref().and_then(|it| it.log.passed_by(&published)) {
+                running = None;
                 tracing::warn!(
                     "The log before offset {start} is deleted; the rehearsal begins anew"
                 );
             }
             let stepped = match &mut running {
                 _ if !published.is_current => Ok(()),
-                Some(it) => it.catch_up(published.end),
-                None => Running::new(&live, published.end, &settings).map(|it| running = Some(it)),
+                Some(it) => it.catch_up(&published),
+                None => Running::new(&live, &published, &settings).map(|it| running = Some(it)),
             };
             drop(published);
             if let Err(why) = stepped {
@@ -64,35 +65,22 @@ pub(super) fn spawn(
 
 struct Running {
     rehearsal: Rehearsal,
-    cursor: Cursor,
-    /// Of the compared batches, exclusive.
-    end: Offset,
+    log: LogFollower,
 }
 
 impl Running {
-    fn new(live: &Live, end: Offset, settings: &Settings) -> Result<Self, String> {
+    fn new(live: &Live, published: &Published, settings: &Settings) -> Result<Self, Failure> {
         let read = |last| rehearsal::read(live.dir(), last, settings, &mut |_, _| ());
         // The node may publish records before they are in its files.
-        let found = read(Some(end.prev())).or_else(|_| read(None));
-        let (rehearsal, past) = found.map_err(|failure| failure.text)?;
-        Ok(Self {
-            rehearsal,
-            cursor: Cursor::new(live.dir()),
-            end: past.provenance.offset.next(),
-        })
+        let (rehearsal, past) = read(Some(published.end.prev())).or_else(|_| read(None))?;
+        let log = LogFollower::new(live.dir(), past.provenance.offset.next(), published);
+        Ok(Self { rehearsal, log })
     }
 
-    fn catch_up(&mut self, until: Offset) -> Result<(), String> {
-        loop {
-            let batches = self
-                .cursor
-                .read(self.end, until)
-                .map_err(|fault| fault.sentence)?;
-            let Some(last) = batches.last() else {
-                return Ok(());
-            };
-            self.end = last.end_offset();
+    fn catch_up(&mut self, published: &Published) -> Result<(), Failure> {
+        while let Read::Batches(batches) = self.log.read(published)? {
             silently(|| batches.iter().try_for_each(|it| self.rehearsal.apply(it)))?;
         }
+        Ok(())
     }
 }

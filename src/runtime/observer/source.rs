@@ -4,7 +4,7 @@
 //! replaces records, the readers of the copy end, `--follow` takes its lines back, and all begin
 //! again on the shorter copy.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
@@ -12,81 +12,38 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::copy::{self, Comparison, Copy};
 use super::home::{self, Home};
+use super::mirror::{Mirror, Original, Progress};
 use super::{Observer, PAUSE, PRINT_TIMEOUT};
 use crate::net::kubernetes;
-use crate::node::{Published, RetentionRules, SourceState, Status};
+use crate::node::{Published, SourceState, Status};
 use crate::observe::live::Live;
 use crate::runtime::clock::Clock;
 use crate::runtime::monitor::Monitor;
 use crate::runtime::parts;
 use crate::runtime::shell::Shell;
-use crate::storage::MetaProperties;
+use crate::storage::copy;
 use crate::storage::directory::PARTITION_DIR;
-use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use crate::storage::fs::lock::DirLock;
 use crate::storage::listing::Location;
-use crate::storage::reader::{Source, Tail};
-use crate::types::{Failure, Instant, Now, Offset, OffsetAndEpoch};
+use crate::storage::reader::Source;
+use crate::types::{Failure, Instant, Now, Offset};
 
 /// The pause at the end of the log.
 const POLL: Duration = Duration::from_millis(100);
-/// The time between two looks at the snapshots and at the identity of the source.
-const SURVEY_MS: u64 = 2_000;
 
-/// In place of the offset of a conflict: keep all that the copy has.
-const ALL: Offset = Offset(i64::MAX);
-
-/// Follows the source on the core thread.
-struct Mirror {
-    source: Location,
-    copy: Copy,
-    /// `None` until the place in the source is found.
-    tail: Option<(Tail, Comparison)>,
-    retention: RetentionRules,
+/// Polls a mirror on the core thread, and publishes its image and status.
+struct Publisher {
+    mirror: Mirror,
     live: Arc<Live>,
     clock: Clock,
     status: Status,
-    next_survey: Instant,
-    failed_snapshot: Option<OffsetAndEpoch>,
     /// When the source last got a record, after the copy had caught up.
     grown_at: Option<Instant>,
-    /// Since when the next bytes of the source have been no batch.
-    blocked_at: Option<Instant>,
-    /// See [`Published::replaced_end`].
-    replaced_end: Offset,
 }
 
-enum Progress {
-    None,
-    Some,
-    /// The source has other records from this offset on.
-    Conflict(Offset),
-}
-
-/// The id of the cluster whose log is at `source`.
-fn cluster_of(source: &Location, given: Option<&str>) -> Result<String, String> {
-    let read = |root: &PathBuf| MetaProperties::read(&root.join(META_PROPERTIES_FILE));
-    let found = source.root.as_ref().map(read).transpose();
-    let found = found.map_err(|fault| fault.sentence)?.flatten();
-    let path = source.partition.display();
-    match (found.and_then(|it| it.cluster_id), given) {
-        (Some(id), Some(other)) if id != other => {
-            Err(format!("{path} is of cluster {id}, not of {other}"))
-        }
-        (Some(id), _) => Ok(id),
-        (None, Some(id)) => Ok(id.to_owned()),
-        (None, None) => Err(format!(
-            "No {META_PROPERTIES_FILE} names the cluster of {path}: pass the log directory that \
-             has this file, or --cluster-id"
-        )),
-    }
-}
-
-/// The log in the directory of a node; `None` until the node has started once.
-fn locate(path: &Path) -> Result<Option<Location>, String> {
+/// Whether the directory of a node has a log, which it lacks until the node has started once.
+fn has_log(path: &Path) -> Result<bool, String> {
     let (shown, source) = (path.display(), Location::of(path));
     let unreadable = |error| format!("Cannot read {shown}: {error}");
     std::fs::read_dir(path).map_err(unreadable)?;
@@ -96,7 +53,7 @@ fn locate(path: &Path) -> Result<Option<Location>, String> {
         return Err(unreadable(error));
     }
     if !copy::list(&source.partition).is_ok_and(|it| !it.1.is_empty()) {
-        return Ok(None);
+        return Ok(false);
     }
     Source::open(&source.partition).map_err(|fault| {
         let (why, remedy) = (
@@ -108,123 +65,44 @@ fn locate(path: &Path) -> Result<Option<Location>, String> {
             false => fault.sentence.clone(),
         }
     })?;
-    Ok(Some(source))
+    Ok(true)
 }
 
-impl Mirror {
+impl Publisher {
     /// Runs until `stop` closes, or returns the offset of a conflict.
     fn run(mut self, stop: &Receiver<()>) -> Option<Offset> {
         loop {
-            let (end, now) = (self.copy.end, self.clock.now());
-            let polled = self.poll(now.instant);
+            let (end, now) = (self.mirror.end(), self.clock.now());
+            let polled = self.mirror.poll(now);
             let pause = match polled {
                 Ok(Progress::Conflict(offset)) => return Some(offset),
+                Ok(Progress::CopyDeleted) => return Some(Mirror::ALL),
                 Ok(Progress::Some) => Duration::ZERO,
                 Ok(Progress::None) => POLL,
                 Err(_) => PAUSE,
             };
-            if self.copy.end > end && self.status.is_current {
+            if self.mirror.end() > end && self.status.is_current {
                 self.grown_at = Some(now.instant);
             }
             if pause == POLL && !std::mem::replace(&mut self.status.is_current, true) {
                 tracing::info!("Caught up with the source at offset {}", end.prev());
             }
-            self.publish(now, polled.err());
+            self.publish(now, polled.err().map(|it| it.text));
             if stop.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
                 return None;
             }
         }
     }
 
-    fn poll(&mut self, now: Instant) -> Result<Progress, String> {
-        if self.tail.is_none() || now >= self.next_survey {
-            if !self.live.dir().exists() {
-                return Ok(Progress::Conflict(ALL));
-            }
-            self.survey()?;
-            self.next_survey = now.plus_ms(SURVEY_MS);
-        }
-        let Some((mut tail, mut comparison)) = self.tail.take() else {
-            return Ok(Progress::None);
-        };
-        let read = tail.read().map_err(|fault| fault.sentence)?;
-        let Some(batches) = read else {
-            return Ok(Progress::Some);
-        };
-        for (position, batch) in &batches {
-            if batch.base_offset() == self.copy.end {
-                self.copy.append(batch, *position == 0)?;
-            } else if batch.base_offset() > self.copy.end {
-                return Err(format!("The log lacks offset {}", self.copy.end));
-            } else if let Some(offset) = comparison.conflict(&self.copy, batch)? {
-                return Ok(Progress::Conflict(offset));
-            }
-        }
-        let is_blocked = tail.is_blocked;
-        self.tail = Some((tail, comparison));
-        self.blocked_at = self.blocked_at.or(Some(now)).filter(|_| is_blocked);
-        if self.blocked_at.is_some_and(|at| now.since(at) > SURVEY_MS) {
-            let dir = self.source.partition.display();
-            return Err(format!(
-                "{dir} has a damaged or unfinished batch: see `kraftd fsck`"
-            ));
-        }
-        Ok(batches.first().map_or(Progress::None, |_| Progress::Some))
-    }
-
-    /// Copies snapshots, and finds the place in the log.
-    fn survey(&mut self) -> Result<(), String> {
-        let (dir, copy) = (&self.source.partition, &mut self.copy);
-        cluster_of(&self.source, Some(&self.status.cluster_id))?;
-        let (snapshots, segments) = copy::list(dir)?;
-        let state = quorum_state::read(&dir.join(QUORUM_STATE_FILE));
-        if let Ok(Some(state)) = state {
-            (self.status.leader, self.status.epoch) = (state.leader, state.epoch);
-            self.status.kraft_version = state.kraft_version;
-        }
-        // An overlap shows whether both logs agree. Without one, only a snapshot does.
-        let overlap = segments.range(..copy.end).next_back();
-        if let Some(first) = overlap
-            .or_else(|| segments.first())
-            .filter(|_| self.tail.is_none())
-        {
-            let is_needed = |id: &&OffsetAndEpoch| {
-                overlap.is_none() && *first > Offset::ZERO && !copy.has(**id)
-            };
-            if let Some(id) = snapshots.first().filter(is_needed) {
-                copy.restart(dir, *id)?;
-                self.replaced_end = copy.start;
-            }
-            self.tail = Some((Tail::new(dir, *first), Comparison::new(copy)));
-        }
-        let newest = snapshots.last().copied();
-        if let Some(id) = newest.filter(|it| Some(*it) != self.failed_snapshot)
-            && let Err(why) = copy.add_snapshot(dir, id, self.retention)
-        {
-            tracing::warn!("{why}; without snapshots, the copy only grows");
-            self.failed_snapshot = newest;
-        }
-        self.status.log_bytes = copy.bytes();
-        Ok(())
-    }
-
     fn publish(&mut self, now: Now, error: Option<String>) {
-        let (copy, status, old) = (&self.copy, &mut self.status, self.live.published());
-        let last_epoch = copy.epoch_at(copy.end.prev()).unwrap_or_default();
-        if (old.end, old.log_start, old.is_current) != (copy.end, copy.start, status.is_current) {
-            self.live.publish(Arc::new(Published {
-                image: copy.replayer.image().settled().clone(),
-                end: copy.end,
-                last_epoch,
-                last_timestamp: copy.replayer.time(),
-                has_open_transaction: copy.replayer.image().open_transaction().is_some(),
-                replaced_end: self.replaced_end,
-                log_start: copy.start,
-                role: status.role,
-                is_provisional: true,
-                is_current: status.is_current,
-                ..Published::nothing()
-            }));
+        let (status, old) = (&mut self.status, self.live.published());
+        let new = Arc::new(Published {
+            role: status.role,
+            is_current: status.is_current,
+            ..self.mirror.published()
+        });
+        if (old.end, old.log_start, old.is_current) != (new.end, new.log_start, new.is_current) {
+            self.live.publish(Arc::clone(&new));
         }
         let known = status.source.take().and_then(|it| it.error);
         if let Some(why) = error.as_ref().filter(|it| Some(*it) != known.as_ref()) {
@@ -232,13 +110,19 @@ impl Mirror {
         }
         status.source = Some(SourceState {
             idle_ms: self.grown_at.map(|at| now.instant.since(at)),
-            newest: copy.replayer.time(),
+            newest: new.last_timestamp,
             error,
         });
         (status.at, status.uptime_ms) = (now.wall, now.instant.0);
-        (status.log_start, status.log_end) = (copy.start, copy.end);
-        (status.log_end_epoch, status.incomplete) =
-            (last_epoch, copy.replayer.incomplete().cloned());
+        (status.log_start, status.log_end) = (new.log_start, new.end);
+        status.log_end_epoch = new.last_epoch;
+        status.incomplete = self.mirror.incomplete().cloned();
+        let survey = self.mirror.last_survey();
+        status.log_bytes = survey.bytes;
+        if let Some(quorum) = &survey.quorum {
+            (status.leader, status.epoch) = (quorum.leader, quorum.epoch);
+            status.kraft_version = quorum.kraft_version;
+        }
         self.live.set_status(status.clone());
     }
 }
@@ -246,15 +130,12 @@ impl Mirror {
 impl Observer {
     /// Waits for the log, and returns it with the id of its cluster. In a pod every obstacle is
     /// waited out: a sidecar that exits takes its node out of service.
-    async fn await_source(
-        &self,
-        path: &Path,
-        monitor: &Monitor,
-    ) -> Result<(Location, String), String> {
-        let identify = |it| cluster_of(&it, self.cluster_id.as_deref()).map(|id| (it, id));
+    async fn await_source(&self, path: &Path, monitor: &Monitor) -> Result<Original, String> {
+        let identify =
+            || Original::identify(path, self.cluster_id.as_deref()).map_err(|it| it.text);
         let mut reported = String::new();
         loop {
-            let why = match locate(path).and_then(|it| it.map(identify).transpose()) {
+            let why = match has_log(path).and_then(|it| it.then(identify).transpose()) {
                 Ok(Some(found)) => {
                     monitor.set_obstacle(None);
                     return Ok(found);
@@ -278,11 +159,11 @@ impl Observer {
 
     pub(super) async fn mirror(&self, path: &Path, mut shell: Shell) -> Result<(), Failure> {
         let (config, monitor) = (&self.client.config, Monitor::start(&self.client.secured)?);
-        let (source, cluster_id) = tokio::select! {
+        let source = tokio::select! {
             () = shell.signals.stop.received() => return Ok(()),
             found = self.await_source(path, &monitor) => found?,
         };
-        let own = source.root.clone().unwrap_or_else(|| path.to_path_buf());
+        let (own, cluster_id) = (source.root().to_path_buf(), source.cluster_id().to_owned());
         let foreign = [&self.client.foreign_dirs[..], &[own]].concat();
         let home = Home::check(&self.dir, &foreign)?;
         let known = home.identity()?;
@@ -305,33 +186,28 @@ impl Observer {
             role: "observer",
             ..Status::default()
         };
-        let mut until = Some(ALL);
+        let mut until = Some(Mirror::ALL);
         while let Some(end) = until {
             home.prepare(&status.cluster_id, node_id, &[])?;
             let _lock = DirLock::acquire(&self.dir).map_err(|fault| fault.sentence)?;
             let dir = self.dir.join(PARTITION_DIR);
             let live = Live::new(Arc::clone(&self.client.secured.published), dir.clone());
-            let opened = shell.thread.run(move || Copy::open(&dir, end));
-            let mut mirror = Mirror {
-                source: source.clone(),
-                copy: opened.await.map_err(|_| PANIC.to_owned())??,
-                tail: None,
-                retention: parts::retention(config),
+            let (source, retention) = (source.clone(), parts::retention(config));
+            let open = move || Mirror::open(source, &dir, end, retention);
+            let opened = shell.thread.run(open).await.map_err(|_| PANIC)?;
+            let mut publisher = Publisher {
+                mirror: opened.map_err(|fault| fault.sentence)?,
                 live: Arc::new(live),
                 clock: shell.clock,
                 status: status.clone(),
-                next_survey: Instant(0),
-                failed_snapshot: None,
                 grown_at: None,
-                blocked_at: None,
-                replaced_end: Offset::ZERO,
             };
-            mirror.live.publish(Arc::new(Published::nothing()));
-            mirror.publish(shell.clock.now(), None);
-            let readers = monitor.serve(&mirror.live, Arc::clone(&settings), |_| ())?;
-            let is_first = end == ALL;
+            publisher.live.publish(Arc::new(Published::nothing()));
+            publisher.publish(shell.clock.now(), None);
+            let readers = monitor.serve(&publisher.live, Arc::clone(&settings), |_| ())?;
+            let is_first = end == Mirror::ALL;
             until = self
-                .run_mirror(mirror, readers, is_first, &mut shell)
+                .run_mirror(publisher, readers, is_first, &mut shell)
                 .await?;
         }
         Ok(())
@@ -340,15 +216,15 @@ impl Observer {
     /// Runs until a stop, or returns the offset from which the source has other records.
     async fn run_mirror(
         &self,
-        mirror: Mirror,
+        publisher: Publisher,
         readers: watch::Sender<()>,
         mut checks_start: bool,
         shell: &mut Shell,
     ) -> Result<Option<Offset>, String> {
-        let (live, (running, stop)) = (Arc::clone(&mirror.live), channel());
-        let mut printed = self.start_readers(&live, mirror.copy.end, &readers)?;
+        let (live, (running, stop)) = (Arc::clone(&publisher.live), channel());
+        let mut printed = self.start_readers(&live, publisher.mirror.end(), &readers)?;
         let mut commits = live.commits();
-        let mut ended = shell.thread.run(move || mirror.run(&stop));
+        let mut ended = shell.thread.run(move || publisher.run(&stop));
         let conflict = loop {
             let is_current = live.published().is_current;
             if let Some(follow) = self.follow.as_ref().filter(|_| checks_start && is_current) {
@@ -364,7 +240,7 @@ impl Observer {
             }
         };
         drop((running, readers));
-        let Some(offset) = conflict.filter(|it| *it != ALL) else {
+        let Some(offset) = conflict.filter(|it| *it != Mirror::ALL) else {
             if conflict.is_some() {
                 tracing::warn!("{} was deleted; copying the log again", self.dir.display());
             }

@@ -12,5 +12,5 @@ pub use self::mounted::{FileSystem, Handle, Kind, Metadata, Mode, Mounted, Site,
 pub(crate) use self::mounted::{is_mounted, mounted_id};
 pub(crate) use self::paths::{
     check_writable, copy, create_dir, create_dir_all, exists, hard_link, is_dir, is_file, metadata,
-    read, read_dir, rename, write,
+    modified, read, read_dir, remove_file, rename, write,
 };

@@ -7,12 +7,23 @@ use rustix::fs::{Access, access};
 
 use super::file::File;
 use super::mounted::{Kind, Metadata, current};
+use crate::types::Timestamp;
 
 pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
     match current() {
         None => std::fs::metadata(path).map(Metadata::from),
         Some(fs) => fs.metadata(path),
     }
+}
+
+/// The time of the last write. A mounted file system has none.
+pub(crate) fn modified(path: &Path) -> Option<Timestamp> {
+    if current().is_some() {
+        return None;
+    }
+    let time = std::fs::metadata(path).ok()?.modified().ok()?;
+    let since = time.duration_since(std::time::UNIX_EPOCH).ok()?;
+    since.as_millis().try_into().ok().map(Timestamp)
 }
 
 pub(crate) fn exists(path: &Path) -> bool {

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use super::copy::Copy;
+use super::mirror::{Mirror, Original};
 use crate::controller::Settings;
 use crate::image::replayer::Incomplete;
 use crate::image::{Image, ReplayFault};
@@ -83,13 +83,9 @@ fn rehearse(dir: &Path) -> String {
 }
 
 fn copy(dir: &Path) -> String {
-    skips(
-        Copy::open(dir, ID.offset)
-            .unwrap()
-            .replayer
-            .incomplete()
-            .cloned(),
-    )
+    let source = Original::identify(dir, Some("cluster")).unwrap();
+    let mirror = Mirror::open(source, dir, Mirror::ALL, Default::default());
+    skips(mirror.unwrap().incomplete().cloned())
 }
 
 #[test]

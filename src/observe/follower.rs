@@ -1,0 +1,122 @@
+//! Reads the published log of a running node, which may delete that log or replace it.
+
+use std::path::{Path, PathBuf};
+
+use crate::node::Published;
+use crate::records::batch::Batch;
+use crate::storage::StorageFault;
+use crate::storage::reader::Cursor;
+use crate::types::Offset;
+
+/// The result of [`LogFollower::read`].
+#[derive(Debug)]
+pub enum Read {
+    /// At least one, and about 1 MiB at most.
+    Batches(Vec<Batch>),
+    /// The next records are deleted or replaced. To go on, [skip](LogFollower::skip_to) them.
+    Missing { until: Offset },
+    /// The next batch is not published, or not on the disk yet.
+    Nothing,
+}
+
+/// A position in the log.
+#[derive(Debug)]
+pub struct LogFollower {
+    dir: PathBuf,
+    cursor: Cursor,
+    next: Offset,
+    /// [`Published::replaced_end`] of the log that `cursor` reads.
+    replaced_end: Offset,
+}
+
+impl LogFollower {
+    /// Begins at `next` of `log`, which is in the partition's directory `dir`.
+    pub fn new(dir: &Path, next: Offset, log: &Published) -> Self {
+        Self {
+            dir: dir.to_path_buf(),
+            cursor: Cursor::new(dir),
+            next,
+            replaced_end: log.replaced_end,
+        }
+    }
+
+    /// Never moves back.
+    pub fn skip_to(&mut self, offset: Offset) {
+        self.next = self.next.max(offset);
+    }
+
+    /// The start of `log`, if that has passed this position. An open segment may still be readable.
+    pub fn passed_by(&self, log: &Published) -> Option<Offset> {
+        Some(log.log_start.max(log.replaced_end)).filter(|start| self.next < *start)
+    }
+
+    /// The next batches below the end of `log`.
+    pub fn read(&mut self, log: &Published) -> Result<Read, StorageFault> {
+        if self.replaced_end != log.replaced_end {
+            (self.cursor, self.replaced_end) = (Cursor::new(&self.dir), log.replaced_end);
+        }
+        if self.next < log.replaced_end {
+            return Ok(Read::Missing {
+                until: log.replaced_end,
+            });
+        }
+        Ok(match (self.read_below(log.end)?, self.passed_by(log)) {
+            (Read::Nothing, Some(until)) => Read::Missing { until },
+            (read, _) => read,
+        })
+    }
+
+    /// The next batches that the caller knows to be `committed`, published or not. It keeps reading
+    /// an open segment of a replaced log, and reports nothing as missing.
+    pub fn read_below(&mut self, committed: Offset) -> Result<Read, StorageFault> {
+        let read = self.cursor.read(self.next, committed);
+        // The cursor may have passed batches that it has not returned.
+        let batches = read.inspect_err(|_| self.cursor = Cursor::new(&self.dir))?;
+        let Some(last) = batches.last() else {
+            return Ok(Read::Nothing);
+        };
+        self.next = last.end_offset();
+        Ok(Read::Batches(batches))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::batch::BatchBuilder;
+    use crate::storage::reader::log_path;
+    use crate::types::{Epoch, Timestamp};
+
+    #[test]
+    fn deleted_and_replaced_records_are_missing() {
+        let dir = tempfile::tempdir().unwrap();
+        for base in [2, 3, 4, 5].map(Offset) {
+            let mut batch = BatchBuilder::data(base, Epoch(1), Timestamp(1));
+            batch.push(None, Some(b"value"));
+            std::fs::write(log_path(dir.path(), base), batch.build().bytes()).unwrap();
+        }
+        let mut log = Published::nothing();
+        let mut follower = LogFollower::new(dir.path(), Offset::ZERO, &log);
+        for (offsets, expected) in [
+            ([0, 2, 3], "missing until 2"),
+            ([0, 2, 3], "batch 2"),
+            ([0, 2, 3], "nothing"),
+            // Both are still on the disk, but only the first was committed for certain.
+            ([0, 4, 4], "batch 3"),
+            ([5, 5, 7], "missing until 5"),
+            ([5, 5, 7], "batch 5"),
+            ([5, 5, 7], "nothing"),
+        ] {
+            [log.replaced_end, log.log_start, log.end] = offsets.map(Offset);
+            let found = match follower.read(&log).unwrap() {
+                Read::Batches(batches) => format!("batch {}", batches[0].base_offset()),
+                Read::Missing { until } => {
+                    follower.skip_to(until);
+                    format!("missing until {until}")
+                }
+                Read::Nothing => "nothing".to_owned(),
+            };
+            assert_eq!(found, expected);
+        }
+    }
+}

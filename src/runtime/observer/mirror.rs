@@ -1,0 +1,296 @@
+//! Keeps a copy and its image equal to the log in the files of another node. The caller brings the
+//! time and does the waiting.
+
+use std::path::{Path, PathBuf};
+
+use crate::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
+use crate::node::{Published, RetentionRules};
+use crate::raft::QuorumState;
+use crate::records::batch::Batch;
+use crate::runtime::snapshot;
+use crate::storage::copy::{self, Comparison, Content, LogCopy};
+use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
+use crate::storage::listing::Location;
+use crate::storage::reader::Tail;
+use crate::storage::{MetaProperties, StorageFault};
+use crate::types::format::age_ms;
+use crate::types::{Failure, FailureKind, Instant, Now, Offset, OffsetAndEpoch, Timestamp};
+
+/// The time between two looks at the snapshots and at the identity of the source.
+const SURVEY_MS: u64 = 2_000;
+
+/// The files that a mirror reads, and their cluster.
+#[derive(Clone, Debug)]
+pub struct Original {
+    location: Location,
+    cluster_id: String,
+}
+
+impl Original {
+    /// `path` is a log directory or a partition's directory.
+    ///
+    /// # Errors
+    /// Its cluster is unknown, or not the `given` one.
+    pub fn identify(path: &Path, given: Option<&str>) -> Result<Self, Failure> {
+        let location = Location::of(path);
+        let cluster_id = cluster_of(&location, given)?;
+        Ok(Self {
+            location,
+            cluster_id,
+        })
+    }
+
+    pub(super) fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    /// The log directory, or else the partition's directory.
+    pub(super) fn root(&self) -> &Path {
+        self.location
+            .root
+            .as_ref()
+            .unwrap_or(&self.location.partition)
+    }
+
+    fn dir(&self) -> &Path {
+        &self.location.partition
+    }
+}
+
+/// The id of the cluster whose log is at `source`.
+fn cluster_of(source: &Location, given: Option<&str>) -> Result<String, Failure> {
+    let read = |root: &PathBuf| MetaProperties::read(&root.join(META_PROPERTIES_FILE));
+    let found = source.root.as_ref().map(read).transpose()?.flatten();
+    let path = source.partition.display();
+    match (found.and_then(|it| it.cluster_id), given) {
+        (Some(id), Some(other)) if id != other => {
+            Err(format!("{path} is of cluster {id}, not of {other}").into())
+        }
+        (Some(id), _) => Ok(id),
+        (None, Some(id)) => Ok(id.to_owned()),
+        (None, None) => Err(Failure::from(format!(
+            "No {META_PROPERTIES_FILE} names the cluster of {path}: pass the log directory that \
+             has this file, or --cluster-id"
+        ))),
+    }
+}
+
+/// The result of [`Mirror::poll`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// The source has nothing new.
+    None,
+    /// The source may have more at once.
+    Some,
+    /// The source has other records from this offset on: open the mirror again, up to there.
+    Conflict(Offset),
+    /// The directory of the copy was deleted.
+    CopyDeleted,
+}
+
+/// What the last survey found.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    /// That of the source's node.
+    pub(super) quorum: Option<QuorumState>,
+    /// The size of the copy.
+    pub(super) bytes: u64,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Mirror {
+    source: Original,
+    /// `None` until the place in the source is found.
+    tail: Option<(Tail, Comparison)>,
+    copy: LogCopy,
+    image: CopyImage,
+    retention: RetentionRules,
+    survey: Survey,
+    next_survey: Instant,
+    failed_snapshot: Option<OffsetAndEpoch>,
+    /// Since when the next bytes of the source have been no batch.
+    blocked_at: Option<Instant>,
+    /// See [`Published::replaced_end`].
+    replaced_end: Offset,
+}
+
+impl Mirror {
+    /// In place of the offset of a conflict: keep all that the copy has.
+    pub const ALL: Offset = Offset(i64::MAX);
+
+    /// Continues the copy in the partition's directory `dir`, with its records below `until`.
+    pub fn open(
+        source: Original,
+        dir: &Path,
+        until: Offset,
+        retention: RetentionRules,
+    ) -> Result<Self, StorageFault> {
+        let (copy, image) = LogCopy::open(dir, until)?;
+        Ok(Self {
+            source,
+            tail: None,
+            copy,
+            image,
+            retention,
+            survey: Survey::default(),
+            next_survey: Instant(0),
+            failed_snapshot: None,
+            blocked_at: None,
+            replaced_end: Offset::ZERO,
+        })
+    }
+
+    /// Exclusive.
+    pub(super) const fn end(&self) -> Offset {
+        self.copy.extent().end()
+    }
+
+    pub(super) const fn incomplete(&self) -> Option<&Incomplete> {
+        self.image.0.incomplete()
+    }
+
+    pub(super) const fn last_survey(&self) -> &Survey {
+        &self.survey
+    }
+
+    /// The image and the log, as readers see them.
+    pub fn published(&self) -> Published {
+        let (extent, CopyImage(replayer)) = (self.copy.extent(), &self.image);
+        Published {
+            image: replayer.image().settled().clone(),
+            end: extent.end(),
+            last_epoch: extent.epoch_at(extent.end().prev()).unwrap_or_default(),
+            last_timestamp: replayer.time(),
+            has_open_transaction: replayer.image().open_transaction().is_some(),
+            replaced_end: self.replaced_end,
+            log_start: extent.start(),
+            is_provisional: true,
+            ..Published::nothing()
+        }
+    }
+
+    /// Copies the next batches. It can be repeated after an error.
+    pub fn poll(&mut self, now: Now) -> Result<Progress, Failure> {
+        if self.tail.is_none() || now.instant >= self.next_survey {
+            if self.copy.is_deleted() {
+                return Ok(Progress::CopyDeleted);
+            }
+            self.survey(now.wall)?;
+            self.next_survey = now.instant.plus_ms(SURVEY_MS);
+        }
+        let Some((mut tail, mut comparison)) = self.tail.take() else {
+            return Ok(Progress::None);
+        };
+        let Some(batches) = tail.read()? else {
+            return Ok(Progress::Some);
+        };
+        for (position, batch) in &batches {
+            let end = self.end();
+            if batch.base_offset() == end {
+                self.copy.append(batch, *position == 0)?;
+                self.image.add(batch);
+            } else if batch.base_offset() > end {
+                return Err(FailureKind::Unreadable.with(format!("The log lacks offset {end}")));
+            } else if let Some(offset) = comparison.conflict(&self.copy, batch)? {
+                return Ok(Progress::Conflict(offset));
+            }
+        }
+        let now = now.instant;
+        self.blocked_at = self.blocked_at.or(Some(now)).filter(|_| tail.is_blocked);
+        self.tail = Some((tail, comparison));
+        if self.blocked_at.is_some_and(|at| now.since(at) > SURVEY_MS) {
+            let dir = self.source.dir().display();
+            let text = format!("{dir} has a damaged or unfinished batch: see `kraftd fsck`");
+            return Err(FailureKind::Unreadable.with(text));
+        }
+        Ok(batches.first().map_or(Progress::None, |_| Progress::Some))
+    }
+
+    /// Copies snapshots, and finds the place in the log.
+    fn survey(&mut self, now: Timestamp) -> Result<(), Failure> {
+        let dir = self.source.dir();
+        cluster_of(&self.source.location, Some(&self.source.cluster_id))?;
+        let (snapshots, segments) = copy::list(dir)?;
+        if let Ok(Some(state)) = quorum_state::read(&dir.join(QUORUM_STATE_FILE)) {
+            self.survey.quorum = Some(state);
+        }
+        // An overlap shows whether both logs agree. Without one, only a snapshot does.
+        let overlap = segments.range(..self.end()).next_back();
+        if self.tail.is_none()
+            && let Some(&first) = overlap.or_else(|| segments.first())
+        {
+            if overlap.is_none()
+                && first > Offset::ZERO
+                && let Some(&id) = snapshots.first()
+                && !self.copy.extent().has(id)
+            {
+                if let Some(image) = self.copy.restart(dir, id)? {
+                    self.image = image;
+                }
+                self.replaced_end = self.copy.extent().start();
+            }
+            self.tail = Some((Tail::new(dir, first), Comparison::new(&self.copy)));
+        }
+        let newest = snapshots.last().copied();
+        if let Some(id) = newest.filter(|it| Some(*it) != self.failed_snapshot)
+            && let Err(why) = self.add_snapshot(id, now)
+        {
+            tracing::warn!("{why}; without snapshots, the copy only grows");
+            self.failed_snapshot = newest;
+        }
+        self.survey.bytes = self.copy.bytes();
+        Ok(())
+    }
+
+    /// Copies a new snapshot, and then deletes what the retention does not keep.
+    fn add_snapshot(&mut self, id: OffsetAndEpoch, now: Timestamp) -> Result<(), StorageFault> {
+        if !self.copy.add_snapshot(self.source.dir(), id)? {
+            return Ok(());
+        }
+        let RetentionRules { bytes_max, ms_max } = self.retention;
+        while let Some(next) = self.copy.extent().next_start() {
+            let age = self.copy.copied_at(next).map_or(0, |at| age_ms(at, now));
+            if bytes_max.is_none_or(|max| self.copy.bytes() <= max)
+                && ms_max.is_none_or(|max| age <= max)
+            {
+                break;
+            }
+            self.copy.delete_before(next)?;
+        }
+        Ok(())
+    }
+}
+
+/// The image of the copy, without the records that this release cannot apply.
+#[derive(Debug)]
+struct CopyImage(Replayer);
+
+impl Default for CopyImage {
+    fn default() -> Self {
+        Self(Replayer::empty(OnFault::Skip))
+    }
+}
+
+impl Content for CopyImage {
+    fn of_snapshot(dir: &Path, id: OffsetAndEpoch) -> Result<Self, Failure> {
+        let loaded = snapshot::load_whole(dir, id, true)?;
+        let time = loaded.stored.last_timestamp.unwrap_or_default();
+        let replayer = Replayer::new(loaded.image, id.offset, OnFault::Skip);
+        Ok(Self(replayer.with_past(time, loaded.incomplete)))
+    }
+
+    fn add(&mut self, batch: &Batch) {
+        let _ = self.0.batch(batch, &mut WithoutOffset);
+    }
+}
+
+/// Words the reasons of skipped records.
+struct WithoutOffset;
+
+impl Visitor for WithoutOffset {
+    fn skip(&mut self, bad: &BadRecord) -> String {
+        bad.without_offset()
+    }
+}
