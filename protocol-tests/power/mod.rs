@@ -13,6 +13,7 @@ mod faults;
 mod laws;
 mod life;
 mod memory;
+mod mirror;
 mod process;
 mod sample;
 mod scripts;

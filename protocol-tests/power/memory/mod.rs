@@ -171,6 +171,10 @@ impl Memory {
         (result, forks.collect())
     }
 
+    pub(crate) fn create_dir(&self, dir: &Path) {
+        self.0.create_dir(dir).expect("a working disk");
+    }
+
     /// The paths in `dir`, sorted; none if it is missing.
     pub(crate) fn names(&self, dir: &Path) -> Vec<PathBuf> {
         let tree = &self.0.lock().tree;

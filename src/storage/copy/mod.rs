@@ -1,6 +1,7 @@
 //! The copy of another node's log, in the directory of an observer.
 //!
-//! Appends are not synced: what a power cut loses is copied again.
+//! Appends are not synced: what a power cut loses is copied again. A truncation is synced, because
+//! a start compares only the last segment with the source, and so could miss records that return.
 
 mod extent;
 mod writers;
@@ -103,6 +104,7 @@ impl LogCopy {
         )?;
         let base = segments.last().copied().unwrap_or_else(|| extent.end());
         let segment = CopiedSegment::open(dir, base, bytes)?;
+        segment.make_durable()?;
         Ok(Self {
             dir: dir.to_path_buf(),
             extent,
