@@ -151,3 +151,18 @@ fn truncated_records_return_without_a_sync() {
         println!("{site}: {}", violation.expect("a mirror needs the sync"));
     }
 }
+
+#[test]
+fn log_grows_after_a_snapshot_has_filled_the_disk() {
+    let (memory, mut node, mut observer) = (machine(), Node::default(), Observer::default());
+    node.change(&mut SplitMix::new(0));
+    node.append(20);
+    node.write(&memory);
+    observer.follow(&node, &memory).unwrap();
+    node.snapshot(1);
+    node.append(1);
+    node.write(&memory);
+    memory.set_free_bytes(Some(1_000));
+    observer.restarted().follow(&node, &memory).unwrap();
+    assert_eq!(memory.names(Path::new(COPY)).len(), 1);
+}

@@ -4,7 +4,7 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use crate::storage::fault::{Result, StorageFault};
-use crate::storage::fs::{self, File, Mode, atomic};
+use crate::storage::fs::{self, File, Mode, Name, atomic};
 use crate::storage::log::segment::log_path;
 use crate::storage::snapshot;
 use crate::types::{Offset, OffsetAndEpoch};
@@ -70,7 +70,7 @@ impl CopiedSegment {
 #[derive(Debug)]
 pub struct CopiedSnapshot {
     path: PathBuf,
-    part: PathBuf,
+    part: Name,
     file: File,
 }
 
@@ -80,19 +80,30 @@ impl CopiedSnapshot {
         let path = snapshot::path(dir, id);
         let part = path.with_extension("checkpoint.part");
         let file = File::create(&part).map_err(cannot("write to", &part))?;
+        let part = file.name(part);
         Ok(Self { path, part, file })
     }
 
     pub fn append(&mut self, bytes: impl Read) -> Result<()> {
         let mut bytes = BufReader::with_capacity(BUFFER_BYTES, bytes);
         let copied = io::copy(&mut bytes, &mut self.file);
-        copied.map(drop).map_err(cannot("write to", &self.part))
+        copied
+            .map(drop)
+            .map_err(cannot("write to", &self.part.path))
     }
 
     /// After a power cut, the snapshot is complete or missing.
     pub fn finish(self) -> Result<()> {
         let synced = self.file.sync_all();
-        let renamed = synced.and_then(|()| fs::rename(&self.part, &self.path));
-        renamed.map_err(cannot("write to", &self.part))
+        let renamed = synced.and_then(|()| fs::rename(&self.part.path, &self.path));
+        renamed.map_err(cannot("write to", &self.part.path))
+    }
+}
+
+/// An unfinished snapshot must not keep the space that the log needs.
+impl Drop for CopiedSnapshot {
+    fn drop(&mut self) {
+        // A finished one no longer has this name.
+        let _ = self.part.remove();
     }
 }
