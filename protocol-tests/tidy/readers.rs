@@ -1,4 +1,4 @@
-//! The readers of the log share their parts: code that would be a second one of them.
+//! The readers of the log and of findings share their parts: code that would be a second one.
 
 use super::code::{Source, regex};
 use super::finding::Finding;
@@ -63,6 +63,20 @@ const RULES: &[Rule] = &[
         exception: None,
         instead: "`StorageFault` or `Failure`",
         sample: "fn copy() -> Result<(), String> {}",
+    },
+    Rule {
+        inside: &[
+            "advice/",
+            "cli/quorum/",
+            "cli/status",
+            "http/",
+            "tools/quorum/",
+        ],
+        exempt: &[],
+        pattern: r"\bADVICE\b|\bcheck: &('static )?str|\bcheck\.name\(\)(\.\w+_with| [=!]=)",
+        exception: None,
+        instead: "a variant of `advice::Check`",
+        sample: "pub check: &'static str,",
     },
 ];
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::check::Check;
 use super::counts::Load;
 use super::finding::Finding;
 use super::layout::INTERNAL;
@@ -26,12 +27,12 @@ const LOSS_MS: u64 = 24 * 3_600_000;
 
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let replicas = (
-        "replica-skew",
+        Check::ReplicaSkew,
         "Replicas",
         "Move replicas with kafka-reassign-partitions.sh. These are counts, not bytes.",
     );
     let leaders = (
-        "leader-skew",
+        Check::LeaderSkew,
         "Preferred leaders",
         "Reorder the lists of replicas with kafka-reassign-partitions.sh; that copies nothing.",
     );
@@ -67,7 +68,7 @@ fn missing_racks(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "Set broker.rack on every broker, and restart the changed ones.";
     Some(Finding {
         brokers,
-        ..Finding::advice("rack-missing", text, advice)
+        ..Finding::advice(Check::RackMissing, text, advice)
     })
 }
 
@@ -90,7 +91,7 @@ fn missing_listener(subject: &Subject<'_>) -> Option<Finding> {
                   in listeners and advertised.listeners.";
     Some(Finding {
         brokers,
-        ..Finding::advice("listener-missing", text, advice)
+        ..Finding::advice(Check::ListenerMissing, text, advice)
     })
 }
 
@@ -99,7 +100,7 @@ fn missing_listener(subject: &Subject<'_>) -> Option<Finding> {
 fn skew(
     subject: &Subject<'_>,
     measure: impl Fn(&Load) -> usize,
-    (check, what, advice): (&'static str, &str, &str),
+    (check, what, advice): (Check, &str, &str),
 ) -> Option<Finding> {
     let mut racks: BTreeMap<Option<&str>, Vec<(usize, i32)>> = BTreeMap::new();
     let is_usable = |it: &&Broker| it.has_uncordoned_dir();
@@ -150,7 +151,7 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
     (total > 0).then(|| Finding {
         brokers: waiting.map(|(id, _)| *id).collect(),
         remedies: vec![Action::ElectPreferred.into()],
-        ..Finding::advice("leaders-not-preferred", text, advice)
+        ..Finding::advice(Check::LeadersNotPreferred, text, advice)
     })
 }
 
@@ -162,7 +163,7 @@ fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
     );
     let advice = "Run three controllers, and add the new ones as voters.";
     let is_few = matches!(voters, 1 | 2) && subject.image().brokers().len() > 1;
-    is_few.then(|| Finding::advice("few-voters", text, advice))
+    is_few.then(|| Finding::advice(Check::FewVoters, text, advice))
 }
 
 /// The override for a stop of the whole cluster outlives that stop.
@@ -173,7 +174,7 @@ fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "After the maintenance, let the controllers' files count again:";
     (own::stored(subject.image(), SHUTDOWN_GUARD)? == "0").then(|| Finding {
         remedies: vec![Action::DeleteConfigs(all, vec![SHUTDOWN_GUARD.to_owned()]).into()],
-        ..Finding::advice("guard-off", text, advice)
+        ..Finding::advice(Check::GuardOff, text, advice)
     })
 }
 
@@ -185,7 +186,7 @@ fn cordoned(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "Unless the directories are about to leave, remove cordoned.log.dirs.";
     Some(Finding {
         brokers,
-        ..Finding::advice("broker-cordoned", text, advice)
+        ..Finding::advice(Check::BrokerCordoned, text, advice)
     })
 }
 
@@ -197,7 +198,7 @@ fn migration(subject: &Subject<'_>) -> Option<Finding> {
     };
     let text = format!("The migration from ZooKeeper {state}.");
     let advice = "Finish it with Java controllers of Kafka 3.9.";
-    Some(Finding::advice("migration-unfinished", text, advice))
+    Some(Finding::advice(Check::MigrationUnfinished, text, advice))
 }
 
 /// The partitions work again, so nothing else shows the loss.
@@ -226,7 +227,7 @@ fn unclean_elections(subject: &Subject<'_>) -> Option<Finding> {
     Some(Finding {
         since: Some(Since::exactly(time)),
         topics: topics.map(|it| it.0.shared_name()).collect(),
-        ..Finding::advice("recent-unclean-election", text, &advice)
+        ..Finding::advice(Check::RecentUncleanElection, text, &advice)
     })
 }
 
@@ -256,7 +257,7 @@ fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Findin
         Some(Finding {
             since: Some(since),
             topics: vec![name.into()],
-            ..Finding::advice("internal-topic-deleted", text, &advice)
+            ..Finding::advice(Check::InternalTopicDeleted, text, &advice)
         })
     })
 }
@@ -275,7 +276,7 @@ fn restarting(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
             since: Some(Since::exactly(time)),
             brokers: vec![id],
             remedies: vec![Action::Inspect(id).into()],
-            ..Finding::advice("broker-restarting", text, advice)
+            ..Finding::advice(Check::BrokerRestarting, text, advice)
         })
     })
 }
@@ -311,7 +312,7 @@ fn flapping(subject: &Subject<'_>) -> Vec<Finding> {
         Finding {
             since: Some(since),
             brokers: vec![shared.unwrap_or(follower)],
-            ..Finding::advice("flapping", text, advice)
+            ..Finding::advice(Check::Flapping, text, advice)
         }
     });
     findings.collect()

@@ -2,57 +2,11 @@
 
 use std::sync::Arc;
 
+use super::check::Check;
 use super::condition::Condition;
 use super::remedy::{self, Bootstrap, Remedy};
 use super::survey::Listed;
 use super::timeline::Since;
-
-/// The checks whose findings are only advice.
-pub const ADVICE: &[&str] = &[
-    "single-replica",
-    "no-restart",
-    "min-isr-above-replicas",
-    "weak-min-isr",
-    "min-isr-assumed",
-    "unclean-election",
-    "uneven-replicas",
-    "rack-spread",
-    "rack-loss",
-    "rack-missing",
-    "listener-missing",
-    "not-compacted",
-    "replica-skew",
-    "leader-skew",
-    "leaders-not-preferred",
-    "broker-throttle",
-    "topic-throttle",
-    "reassigning",
-    "reassignment-stuck",
-    "flapping",
-    "broker-restarting",
-    "ghost-broker",
-    "ghost-registration",
-    "few-voters",
-    "guard-off",
-    "broker-demoted",
-    "disks-trusted",
-    "partition-limit",
-    "protection-unused",
-    "ignored-by-java",
-    "crash-detection-blind",
-    "disk-hold-blind",
-    "setting-invalid",
-    "setting-not-dynamic",
-    "configs-tool-blocked",
-    "broker-cordoned",
-    "migration-unfinished",
-    "recent-unclean-election",
-    "internal-topic-deleted",
-    "upgrade-available",
-    "upgrade-blocked",
-    "upgrade-unknown",
-    "features-behind",
-];
 
 /// The worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,8 +42,7 @@ impl Severity {
 /// A cause. Its texts can contain names from the cluster, which are not escaped.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// The stable name of the rule.
-    pub check: &'static str,
+    pub check: Check,
     pub severity: Severity,
     pub since: Option<Since>,
     /// Starts with an ordinary word, and contains no age.
@@ -114,16 +67,13 @@ pub struct Effect {
 }
 
 impl Finding {
-    /// The check of a quorum without a leader.
-    pub const NO_LEADER: &str = "no-leader";
-
     pub fn new(
-        check: &'static str,
+        check: Check,
         severity: Severity,
         text: impl Into<String>,
         advice: impl Into<String>,
     ) -> Self {
-        debug_assert_eq!(severity == Severity::Advice, ADVICE.contains(&check));
+        debug_assert_eq!(severity == Severity::Advice, check.is_advice());
         Self {
             check,
             severity,
@@ -138,7 +88,7 @@ impl Finding {
         }
     }
 
-    pub(super) fn advice(check: &'static str, text: String, advice: &str) -> Self {
+    pub(super) fn advice(check: Check, text: String, advice: &str) -> Self {
         Self::new(check, Severity::Advice, text, advice)
     }
 

@@ -17,11 +17,10 @@ const STALLED_MS: u64 = 5_000;
 const LAG_MS: u64 = 10_000;
 const LAG_RECORDS: i64 = 10;
 
-/// The check for an overdue write, and its advice.
-pub const SLOW_DISK: &str = "slow-disk";
+/// The advice for an overdue write.
 pub const CHECK_DISK: &str = "Stop no other voter now. Check that disk.";
 
-/// The sentence of [`SLOW_DISK`].
+/// The sentence for an overdue write.
 pub fn slow_disk(node: impl std::fmt::Display, ms: u64) -> String {
     format!(
         "The disk of {node} has completed no write for {}.",

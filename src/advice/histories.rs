@@ -1,12 +1,11 @@
 //! The finding of voters with two histories.
 
+use super::check::Check;
 use super::finding::{Finding, Severity};
 use super::remedy::Action;
 use crate::types::format::{count, number};
 use crate::types::split::{Choice, Split};
 use crate::types::{NodeId, Offset};
-
-pub const CHECK: &str = "two-histories";
 
 /// What a voter reports of its history.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +41,6 @@ pub fn finding(split: Split, side: impl Fn(NodeId) -> Option<Side>) -> Finding {
     let text = format!("{split}. {first} {second}");
     Finding {
         remedies: choices.map(|it| Action::KeepHistory(it).into()).collect(),
-        ..Finding::new(CHECK, Severity::Critical, text, &advice)
+        ..Finding::new(Check::TwoHistories, Severity::Critical, text, &advice)
     }
 }

@@ -97,7 +97,7 @@ fn finding<'a>(it: &'a Finding, at: Bootstrap<'a>) -> Json<'a> {
         |it| json!({"state": it.condition.key(), "count": it.partitions.count, "text": it.text}),
     );
     let short = json!({
-        "check": it.check,
+        "check": it.check.name(),
         "severity": it.severity.key(),
         "since": time(it.since),
         "sinceExact": it.since.map(|it| it.is_exact),

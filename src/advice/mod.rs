@@ -5,6 +5,7 @@
 //! with the same sentences.
 
 pub mod access;
+mod check;
 mod cluster;
 mod condition;
 mod counts;
@@ -32,9 +33,10 @@ mod trouble;
 mod upgrades;
 mod verdict;
 
+pub use self::check::Check;
 pub use self::condition::{ByCondition, Condition};
 pub use self::counts::{Counts, Load};
-pub use self::finding::{ADVICE, Effect, Finding, Severity};
+pub use self::finding::{Effect, Finding, Severity};
 pub use self::quorum::QuorumView;
 pub use self::subject::Subject;
 pub use self::survey::{Listed, PartitionName, Scope};

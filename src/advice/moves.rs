@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::check::Check;
 use super::condition::Condition;
 use super::explain::earliest;
 use super::finding::Finding;
@@ -34,7 +35,7 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
 fn about(
     subject: &Subject<'_>,
     listed: &Listed,
-    (check, what, advice): (&'static str, &str, &str),
+    (check, what, advice): (Check, &str, &str),
 ) -> Option<Finding> {
     listed.names().next()?;
     let mut lists = Lists::default();
@@ -81,7 +82,11 @@ fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
     let advice = "The metadata does not show the progress. If it takes too long, check the \
                   leaders and the new replicas, and raise the throttle with \
                   kafka-reassign-partitions.sh --execute --additional --throttle.";
-    let words = ("reassigning", what.as_deref().unwrap_or_default(), advice);
+    let words = (
+        Check::Reassigning,
+        what.as_deref().unwrap_or_default(),
+        advice,
+    );
     let ends = subject
         .partitions(moving)
         .flat_map(|(.., it)| [it.adding(), &[it.leader()]].concat());
@@ -103,7 +108,7 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
              replicas run. Start the missing broker, or cancel the move:"
         }
     };
-    let mut finding = about(subject, stuck, ("reassignment-stuck", what, advice))?;
+    let mut finding = about(subject, stuck, (Check::ReassignmentStuck, what, advice))?;
     let all = stuck.names().zip(subject.partitions(stuck));
     let moves = all.map(|(name, (.., it))| (name, it.replicas().to_vec()));
     let moves = moves.take(subject.examples_max());
@@ -149,6 +154,6 @@ pub(super) fn throttles(subject: &Subject<'_>) -> Option<Finding> {
     Some(Finding {
         brokers,
         remedies,
-        ..Finding::advice("broker-throttle", text, advice)
+        ..Finding::advice(Check::BrokerThrottle, text, advice)
     })
 }

@@ -1,5 +1,6 @@
 //! What a running node finds in its own status: about the quorum, and about its view.
 
+use super::check::Check;
 use super::finding::{Finding, Severity};
 use super::health::{self, Applied};
 use super::histories::{self, Side};
@@ -106,7 +107,7 @@ pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Findin
         found.push(Finding {
             since: Some(Since::exactly(began)),
             ..Finding::new(
-                health::SLOW_DISK,
+                Check::SlowDisk,
                 Severity::Degraded,
                 text,
                 health::CHECK_DISK,
@@ -124,7 +125,7 @@ pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Findin
         let text = no_leader(status, now);
         found.push(Finding {
             since: Some(Since::exactly(status.leader_since)),
-            ..Finding::new(Finding::NO_LEADER, Severity::Critical, text, advice)
+            ..Finding::new(Check::NoLeader, Severity::Critical, text, advice)
         });
     }
     found.extend(of_voters(status));
@@ -137,13 +138,13 @@ pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Findin
 pub fn of_note(note: &BrokerNote) -> Option<Finding> {
     let (check, advice) = match note.kind {
         NoteKind::Delayed => (
-            "shutdown-held",
+            Check::ShutdownHeld,
             "The broker keeps working meanwhile. To accept the outage and release all held \
              brokers, set kraftd.shutdown.guard.ms=0 with kafka-configs.sh --entity-type brokers \
              --entity-default.",
         ),
         NoteKind::Refused => (
-            "registration-refused",
+            Check::RegistrationRefused,
             "A process with this node.id keeps trying, and exits after a minute. Correct its \
              configuration or its release; if two processes have the id, stop one.",
         ),
@@ -163,15 +164,15 @@ fn of_voters(status: &Status) -> Vec<Finding> {
         let fault = health::fault(status, voter);
         let (check, advice) = match fault.as_ref().map(|it| it.state) {
             Some(Contact::Lagging) => (
-                "lag",
+                Check::Lag,
                 "Stop no other voter now. Check its log, its disk and its network.",
             ),
-            Some(Contact::WaitingForDisk) => (health::SLOW_DISK, health::CHECK_DISK),
+            Some(Contact::WaitingForDisk) => (Check::SlowDisk, health::CHECK_DISK),
             Some(Contact::NotFetching) => (
-                "unreachable",
+                Check::Unreachable,
                 "Start it. If it runs, check its disk, the network, its host name and the login.",
             ),
-            _ => ("unreachable", REPAIR),
+            _ => (Check::Unreachable, REPAIR),
         };
         Finding {
             since: fault.map(|it| Since::exactly(it.since)),
@@ -180,7 +181,7 @@ fn of_voters(status: &Status) -> Vec<Finding> {
         }
     });
     let servers = health::missing_servers(status);
-    let servers = servers.map(|text| Finding::new("unreachable", severity, text, REPAIR));
+    let servers = servers.map(|text| Finding::new(Check::Unreachable, severity, text, REPAIR));
     let mut found: Vec<_> = voters.chain(servers).collect();
     let voters = status.voters.iter();
     let mut working = voters.filter(|it| health::fault(status, it).is_none());
@@ -203,7 +204,7 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
         let advice = "Its node may be down or cut off, or the quorum has no leader: \
                       `kraftd quorum` tells which.";
         if let Some(text) = health::why_not_ready(status, applied, now) {
-            add("stale", Severity::Unknown, text, advice);
+            add(Check::Stale, Severity::Unknown, text, advice);
         }
     } else if status.leader.is_some() {
         let stalled = health::why_stalled(status);
@@ -212,30 +213,30 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
             not_ready.filter(|it| Some(it) != stalled.as_ref() && status.disk_overdue_ms.is_none());
         if let Some(text) = stalled {
             let advice = "Check the disks of the voters; `kraftd quorum` shows which ones lag.";
-            add("commits-stalled", Severity::Critical, text, advice);
+            add(Check::CommitsStalled, Severity::Critical, text, advice);
         }
         if let Some(text) = not_ready {
             let advice = "If this lasts, read the log of this node, and use another node's view.";
-            add("not-ready", Severity::Degraded, text, advice);
+            add(Check::NotReady, Severity::Degraded, text, advice);
         }
     } else {
         if let Some(loss) = status.loss.filter(|it| *it != Loss::Empty) {
             let text = format!("This node is recovering: {loss}. Its log says what it waits for.");
             let advice = "Keep all other voters running.";
-            add("recovering", Severity::Critical, text, advice);
+            add(Check::Recovering, Severity::Critical, text, advice);
         }
         if applied.time.0 > 0 {
             let time = clock(applied.time, now);
             let text =
                 format!("Brokers and partitions are shown as of {time}, the last known commit.");
             let advice = "Repair the quorum first: until then, no failed broker is fenced.";
-            add("stale", Severity::Degraded, text, advice);
+            add(Check::Stale, Severity::Degraded, text, advice);
         }
     }
     if let Some(loss) = status.proven_loss {
         let advice = "Follow \"After a loss\" in the manual's page on recovery.";
         add(
-            "metadata-lost",
+            Check::MetadataLost,
             Severity::Critical,
             loss.to_string(),
             advice,
@@ -249,7 +250,7 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
             list(&incomplete.reasons)
         );
         let advice = "Upgrade kraftd to a release that knows these records.";
-        add("incomplete", Severity::Degraded, text, advice);
+        add(Check::Incomplete, Severity::Degraded, text, advice);
     }
     found
 }

@@ -1,5 +1,6 @@
 //! Advice on the rules that only a kraftd controller has: demotion, limits, disks and crashes.
 
+use super::check::Check;
 use super::counts::Load;
 use super::finding::{Finding, Severity};
 use super::remedy::Action;
@@ -90,7 +91,7 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     );
     Some(Finding {
         brokers,
-        ..Finding::new("disk-replaced", Severity::Degraded, text, advice)
+        ..Finding::new(Check::DiskReplaced, Severity::Degraded, text, advice)
     })
 }
 
@@ -118,7 +119,7 @@ fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
     };
     Some(Finding {
         brokers,
-        ..Finding::advice("disk-hold-blind", text, advice)
+        ..Finding::advice(Check::DiskHoldBlind, text, advice)
     })
 }
 
@@ -132,7 +133,7 @@ fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
     Some(reminder(
         subject,
         TRUSTED_DISKS,
-        Finding::advice("disks-trusted", text, advice),
+        Finding::advice(Check::DisksTrusted, text, advice),
     ))
 }
 
@@ -159,7 +160,7 @@ fn demoted(subject: &Subject<'_>) -> Option<Finding> {
         DEMOTED,
         Finding {
             brokers,
-            ..Finding::advice("broker-demoted", text, &advice)
+            ..Finding::advice(Check::BrokerDemoted, text, &advice)
         },
     ))
 }
@@ -178,7 +179,7 @@ fn unused_patterns(subject: &Subject<'_>) -> Option<Finding> {
     );
     let text = format!("No topic matches this part of {PROTECTED_TOPICS}: {unused}.");
     let advice = "Separate regular expressions for whole names by commas, as in prod-.*,orders.";
-    (!patterns.is_empty()).then(|| Finding::advice("protection-unused", text, advice))
+    (!patterns.is_empty()).then(|| Finding::advice(Check::ProtectionUnused, text, advice))
 }
 
 fn near_limit(subject: &Subject<'_>, key: &str, count: usize, what: String) -> Option<Finding> {
@@ -187,7 +188,7 @@ fn near_limit(subject: &Subject<'_>, key: &str, count: usize, what: String) -> O
     let advice =
         "The controller refuses what exceeds the limit. Delete topics, add brokers, or raise it.";
     (count * 100 >= max.saturating_mul(NEAR_PERCENT))
-        .then(|| Finding::advice("partition-limit", text, advice))
+        .then(|| Finding::advice(Check::PartitionLimit, text, advice))
 }
 
 fn partitions(subject: &Subject<'_>) -> Option<Finding> {
@@ -234,7 +235,8 @@ fn ignored(subject: &Subject<'_>) -> Option<Finding> {
         list(&keys)
     );
     let advice = "These keys have an effect only while kraftd leads.";
-    (!keys.is_empty() && !java.is_empty()).then(|| Finding::advice("ignored-by-java", text, advice))
+    (!keys.is_empty() && !java.is_empty())
+        .then(|| Finding::advice(Check::IgnoredByJava, text, advice))
 }
 
 fn unwatched(subject: &Subject<'_>) -> Option<Finding> {
@@ -252,6 +254,6 @@ fn unwatched(subject: &Subject<'_>) -> Option<Finding> {
     );
     Some(Finding {
         brokers,
-        ..Finding::advice("crash-detection-blind", text, &advice)
+        ..Finding::advice(Check::CrashDetectionBlind, text, &advice)
     })
 }

@@ -1,5 +1,6 @@
 //! Advice on dynamic settings of brokers that have no effect, or that block Kafka's tool.
 
+use super::check::Check;
 use super::finding::Finding;
 use super::remedy::Action;
 use super::subject::Subject;
@@ -48,7 +49,7 @@ fn invalid(image: &Image) -> Option<Finding> {
     let text = format!("An invalid value has no effect: {}.", listed(&found));
     let advice = "The file or the default counts instead, such as a retention of 7 days. Set a \
                   valid value with kafka-configs.sh.";
-    (!found.is_empty()).then(|| Finding::advice("setting-invalid", text, advice))
+    (!found.is_empty()).then(|| Finding::advice(Check::SettingInvalid, text, advice))
 }
 
 fn not_dynamic(image: &Image) -> Option<Finding> {
@@ -61,7 +62,7 @@ fn not_dynamic(image: &Image) -> Option<Finding> {
     let advice = "Put the key into the brokers' files, and remove the dynamic value with \
                   kafka-configs.sh --delete-config. The tool of Kafka 3.9 removes the value with \
                   any other change instead.";
-    (!found.is_empty()).then(|| Finding::advice("setting-not-dynamic", text, advice))
+    (!found.is_empty()).then(|| Finding::advice(Check::SettingNotDynamic, text, advice))
 }
 
 fn tool_blocked(image: &Image) -> Option<Finding> {
@@ -88,6 +89,6 @@ fn tool_blocked(image: &Image) -> Option<Finding> {
     }
     Some(Finding {
         remedies,
-        ..Finding::advice("configs-tool-blocked", text, &advice)
+        ..Finding::advice(Check::ConfigsToolBlocked, text, &advice)
     })
 }

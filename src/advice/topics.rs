@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use super::check::Check;
 use super::condition::Condition;
 use super::finding::Finding;
 use super::layout::{CLEANUP, INTERNAL, THROTTLED, Weakness};
@@ -19,55 +20,55 @@ pub(super) const STATE_MIN_ISR: &str = "Set a default for the cluster, or give k
     min.insync.replicas in its file.";
 
 /// The check, what the topics have, and the remedy.
-const fn words(weakness: Weakness) -> (&'static str, &'static str, &'static str) {
+const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
     match weakness {
         Weakness::SingleReplica => (
-            "single-replica",
+            Check::SingleReplica,
             "partitions with one replica, which a restart takes offline",
             "Add replicas with kafka-reassign-partitions.sh.",
         ),
         Weakness::NoRestart => (
-            "no-restart",
+            Check::NoRestart,
             "no replica beyond min.insync.replicas, so a restart stops writes with acks=all",
             "Add a replica with kafka-reassign-partitions.sh.",
         ),
         Weakness::MinIsrAboveReplicas => (
-            "min-isr-above-replicas",
+            Check::MinIsrAboveReplicas,
             "fewer replicas than min.insync.replicas, so writes succeed with fewer copies",
             "Add replicas with kafka-reassign-partitions.sh.",
         ),
         Weakness::WeakMinIsr => (
-            "weak-min-isr",
+            Check::WeakMinIsr,
             "3 or more replicas but min.insync.replicas=1, so acks=all can mean one copy",
             "Require two copies while all replicas are in sync.",
         ),
         Weakness::UncleanElection => (
-            "unclean-election",
+            Check::UncleanElection,
             "unclean elections enabled, which can lose acknowledged messages",
             "Unless availability matters more than these messages, disable them.",
         ),
         Weakness::UnevenReplicas => (
-            "uneven-replicas",
+            Check::UnevenReplicas,
             "partitions with different numbers of replicas",
             "Give all partitions the same number with kafka-reassign-partitions.sh.",
         ),
         Weakness::RackSpread => (
-            "rack-spread",
+            Check::RackSpread,
             "partitions in fewer racks than possible",
             "Move replicas to the other racks with kafka-reassign-partitions.sh.",
         ),
         Weakness::RackLoss => (
-            "rack-loss",
+            Check::RackLoss,
             "partitions whose writes stop if one rack fails",
             "Place the replicas so that min.insync.replicas of them are outside any one rack.",
         ),
         Weakness::NotCompacted => (
-            "not-compacted",
+            Check::NotCompacted,
             "no cleanup.policy=compact, so offsets, transactions or schemas can expire",
             "Keep the last value of each key.",
         ),
         Weakness::Throttled => (
-            "topic-throttle",
+            Check::TopicThrottle,
             "throttled replicas, although nothing is being moved",
             "With a rate on the brokers, that slows a restarted broker. Remove the lists.",
         ),
@@ -145,5 +146,5 @@ fn assumed_min_isr(subject: &Subject<'_>, survey: &Survey) -> Option<Finding> {
     let is_relevant = matters
         .iter()
         .any(|it| survey.affected[*it as usize].count > 0);
-    is_relevant.then(|| Finding::advice("min-isr-assumed", text, STATE_MIN_ISR))
+    is_relevant.then(|| Finding::advice(Check::MinIsrAssumed, text, STATE_MIN_ISR))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::check::Check;
 use super::condition::Condition;
 use super::explain::{earliest, shortage, would_erase};
 use super::finding::{Effect, Finding, Severity};
@@ -51,19 +52,19 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     let (check, broker, what, advice) = match cause {
         Cause::Down(id) => return broker_down(subject, id),
         Cause::Directory(id) if subject.quorum.has_note(NodeId(id), NoteKind::NewDisk) => (
-            "directory-offline",
+            Check::DirectoryOffline,
             Some(id),
             format!("Broker {id} has replicas on a disk that was replaced"),
             "Each gets its messages from the leader, once its partition has one.".to_owned(),
         ),
         Cause::Directory(id) => (
-            "directory-offline",
+            Check::DirectoryOffline,
             Some(id),
             format!("Broker {id} has replicas in an offline log directory"),
             format!("Repair or replace the disk, then restart broker {id}."),
         ),
         Cause::Lagging(id) => (
-            "replica-lagging",
+            Check::ReplicaLagging,
             Some(id),
             format!("Broker {id} runs, but has replicas that are not in sync"),
             format!(
@@ -73,7 +74,7 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
             ),
         ),
         Cause::Unfollowed(id) => (
-            "followers-lagging",
+            Check::FollowersLagging,
             Some(id),
             format!("Broker {id} leads partitions whose followers all run, but are not in sync"),
             format!(
@@ -82,13 +83,13 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
             ),
         ),
         Cause::NoCandidate => (
-            "no-candidate",
+            Check::NoCandidate,
             None,
             "All replicas of a partition run, but none is known to have all messages".to_owned(),
             "Only an unclean election helps, and it can lose messages.".to_owned(),
         ),
         Cause::Reassignment => (
-            "reassignment-blocks-writes",
+            Check::ReassignmentBlocksWrites,
             None,
             "A reassignment raises the number of replicas that must be in sync".to_owned(),
             "Wait until a new replica has caught up, raise its throttle, or cancel the move."
@@ -218,7 +219,7 @@ fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
                       retired, unregister it:";
         Finding {
             remedies: vec![Action::UnregisterBroker(id).into()],
-            ..Finding::advice("ghost-broker", text, advice)
+            ..Finding::advice(Check::GhostBroker, text, advice)
         }
     } else {
         let mut actions = match event {
@@ -239,7 +240,7 @@ fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
             advice += " If it was retired, the commands below move its replicas to other brokers.";
             actions.push(Action::Drain(id));
         }
-        let check = broker.map_or("broker-unregistered", |_| "broker-down");
+        let check = broker.map_or(Check::BrokerUnregistered, |_| Check::BrokerDown);
         Finding {
             remedies: actions.into_iter().map(Remedy::from).collect(),
             ..Finding::new(check, Severity::Degraded, text, advice)
@@ -333,7 +334,7 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
             since,
             brokers: vec![id.0],
             remedies: vec![Action::Inspect(id.0).into()],
-            ..Finding::new("broker-silent", Severity::Degraded, text, advice)
+            ..Finding::new(Check::BrokerSilent, Severity::Degraded, text, advice)
         }
     });
     findings.collect()
@@ -356,6 +357,6 @@ fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "Try again in some seconds: a broker that has died is fenced then.";
     Some(Finding {
         brokers,
-        ..Finding::new("broker-unconfirmed", Severity::Unknown, text, advice)
+        ..Finding::new(Check::BrokerUnconfirmed, Severity::Unknown, text, advice)
     })
 }

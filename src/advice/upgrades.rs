@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::check::Check;
 use super::finding::Finding;
 use super::remedy::Action;
 use super::subject::Subject;
@@ -44,12 +45,12 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     if common > used.level() {
         let (check, who, advice) = match are_known {
             true => (
-                "upgrade-available",
+                Check::UpgradeAvailable,
                 "nodes",
                 "An upgrade can rarely be undone.",
             ),
             false => (
-                "upgrade-unknown",
+                Check::UpgradeUnknown,
                 "registered nodes",
                 "Not every controller is registered: check their releases first. An upgrade can \
                  rarely be undone.",
@@ -82,7 +83,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         let brokers = older.filter(|it| it.0 == "broker").map(|it| it.1.0);
         found.push(Finding {
             brokers: brokers.collect(),
-            ..Finding::advice("upgrade-blocked", text, advice)
+            ..Finding::advice(Check::UpgradeBlocked, text, advice)
         });
     }
     found
@@ -123,6 +124,6 @@ fn features_behind(
         remedies: safe
             .map(|it| Action::UpgradeFeature(it.0, it.1).into())
             .collect(),
-        ..Finding::advice("features-behind", text, &advice)
+        ..Finding::advice(Check::FeaturesBehind, text, &advice)
     })
 }

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use super::check::Check;
 use super::condition::Condition;
 use super::explain::{Explanation, explain};
 use super::finding::{Finding, Severity};
@@ -58,7 +59,7 @@ impl Verdict {
         Self {
             severity,
             title: match first {
-                Some(it) if it.check == Finding::NO_LEADER => "No leader",
+                Some(it) if it.check == Check::NoLeader => "No leader",
                 _ => severity.title(),
             },
             summary: summary.unwrap_or_else(|| match subject.map(|it| it.scope) {
@@ -91,7 +92,7 @@ fn rank(it: &Finding) -> impl Ord + use<> {
     (
         it.severity,
         is_of_metadata,
-        it.check.ends_with("-lagging"),
+        matches!(it.check, Check::ReplicaLagging | Check::FollowersLagging),
         effect,
     )
 }

@@ -10,7 +10,7 @@ use super::past::Past;
 use super::remote::SourceArgs;
 use super::{quorum, report, status_text};
 use crate::advice::Defaults;
-use crate::advice::{self, ADVICE, Counts, Finding, Scope, Severity, Subject, Verdict, node};
+use crate::advice::{self, Check, Counts, Finding, Scope, Severity, Subject, Verdict, node};
 use crate::net::wall_clock;
 use crate::observe::Leaf;
 use crate::types::{Failure, FailureKind, Timestamp};
@@ -60,7 +60,7 @@ pub(super) struct StatusArgs {
         value_delimiter = ',',
         hide_possible_values = true
     )]
-    #[arg(value_parser = PossibleValuesParser::new(ADVICE))]
+    #[arg(value_parser = PossibleValuesParser::new(advice_names()))]
     ignore: Vec<String>,
     /// min.insync.replicas of the brokers' files, for clusters whose metadata has no default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
@@ -68,6 +68,11 @@ pub(super) struct StatusArgs {
     /// Print one JSON document.
     #[arg(long)]
     json: bool,
+}
+
+fn advice_names() -> impl Iterator<Item = &'static str> {
+    let advice = Check::ALL.iter().filter(|it| it.is_advice());
+    advice.map(|it| it.name())
 }
 
 pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
@@ -120,20 +125,20 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
 /// The check, the cause and the advice if a failure leaves the state unknown; else that failure.
 pub(super) fn without_metadata(
     failure: Failure,
-) -> Result<(&'static str, &'static str, &'static str), Failure> {
+) -> Result<(Check, &'static str, &'static str), Failure> {
     let words = match failure.kind {
         FailureKind::Unreachable => (
-            "stale",
+            Check::Stale,
             "No leader sent the metadata",
             "The quorum may just have lost its majority; try again.",
         ),
         FailureKind::Rejected => (
-            "stale",
+            Check::Stale,
             "The controllers do not tell the id of the cluster",
             "Below metadata.version 3.7, pass --cluster-id. If they are starting, try again.",
         ),
         FailureKind::TooNew => (
-            "incomplete",
+            Check::Incomplete,
             "The metadata has something that this release cannot read",
             "If a newer Kafka release wrote it, upgrade kraftd.",
         ),
@@ -149,13 +154,18 @@ fn of_source(past: &Past, is_live: bool, now: Timestamp) -> Vec<Finding> {
     if past.lacks_records {
         let text = "Records are missing, so the state may be outdated.";
         let advice = "`kraftd fsck` shows the damage. Use the directory of another node.";
-        found.push(Finding::new("incomplete", Severity::Unknown, text, advice));
+        found.push(Finding::new(
+            Check::Incomplete,
+            Severity::Unknown,
+            text,
+            advice,
+        ));
     }
     if !is_live {
         let end = super::past::files_end(past, now);
         let text = format!("{end}; the quorum and later changes are unknown.");
         let advice = "For the present state, use --bootstrap-controller.";
-        found.push(Finding::new("stale", Severity::Unknown, text, advice));
+        found.push(Finding::new(Check::Stale, Severity::Unknown, text, advice));
     }
     found
 }
@@ -168,7 +178,7 @@ fn print(
 ) -> ExitCode {
     let subject = metadata.map(|(subject, _)| subject);
     let fine = subject.and_then(|it| status_text::fine(&verdict, it));
-    let is_ignored = |it: &Finding| args.ignore.iter().any(|name| name == it.check);
+    let is_ignored = |it: &Finding| args.ignore.iter().any(|name| name == it.check.name());
     verdict.findings.retain(|it| !is_ignored(it));
     let connection = args.source.fetch.connection();
     let text = if args.json {

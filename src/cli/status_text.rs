@@ -3,7 +3,7 @@
 use crate::advice::explain::Explanation;
 use crate::advice::remedy::{Bootstrap, Connection};
 use crate::advice::stop::survival;
-use crate::advice::{Finding, Scope, Severity, Subject, Verdict};
+use crate::advice::{Check, Finding, Scope, Severity, Subject, Verdict};
 use crate::observe::text::one_line;
 use crate::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
 
@@ -14,17 +14,14 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
         true => "Leaders are balanced within each rack.",
         false => "Leaders are balanced.",
     };
+    let checks = || verdict.findings.iter().map(|it| it.check);
+    let is_skewed = checks().any(|it| matches!(it, Check::LeaderSkew | Check::LeadersNotPreferred));
+    let has_upgrade = checks().any(Check::is_upgrade);
     let answers = [
-        ("leader", balance),
-        ("upgrade-", "No node supports a newer metadata.version."),
+        (is_skewed, balance),
+        (has_upgrade, "No node supports a newer metadata.version."),
     ];
-    let has = |start| {
-        verdict
-            .findings
-            .iter()
-            .any(|it| it.check.starts_with(start))
-    };
-    let answers = answers.into_iter().filter(|(start, _)| !has(*start));
+    let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);
     let survival = survival(subject);
     let texts = answers.map(|(_, text)| text).chain([survival.as_str()]);
     let applies = verdict.severity == Severity::Healthy && subject.scope == Scope::Cluster;

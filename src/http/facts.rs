@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::reader::Metadata;
 use crate::advice::access::{Answer, Evidence, Question};
 use crate::advice::health::{self, Applied};
-use crate::advice::{Finding, QuorumView, Scope, Severity, Subject, Verdict, node, stop};
+use crate::advice::{Check, Finding, QuorumView, Scope, Severity, Subject, Verdict, node, stop};
 use crate::controller::Settings;
 use crate::net::{Expiry, Urgency};
 use crate::node::Status;
@@ -133,5 +133,5 @@ fn certificate(listener: &str, expiry: &Expiry, now: Timestamp) -> Option<Findin
     };
     let text = format!("The certificate of listener {listener} {state}.");
     let advice = "Replace its key store; this node reloads the file.";
-    Some(Finding::new("certificate", severity, text, advice))
+    Some(Finding::new(Check::Certificate, severity, text, advice))
 }

@@ -81,9 +81,14 @@ fn command_names_a_missing_leader_and_is_unsure_without_a_response() {
 }
 
 #[test]
-fn manual_lists_every_check_of_advice() {
-    let manual = std::fs::read_to_string(root().join("docs/status.md")).unwrap();
-    for check in kraftd::advice::ADVICE {
-        assert!(manual.contains(&format!("`{check}`")), "{check}");
+fn manual_lists_every_check() {
+    let read = |page| std::fs::read_to_string(root().join("docs").join(page)).unwrap();
+    let (status, quorum) = (read("status.md"), read("quorum.md"));
+    for check in kraftd::advice::Check::ALL {
+        let name = format!("`{check}`");
+        assert!(
+            status.contains(&name) || (!check.is_advice() && quorum.contains(&name)),
+            "{check}"
+        );
     }
 }

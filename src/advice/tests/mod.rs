@@ -192,13 +192,13 @@ impl Cluster {
 
     fn checks(&self) -> Vec<&'static str> {
         let findings = self.verdict(Scope::Cluster).findings;
-        findings.iter().map(|it| it.check).collect()
+        findings.iter().map(|it| it.check.name()).collect()
     }
 
     #[track_caller]
     fn finding(&self, check: &str) -> Finding {
         let mut findings = self.verdict(Scope::Cluster).findings.into_iter();
-        let found = findings.find(|it| it.check == check);
+        let found = findings.find(|it| it.check.name() == check);
         found.unwrap_or_else(|| panic!("no {check} in {:?}", self.checks()))
     }
 

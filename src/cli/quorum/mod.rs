@@ -11,6 +11,7 @@ use clap::Args;
 use super::network::with_client;
 use super::remote::RemoteArgs;
 use super::report;
+use crate::advice::Check;
 use crate::advice::Finding;
 use crate::advice::remedy::Bootstrap;
 use crate::runtime::{Client, ClientOptions};
@@ -114,7 +115,7 @@ async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
 fn exit_code(quorum: &Quorum<'_>, findings: &[Finding]) -> u8 {
     match findings {
         _ if quorum.views.is_empty() => 3,
-        [only] if only.check == findings::OUT_OF_REACH => 3,
+        [only] if only.check == Check::OutOfReach => 3,
         [] => 0,
         _ => 2,
     }

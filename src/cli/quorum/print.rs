@@ -51,7 +51,7 @@ pub(super) fn json(
     let controllers = quorum.members.iter().map(|it| controller(quorum, it));
     let findings = findings.iter().map(|it| {
         json!({
-            "check": it.check,
+            "check": it.check.name(),
             "node": it.controller,
             "what": it.text,
             "advice": it.advice,

@@ -113,7 +113,7 @@ fn findings(out: &mut Text, facts: &Facts) {
     let mut counts = BTreeMap::new();
     for finding in facts.verdict(&facts.subject()).findings {
         *counts
-            .entry((finding.check, finding.severity.key()))
+            .entry((finding.check.name(), finding.severity.key()))
             .or_insert(0) += 1;
     }
     out.metric("findings", "The findings of /api/v1/status");

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use super::parts::{Page, Size, Table, address, ago, optional, state, text};
 use super::{changes, partitions, verdict};
 use crate::advice::Severity::{self, Critical, Degraded, Healthy};
-use crate::advice::{Scope, Subject, Verdict, health};
+use crate::advice::{Check, Scope, Subject, Verdict, health};
 use crate::http::response::Error;
 use crate::image::{Broker, BrokerPhase, Endpoint, FeatureRange};
 use crate::node::Replica;
@@ -173,7 +173,7 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
         BrokerPhase::ShutDown => (Degraded, "shut down"),
         BrokerPhase::Fenced => (Degraded, "fenced"),
         BrokerPhase::ShuttingDown => (Degraded, "shutting down"),
-        BrokerPhase::Active if problems().any(|it| it.check == "broker-silent") => {
+        BrokerPhase::Active if problems().any(|it| it.check == Check::BrokerSilent) => {
             (Degraded, "silent")
         }
         BrokerPhase::Active if page.facts.subject().demoted().contains(id.0) => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use maud::{Markup, Render, html};
 
-use crate::advice::{Finding, Severity, Verdict};
+use crate::advice::{Check, Severity, Verdict};
 use crate::http::facts::Facts;
 use crate::http::query::Query;
 use crate::http::reader::Reader;
@@ -48,11 +48,11 @@ impl Page<'_> {
     /// Whether the cluster may have changed without this node's knowledge.
     pub(super) fn is_stale(&self) -> bool {
         let checks = [
-            Finding::NO_LEADER,
-            "commits-stalled",
-            "not-ready",
-            "stale",
-            "incomplete",
+            Check::NoLeader,
+            Check::CommitsStalled,
+            Check::NotReady,
+            Check::Stale,
+            Check::Incomplete,
         ];
         let mut problems = self.verdict.iter().flat_map(Verdict::problems);
         !self.is_past()

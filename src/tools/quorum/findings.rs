@@ -4,7 +4,7 @@ use super::members::{Controller, Quorum};
 use super::view::View;
 use crate::advice::histories::{self, Side};
 use crate::advice::remedy::Action;
-use crate::advice::{ADVICE, Finding, Severity, health};
+use crate::advice::{Check, Finding, Severity, health};
 use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;
@@ -18,14 +18,8 @@ const DELAY_MS_MAX: u64 = 5_000;
 /// UnregisterController needs metadata.version 4.4-IV2.
 const UNREGISTER_SINCE: i16 = 33;
 
-/// The check that gives no verdict on the quorum.
-pub(crate) const OUT_OF_REACH: &str = "out-of-reach";
-
-/// There is a leader, but it cannot commit.
-pub(crate) const STALLED: &str = "commits-stalled";
-
-fn finding(check: &'static str, text: String, advice: &str) -> Finding {
-    let severity = match ADVICE.contains(&check) {
+fn finding(check: Check, text: String, advice: &str) -> Finding {
+    let severity = match check.is_advice() {
         true => Severity::Advice,
         false => Severity::Degraded,
     };
@@ -82,7 +76,7 @@ fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
         let what = format!("Node {frozen} still waits for the choice of a history.");
         let advice = "The quorum has continued without it. Restart it with the --keep-history of \
                       the other voters, or stop it and move its __cluster_metadata-0 away.";
-        finding(histories::CHECK, what, advice)
+        finding(Check::TwoHistories, what, advice)
     } else {
         histories::finding(split, |id| {
             let own = views().find(|it| it.key.id == id)?;
@@ -109,7 +103,7 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     if newest.denied.contains(&"DESCRIBE") {
         let what = "The controllers deny DescribeQuorum.".to_owned();
         let advice = "Use --command-config with a user that has DESCRIBE on the cluster.";
-        return Some(finding("denied", what, advice));
+        return Some(finding(Check::Denied, what, advice));
     }
     if quorum.is_outside {
         return Some(leader_from_outside(quorum, newest));
@@ -140,7 +134,7 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
         }
         false => "An election may be under way. If this lasts, the logs of the voters say why.",
     };
-    Some(finding("no-leader", what, advice))
+    Some(finding(Check::NoLeader, what, advice))
 }
 
 /// The leader did not respond, so only the view of another node can tell whether there is one.
@@ -154,15 +148,15 @@ fn leader_from_outside(quorum: &Quorum<'_>, newest: &View) -> Finding {
     let failure = leader.and_then(|it| Some((it.address.as_ref()?, it.error.as_ref()?)));
     let (check, what) = match (newest.leader(), failure) {
         (Some(id), Some((at, error))) => (
-            OUT_OF_REACH,
+            Check::OutOfReach,
             format!("Node {id} is named as the leader, but cannot be reached at {at}: {error}."),
         ),
         (None, _) if newest.hint.is_some() => (
-            "no-leader",
+            Check::NoLeader,
             "The controllers that can be reached from here have no leader.".to_owned(),
         ),
         _ => (
-            OUT_OF_REACH,
+            Check::OutOfReach,
             "The leader cannot be reached from here.".to_owned(),
         ),
     };
@@ -191,7 +185,7 @@ fn reported_silent(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
         None => format!("Voter {id} has not fetched from this leader."),
     };
     let advice = "Start it, or repair the network, its host name or the login.";
-    Some(finding("unreachable", what, advice))
+    Some(finding(Check::Unreachable, what, advice))
 }
 
 fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
@@ -204,7 +198,7 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
         let advice = "If it has stopped, start it. If it runs and the other controllers cannot \
                       connect either, correct its advertised.listeners (or \
                       controller.quorum.voters) and restart it.";
-        return Some(finding("unreachable-endpoint", what, advice));
+        return Some(finding(Check::UnreachableEndpoint, what, advice));
     }
     if member.voter.is_none() && !quorum.voters.is_empty() {
         let what = format!("Controller {id} is registered, but is no voter and {failure}.");
@@ -216,7 +210,7 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
     let advice = "Start it, or repair the network, its host name or the login. If the disks of a \
                   majority are lost, see `kraftd help recover`.";
-    Some(finding("unreachable", what, advice))
+    Some(finding(Check::Unreachable, what, advice))
 }
 
 /// A voter responds at its address in the voter set, but advertises another one.
@@ -227,14 +221,14 @@ fn wrong_registration(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Fi
     let what = format!("Node {id} runs, but not at its advertised address {address}: {error}.");
     let advice = "Others use that address when it leads. Correct its advertised.listeners and \
                   restart it.";
-    Some(finding("unreachable-endpoint", what, advice))
+    Some(finding(Check::UnreachableEndpoint, what, advice))
 }
 
 fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
     let advice = "Its registration blocks upgrades to levels that it does not support, and cannot \
                   be removed below metadata.version 4.4-IV2. Before an upgrade, start a controller \
                   of the new release with this node.id once.";
-    let mut found = finding("ghost-registration", what, advice);
+    let mut found = finding(Check::GhostRegistration, what, advice);
     if quorum.newest().map(|it| it.level(METADATA_VERSION)) >= Some(UNREGISTER_SINCE) {
         found.advice = "Its registration can block upgrades. If it was retired, remove it:".into();
         found
@@ -263,7 +257,7 @@ fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
                   quorum has a leader:";
     Some(Finding {
         remedies: vec![Action::ReplaceVoter(tool_address(quorum), voter).into()],
-        ..finding("other-directory", what, advice)
+        ..finding(Check::OtherDirectory, what, advice)
     })
 }
 
@@ -277,13 +271,13 @@ fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
     let disk = health::slow_disk(format_args!("node {}", own.key.id), ms);
     let what = format!("The quorum cannot commit without its leader. {disk}");
     let advice = "Check that disk, and start any missing voter.";
-    (fetching < majority(quorum.voters.len())).then(|| finding(STALLED, what, advice))
+    (fetching < majority(quorum.voters.len())).then(|| finding(Check::CommitsStalled, what, advice))
 }
 
 fn slow_disk(member: &Controller<'_>) -> Option<Finding> {
     let ms = member.view?.own.as_ref()?.disk_overdue_ms?;
     let what = health::slow_disk(format_args!("node {}", member.id), ms);
-    Some(finding(health::SLOW_DISK, what, health::CHECK_DISK))
+    Some(finding(Check::SlowDisk, what, health::CHECK_DISK))
 }
 
 fn recovering(member: &Controller<'_>) -> Option<Finding> {
@@ -291,7 +285,7 @@ fn recovering(member: &Controller<'_>) -> Option<Finding> {
     let what = format!("Node {} recovers after a loss, restore or move.", member.id);
     let advice = "Keep all other voters running. Its log shows what it waits for.";
     own.is_recovering
-        .then(|| finding("recovering", what, advice))
+        .then(|| finding(Check::Recovering, what, advice))
 }
 
 fn other_leader(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
@@ -305,7 +299,7 @@ fn other_leader(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
     let what = format!("Node {} has {own}, but the quorum has {right}.", member.id);
     let advice = "This is normal during an election. If it lasts, check the network between both \
                   nodes, and that only one node was formatted with --standalone.";
-    (own != right).then(|| finding("other-leader", what, advice))
+    (own != right).then(|| finding(Check::OtherLeader, what, advice))
 }
 
 fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
@@ -328,7 +322,7 @@ fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let advice = "Stop no other voter now. If the lag does not shrink, check the log of this \
                   node, its disk, and its connection to the leader.";
     let what = format!("Voter {} {state}.", member.id);
-    Some(finding("lag", what, advice))
+    Some(finding(Check::Lag, what, advice))
 }
 
 fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
@@ -358,7 +352,7 @@ fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
              its directory away and format it with --no-initial-controllers."
         }
     };
-    Some(finding("stale-voter-set", what, advice))
+    Some(finding(Check::StaleVoterSet, what, advice))
 }
 
 /// Two voters run, but one does not reach the other. That would show only at the next election.
@@ -388,7 +382,7 @@ fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
                   certificates and logins.";
     Some(Finding {
         controller: Some(suspect.0),
-        ..finding("broken-link", what, advice)
+        ..finding(Check::BrokenLink, what, advice)
     })
 }
 
@@ -403,12 +397,12 @@ fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
         let address = &answer.address;
         Some(match &answer.view {
             Err(error) => finding(
-                "unreachable",
+                Check::Unreachable,
                 format!("Cannot query a controller at {address}: {error}."),
                 "Check the address and the client's settings, and that a controller runs there.",
             ),
             Ok(view) => finding(
-                "other-cluster",
+                Check::OtherCluster,
                 format!(
                     "{address} belongs to cluster {}.",
                     quorum.other_cluster(view)?

@@ -1,10 +1,10 @@
 //! A quorum in the terms of [`crate::advice`], for `kraftd status`.
 
-use super::findings::{self, OUT_OF_REACH};
+use super::findings;
 use super::members::{Controller, Quorum};
 use super::view::View;
 use crate::advice::quorum::Member;
-use crate::advice::{Finding, QuorumView, Severity, histories, node};
+use crate::advice::{Check, Finding, QuorumView, Severity, node};
 use crate::types::features::METADATA_VERSION;
 use crate::types::{MetadataVersion, counted};
 
@@ -25,14 +25,14 @@ impl Outline {
     pub(crate) fn of(quorum: &Quorum<'_>) -> Self {
         let all = findings::find(quorum);
         let has = |check| all.iter().any(|it| it.check == check);
-        let is_frozen = has(histories::CHECK) && quorum.leader().is_none();
-        let lacks_leader = quorum.views.is_empty() || is_frozen || has(Finding::NO_LEADER);
-        let is_unknown = quorum.views.is_empty() || has(OUT_OF_REACH) || has("denied");
+        let is_frozen = has(Check::TwoHistories) && quorum.leader().is_none();
+        let lacks_leader = quorum.views.is_empty() || is_frozen || has(Check::NoLeader);
+        let is_unknown = quorum.views.is_empty() || has(Check::OutOfReach) || has(Check::Denied);
         let findings = all.iter().cloned().map(|it| Finding {
             severity: match it.check {
                 _ if !it.is_problem() => it.severity,
                 _ if is_unknown => Severity::Unknown,
-                check if lacks_leader || check == findings::STALLED => Severity::Critical,
+                check if lacks_leader || check == Check::CommitsStalled => Severity::Critical,
                 _ => it.severity,
             },
             ..it

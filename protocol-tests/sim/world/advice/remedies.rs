@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kraftd::advice::explain::explain;
 use kraftd::advice::remedy::{Action, Bootstrap, MayLose, Remedy};
-use kraftd::advice::{Condition, Finding, Subject, Verdict};
+use kraftd::advice::{Check, Condition, Finding, Subject, Verdict};
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::{Broker, Troubles};
@@ -57,7 +57,7 @@ fn report(subject: Subject<'_>) -> Report {
         }
         match finding.is_problem() {
             // It explains partitions whose own finding has the remedies.
-            true if finding.check == "disk-replaced" => {}
+            true if finding.check == Check::DiskReplaced => {}
             true => advice_followed::has_remedy(finding, &own),
             false => own.retain(|it| matches!(it.action, Action::Inspect(_))),
         }
@@ -129,7 +129,7 @@ impl World {
     fn check_blame(&self, report: &Report, seen: &mut BTreeMap<(&'static str, Vec<i32>), u64>) {
         let before = std::mem::take(seen);
         for finding in report.findings.iter().filter(|it| it.is_problem()) {
-            let key = (finding.check, finding.brokers.clone());
+            let key = (finding.check.name(), finding.brokers.clone());
             let since = before.get(&key).copied().unwrap_or(self.now);
             seen.insert(key, since);
             if self.now > since + CATCH_UP_MS {

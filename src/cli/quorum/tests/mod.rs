@@ -84,7 +84,7 @@ impl Survey {
         let quorum = Quorum::new(&self.0);
         let found = findings::find(&quorum);
         let text = print::text(&quorum, &found, Bootstrap::Variable, NOW);
-        let found: Vec<_> = found.iter().map(|it| it.check).collect();
+        let found: Vec<_> = found.iter().map(|it| it.check.name()).collect();
         assert!(found == checks && text.contains(part), "{text}");
     }
 }
