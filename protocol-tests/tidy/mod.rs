@@ -8,6 +8,7 @@ mod docs;
 mod finding;
 mod fixtures;
 mod idioms;
+mod parts;
 mod readers;
 mod rules;
 mod samples;
@@ -134,6 +135,11 @@ fn each_logger_names_a_module() {
             path.display()
         );
     }
+}
+
+#[test]
+fn each_state_of_the_core_has_one_owner() {
+    assert_none(&parts::exceeded(&RUST_FILES));
 }
 
 #[test]

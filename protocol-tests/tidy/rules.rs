@@ -78,7 +78,7 @@ fn finding(source: &Source, line: usize, text: String) -> Finding {
 const WALL_CLOCK_READERS: &str = "
 types/time.rs runtime/clock.rs net/clock.rs net/mod.rs | the clocks themselves
 node/leader/ node/snapshots/ raft/leader/mod.rs storage/formats/ | timestamps in records and files
-node/status/report.rs runtime/status.rs runtime/observer/source.rs | the time of a report
+node/status/ runtime/status.rs runtime/observer/source.rs | the time of a report
 raft/getters.rs | the time of a report
 raft/recovery/ image/gap.rs cli/recover/ | the gaps after a loss
 runtime/observer/mirror.rs | the age of a copied snapshot

@@ -1,94 +1,56 @@
 //! The node: its state, its entry points, and the execution of raft's outputs.
 
-use std::collections::{BTreeMap, VecDeque};
+use bytes::Bytes;
 
-use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request};
+use super::disk::{DiskQueue, ReadRange, Reading};
+use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request, RequestMeta};
+use super::leader::activation::Activation;
 use super::leader::audit::AuditLog;
-use super::leader::batching::OpenBatch;
-use super::leader::deferred::Deferred;
-use super::leader::forks::Forks;
+use super::leader::leading::Leading;
+use super::leader::writer::Writer;
+use super::leadership::leadership_inputs;
 use super::load::incomplete::log_skipped;
-use super::load::replayer::{Elected, NodeImage, Policy};
+use super::load::replayer::{NodeImage, Policy};
+use super::load::start_check::StartCheck;
+use super::metadata::Metadata;
+use super::register::Registrar;
 use super::responses::validate;
 use super::snapshots::snapshot_state::Snapshots;
-use super::state::{
-    Checked, Freshness, LeaderContact, Leading, Progress, ReadRange, Reading, RegistrationState,
-    RequestMeta, StartCheck,
-};
-use super::status::Election;
+use super::status::Status;
 use super::status::counters::Counters;
-use super::tail::Tail;
+use super::status::vitals::Vitals;
 use crate::controller::audit::Origin;
 use crate::controller::brokers::ports::Ports;
-use crate::controller::brokers::register_controller::Registration;
 use crate::controller::{self, Settings};
-use crate::disk::{Command, SnapshotPart};
-use crate::image::Image;
+use crate::disk::{Command, Completion, SnapshotPart};
 use crate::image::replayer::Incomplete;
-use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response};
-use crate::records::VersionedRecord;
+use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response, Write};
 use crate::types::features::METADATA_VERSION;
 use crate::types::{
-    ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Now, Offset, Ticket, Timestamp, Token,
+    CallId, Epoch, ErrorCode, Instant, NodeId, Now, Offset, Ticket, Timestamp, Token,
 };
-
-/// Limit of the durable batches in memory.
-const TAIL_BYTES_MAX: usize = 4 << 20;
 
 /// See [the module's documentation](super).
 pub struct Node {
     pub(super) raft: Raft,
     pub(super) settings: Settings,
-    pub(super) bootstrap: Vec<VersionedRecord>,
-    pub(super) registration: Registration,
-    pub(super) registration_state: RegistrationState,
-    pub(super) seed: u64,
-    /// On the leader the image with uncommitted records, else like `committed`.
-    pub(super) working: NodeImage,
-    pub(super) committed: NodeImage,
-    pub(super) published: Published,
-    /// The high watermark that the leader reported last.
-    pub(super) reported: Option<Offset>,
-    /// All records below it are committed.
-    pub(super) high_watermark: Offset,
+    pub(super) metadata: Metadata,
+    pub(super) disk: DiskQueue,
+    pub(super) snapshots: Snapshots,
+    pub(super) start_check: StartCheck,
+    pub(super) registrar: Registrar,
+    pub(super) activation: Activation,
     pub(super) leading: Leading,
     /// The soft state has them while this node is the active controller.
     pub(super) ports: Ports,
-    pub(super) snapshots: Snapshots,
-    /// Decided and replayed records that raft does not have yet.
-    pub(super) open_batch: Option<OpenBatch>,
-    pub(super) forks: Forks,
-    pub(super) deferred: Deferred<Result<controller::Reply, ApiError>>,
     pub(super) audit: AuditLog,
-    pub(super) tail: Tail,
-    last_token: u64,
-    pub(super) writes: BTreeMap<Token, OpenWrite>,
-    pub(super) readings: BTreeMap<Token, Reading>,
     /// Set if periodic work failed and ended the last leadership of this node: how often it was
     /// skipped since.
     pub(super) skipped_work: Option<u64>,
-    /// `None` once the log is checked.
-    pub(super) start_check: Option<StartCheck>,
-    /// The result of the check, until it is used. `None` if the log was truncated or replaced.
-    pub(super) checked: Option<Checked>,
     pub(super) counters: Counters,
-    pub(super) elected: VecDeque<Elected>,
-    pub(super) leader_contact: Option<LeaderContact>,
-    pub(super) last_election: Option<Election>,
-    pub(super) progress: Option<Progress>,
-    pub(super) freshness: Freshness,
-    /// See [`super::Status::was_called`].
-    pub(super) was_called: bool,
+    vitals: Vitals,
     pub(super) stopping: bool,
     pub(super) halted: bool,
-}
-
-/// A write that is not durable yet.
-pub(super) struct OpenWrite {
-    /// Log end after an append.
-    pub(super) end: Option<Offset>,
-    pub(super) raft_token: Token,
-    pub(super) then: Vec<Output>,
 }
 
 impl Node {
@@ -113,7 +75,7 @@ impl Node {
     }
 
     pub fn only_observes(&self) -> bool {
-        self.working.policy() == Policy::Skip
+        self.metadata.working().policy() == Policy::Skip
     }
 
     fn with(parts: Parts, policy: Policy, incomplete: Option<Incomplete>) -> Self {
@@ -125,48 +87,22 @@ impl Node {
         let timestamp = newest
             .and_then(|it| it.last_timestamp)
             .unwrap_or(Timestamp(0));
-        let mut published = Published::nothing();
-        published.image = parts.image.settled().clone();
-        published.end = parts.image_end;
-        published.features_end = parts.image_end;
-        published.own_log = parts.own_log;
-        published.last_epoch = parts.raft.epoch_of(parts.image_end.prev());
-        published.last_timestamp = timestamp;
-        published.log_start = parts.raft.log_start();
-        let working = NodeImage::new(parts.image, parts.image_end, timestamp, incomplete, policy);
+        let first = NodeImage::new(parts.image, parts.image_end, timestamp, incomplete, policy);
         Self {
-            start_check: StartCheck::new(&working, parts.raft.log_end()),
-            checked: None,
+            start_check: StartCheck::new(&first, parts.raft.log_end()),
+            metadata: Metadata::new(first, parts.own_log, &parts.raft),
             raft: parts.raft,
             settings: parts.settings,
-            bootstrap: parts.bootstrap,
-            registration: parts.registration,
-            registration_state: RegistrationState::default(),
-            seed: parts.seed,
-            committed: working.clone(),
-            working,
-            published,
-            reported: None,
-            high_watermark: parts.image_end,
+            disk: DiskQueue::new(),
+            snapshots: Snapshots::new(parts.snapshots, parts.image_end, parts.stored),
+            registrar: Registrar::new(parts.registration),
+            activation: Activation::new(parts.bootstrap, parts.seed),
             leading: Leading::No,
             ports: Ports::default(),
-            snapshots: Snapshots::new(parts.snapshots, parts.image_end, parts.stored),
-            open_batch: None,
-            forks: Forks::default(),
-            deferred: Deferred::default(),
             audit: AuditLog::default(),
-            tail: Tail::new(TAIL_BYTES_MAX),
-            last_token: 0,
-            writes: BTreeMap::new(),
-            readings: BTreeMap::new(),
             skipped_work: None,
             counters: Counters::default(),
-            elected: VecDeque::new(),
-            leader_contact: None,
-            last_election: None,
-            progress: None,
-            freshness: Freshness::default(),
-            was_called: false,
+            vitals: Vitals::default(),
             stopping: false,
             halted: false,
         }
@@ -184,7 +120,8 @@ impl Node {
         if self.halted {
             return;
         }
-        let Some(event) = self.defer_until_checked(event, effects) else {
+        let (check, log_end) = (&mut self.start_check, self.raft.log_end());
+        let Some(event) = check.admit(event, log_end, &mut self.disk, effects) else {
             return;
         };
         match event {
@@ -213,7 +150,10 @@ impl Node {
             Event::PeerUnreachable { peer } => {
                 self.drive(now, Input::PeerUnreachable { peer }, effects);
             }
-            Event::Registered(outcome) => self.registered(now, outcome, effects),
+            Event::Registered(outcome) => {
+                self.registrar.registered(now, outcome);
+                self.register_self(now, effects);
+            }
             Event::SnapshotLoaded(loaded) => self.snapshot_loaded(now, loaded, effects),
             Event::Broker(sign) => self.observe_broker(now, *sign, effects),
             Event::SnapshotRequested => self.snapshot_requested(now, effects),
@@ -221,6 +161,18 @@ impl Node {
                 self.stopping = true;
                 self.drive(now, Input::Shutdown, effects);
             }
+        }
+    }
+
+    /// Call this after the last available event. Proposes the open batch, unless the log is being
+    /// written: the next write waits for that one anyway, and further decisions can join the batch.
+    pub fn settle(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if self.raft.is_leader() {
+            self.vitals.leader_seen(&self.raft, &mut self.counters, now);
+        }
+        self.watch_ports(now, effects);
+        if !self.disk.is_writing() {
+            self.propose(now, effects);
         }
     }
 
@@ -260,11 +212,8 @@ impl Node {
                 (listener, request)
             }
         };
-        self.note_fetch(&request);
-        self.was_called |= matches!(
-            request,
-            raft::Request::Vote(_) | raft::Request::BeginQuorumEpoch(_)
-        );
+        self.leading.note_fetch(&request);
+        self.vitals.note_request(&request);
         let input = Input::Request {
             ticket,
             listener,
@@ -279,7 +228,7 @@ impl Node {
         let raft::Request::AddVoter(add) = request else {
             return None;
         };
-        let (id, image) = (add.voter.id, &self.published.image);
+        let (id, image) = (add.voter.id, &self.metadata.published().image);
         let is_broker = image.broker(id).is_some() && !image.controllers().contains_key(&id);
         let can_add = self.raft.is_leader() && self.raft.kraft_version() > 0;
         (is_broker && can_add).then(|| {
@@ -300,15 +249,9 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         let outcome = outcome.and_then(validate);
-        if let Ok(PeerResponse::Fetch { response, .. }) = &outcome
-            && response.error == RaftError::None
-            && response.hint.epoch >= self.raft.epoch()
-            && response.high_watermark >= 0
-        {
-            self.reported = Some(Offset(response.high_watermark));
-        }
         let valid_in = match &outcome {
             Ok(PeerResponse::Fetch { response, .. }) => {
+                self.metadata.note_response(response, self.raft.epoch());
                 (response.error == RaftError::None).then_some(response.hint.epoch)
             }
             Ok(PeerResponse::Response(Response::FetchSnapshot(response))) => {
@@ -318,18 +261,17 @@ impl Node {
         };
         self.drive(now, Input::Answered { call, outcome }, effects);
         if valid_in == Some(self.raft.epoch()) {
-            self.leader_seen(now);
+            self.vitals.leader_seen(&self.raft, &mut self.counters, now);
         }
         // Without new records nothing else publishes the state.
-        let published = &self.published;
-        if !published.is_current && self.reaches_quorum(&published.image, published.end) {
+        if self.metadata.has_become_current(&self.raft) {
             self.publish_again(effects);
         }
     }
 
     /// When to call `step` with [`Event::WakeUp`] at the latest.
     pub fn next_wakeup(&self) -> Instant {
-        if self.start_check.is_some() {
+        if self.start_check.is_running() {
             return Instant::NEVER;
         }
         if self.stopping {
@@ -343,17 +285,13 @@ impl Node {
             _ if self.stands_by() => self.ports.due(),
             _ => Instant::NEVER,
         };
+        let writer = self.leading.writer();
         self.raft
             .next_wakeup()
             .min(self.snapshots.next_check())
-            .min(self.registration_state.deadline())
-            .min(self.batch_deadline())
+            .min(self.registrar.deadline())
+            .min(writer.map_or(Instant::NEVER, Writer::deadline))
             .min(periodic)
-    }
-
-    /// Periodic work waits while too many records are uncommitted, until its next completion.
-    pub(super) fn can_run_periodic(&self) -> bool {
-        !self.stopping && !self.halted && !self.forks.is_busy()
     }
 
     pub const fn raft(&self) -> &Raft {
@@ -362,14 +300,49 @@ impl Node {
 
     /// The state for readers before the first [`Effect::Publish`].
     pub const fn published(&self) -> &Published {
-        &self.published
+        self.metadata.published()
+    }
+
+    /// The status, without the connections and the start of the process, which the shell adds. Its
+    /// cost depends only on the number of nodes.
+    pub fn status(&mut self, now: Now) -> Status {
+        self.counters.advance(now.instant);
+        let (raft, metadata) = (&self.raft, &self.metadata);
+        let mut status = Status {
+            only_observes: self.only_observes(),
+            is_stopping: self.stopping,
+            heartbeat_ages_ms: self.leading.heartbeat_ages(metadata.working().image(), now),
+            notes: self.notes(now),
+            topics: self.topics_of_split(),
+            counters: self.counters.clone(),
+            ..Status::of_quorum(raft, &self.settings, now)
+        };
+        metadata.describe(&mut status);
+        self.snapshots.describe(now, &mut status);
+        self.vitals
+            .sample(raft, metadata, &self.snapshots, now, &mut status);
+        status
+    }
+
+    /// This node, or a leader that responds to it.
+    pub fn responding_leader(&self, now: Now) -> Option<NodeId> {
+        self.vitals
+            .responding_leader(&self.raft, &self.snapshots, now)
+    }
+
+    /// Counts the time that the shell measured for a step.
+    pub fn add_busy_time(&mut self, microseconds: u64) {
+        self.counters.busy_us.add(microseconds);
     }
 
     /// Gives an input to raft, after the records that were decided before.
     pub(super) fn drive(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
         self.propose(now, effects);
         let mut outputs = Vec::new();
-        self.apply_leadership(now, &mut outputs);
+        let is_active = self.leading.is_active();
+        for setting in leadership_inputs(&self.raft, self.published(), &self.settings, is_active) {
+            self.raft.handle(now, setting, &mut outputs);
+        }
         self.raft.handle(now, input, &mut outputs);
         self.execute(now, outputs, effects);
     }
@@ -393,7 +366,8 @@ impl Node {
                         until,
                         max_bytes,
                     };
-                    self.serve_fetch(ticket, response, range, effects);
+                    self.disk
+                        .serve_fetch(ticket, response, range, &self.raft, effects);
                 }
                 Output::ServeSnapshot {
                     ticket,
@@ -401,8 +375,9 @@ impl Node {
                     position,
                     max_bytes,
                 } => {
-                    self.snapshots.fetched_at = Some(now.instant);
-                    self.serve_snapshot(ticket, response, position, max_bytes, effects);
+                    self.snapshots.note_fetch(now.instant);
+                    self.disk
+                        .serve_snapshot(ticket, response, position, max_bytes, effects);
                 }
                 Output::Send { call, to, request } => {
                     effects.push(Effect::Send { call, to, request })
@@ -456,76 +431,107 @@ impl Node {
         effects.push(Effect::Reply { ticket, answer });
     }
 
-    /// Publishes a committed image, without the changes of an open metadata transaction.
-    pub(super) fn publish(&mut self, committed: NodeImage, effects: &mut Vec<Effect>) {
-        let end = committed.end();
-        tracing::debug!(target: super::LOAD, end = end.0, "Publishing the committed metadata");
-        self.report_elections(end);
-        let image = committed.image().settled().clone();
-        let is_current = self.published.is_current || self.reaches_quorum(&image, end);
-        self.published = Published {
-            features_end: committed.features_end(),
-            last_epoch: self.epoch_below(end),
-            last_timestamp: committed.timestamp(),
-            has_open_transaction: committed.image().open_transaction().is_some(),
-            replaced_end: self.published.replaced_end,
-            log_start: self.published.replaced_end.max(self.raft.log_start()),
-            image,
-            end,
-            role: self.raft.role_name(),
-            leader: self.raft.leader(),
-            leader_endpoint: self.raft.leader_peer().map(|peer| (peer.host, peer.port)),
-            epoch: self.raft.epoch(),
-            kraft_version: self.raft.kraft_version().cast_signed(),
-            active: matches!(self.leading, Leading::Active { .. }),
-            is_current,
-            is_provisional: false,
-            own_log: self.published.own_log.take().filter(|_| !is_current),
-        };
-        log_skipped(committed.incomplete(), self.committed.incomplete());
-        self.committed = committed;
-        effects.push(Effect::Publish(Box::new(self.published.clone())));
-    }
-
-    /// The image of a leader's snapshot is published before raft learns of the snapshot.
-    fn epoch_below(&self, end: Offset) -> Epoch {
-        match self.snapshots.stored.snapshots.last() {
-            Some(newest) if newest.id.offset == end => newest.id.epoch,
-            _ => self.raft.epoch_of(end.prev()),
-        }
-    }
-
-    /// Whether an image that ends at `end` has all records that are known to be committed. An image
-    /// without a metadata.version does not: the first leader writes the bootstrap records.
-    pub(super) fn reaches_quorum(&self, image: &Image, end: Offset) -> bool {
-        let committed = match self.raft.is_leader() {
-            true => self
-                .raft
-                .active_epoch()
-                .and_then(|_| self.raft.high_watermark()),
-            false => self.reported,
-        };
-        let has_records =
-            image.features().metadata_version().is_some() || self.working.incomplete().is_some();
-        has_records && committed.is_some_and(|committed| committed <= end)
-    }
-
     fn quorum_changed(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if !self.raft.is_leader() {
-            self.cancel_fetches(effects);
+            self.disk.cancel_fetches(effects);
         }
         self.publish_again(effects);
         self.register_self(now, effects);
     }
 
-    /// Publishes the same image with the current state of the quorum.
-    pub(super) fn publish_again(&mut self, effects: &mut Vec<Effect>) {
-        self.publish(self.committed.clone(), effects);
+    fn write(&mut self, token: Token, write: Write, then: Vec<Output>, effects: &mut Vec<Effect>) {
+        self.start_check.note_write(&write);
+        if let Write::AppendControl { first, records, .. } = &write {
+            let voters = self.raft.voters_at(*first);
+            self.audit.control_appended(*first, voters, records);
+        }
+        let command = self.disk.write(token, write, then);
+        if let Command::Append {
+            first,
+            end,
+            batches,
+            ..
+        } = &command
+        {
+            let records = match self.raft.is_leader() {
+                true => &mut self.counters.appended_records,
+                false => &mut self.counters.fetched_records,
+            };
+            records.add(end.0.abs_diff(first.0));
+            self.snapshots.log_appended(batches.len());
+        }
+        effects.push(Effect::Disk(command));
     }
 
-    pub(super) fn token(&mut self) -> Token {
-        self.last_token += 1;
-        Token(self.last_token)
+    fn disk_completed(&mut self, now: Now, completion: Completion, effects: &mut Vec<Effect>) {
+        match completion {
+            Completion::Appended(token)
+            | Completion::QuorumStateSaved(token)
+            | Completion::LogRestarted { token } => self.written(now, token, effects),
+            Completion::Truncated {
+                token,
+                removed_bytes,
+            } => {
+                self.snapshots.log_truncated(removed_bytes);
+                self.written(now, token, effects);
+            }
+            Completion::LogStartMoved {
+                token,
+                removed_bytes,
+            } => {
+                self.written(now, token, effects);
+                self.log_start_moved(now, removed_bytes, effects);
+            }
+            Completion::SnapshotPartWritten { id, end } => {
+                self.drive(now, Input::SnapshotPartWritten { id, end }, effects);
+            }
+            Completion::SnapshotReceived { id, outcome } => {
+                self.snapshot_received(now, id, outcome, effects);
+            }
+            Completion::Read { token, batches } => self.read(now, token, batches, effects),
+            Completion::SnapshotRead { token, chunk } => {
+                match self.disk.snapshot_read(token, chunk) {
+                    Some(reply) => effects.push(reply),
+                    None => self.halt_for_completion(token, effects),
+                }
+            }
+            Completion::SnapshotWritten(stored) => self.snapshot_written(now, stored, effects),
+            Completion::SnapshotNotWritten { id, reason } => {
+                self.snapshots.not_written(now.instant, id, &reason);
+            }
+            Completion::Closed => {}
+            Completion::Failed(reason) => self.halt(reason, None, effects),
+        }
+    }
+
+    fn written(&mut self, now: Now, token: Token, effects: &mut Vec<Effect>) {
+        let Some((raft_token, then)) = self.disk.written(token) else {
+            return self.halt_for_completion(token, effects);
+        };
+        self.drive(now, Input::Written(raft_token), effects);
+        self.execute(now, then, effects);
+    }
+
+    fn halt_for_completion(&mut self, token: Token, effects: &mut Vec<Effect>) {
+        let reason = format!("The disk reported an unexpected completion (bug): {token:?}");
+        self.halt(reason, None, effects);
+    }
+
+    fn read(&mut self, now: Now, token: Token, batches: Bytes, effects: &mut Vec<Effect>) {
+        match self.disk.end_read(token) {
+            Some(Reading::Fetch {
+                ticket,
+                response,
+                from,
+            }) => {
+                let answer = Answer::Raft(self.raft.fetch_with(response, from, batches));
+                effects.push(Effect::Reply { ticket, answer });
+            }
+            Some(Reading::Replay { from }) => self.replay_read(now, from, batches, effects),
+            Some(Reading::StartCheck) => self.check_batches(now, batches, effects),
+            Some(Reading::Cancelled) => {}
+            Some(Reading::Snapshot { .. }) | None => self.halt_for_completion(token, effects),
+        }
     }
 
     /// Stops the process. `record`: the committed record that caused it.
@@ -538,19 +544,6 @@ impl Node {
         tracing::error!("{reason}");
         self.halted = true;
         effects.push(Effect::Halt { reason, record });
-    }
-
-    /// The error for requests to a node that is not the active controller. The messages are those
-    /// of Kafka.
-    pub(super) fn not_controller(&self) -> ApiError {
-        let leader = self.raft.leader().filter(|&id| id != self.settings.node_id);
-        ApiError::new(
-            ErrorCode::NotController,
-            leader.map_or_else(
-                || "No controller appears to be active.".to_owned(),
-                |id| format!("The active controller appears to be node {id}."),
-            ),
-        )
     }
 }
 

@@ -1,31 +1,101 @@
 //! Writes and reads of the disk, and the data for fetches.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
-use super::core::{Node, OpenWrite};
 use super::interface::{Answer, Effect};
-use super::state::{ReadRange, Reading};
-use crate::disk::{self, Command, Completion, SnapshotChunk};
+use super::tail::Tail;
+use crate::disk::{self, Command, SnapshotChunk};
 use crate::raft::{
-    FetchResponse, FetchSnapshotResponse, Input, Output, Raft, RaftError, Response, SnapshotSlice,
-    Write,
+    FetchResponse, FetchSnapshotResponse, Output, Raft, RaftError, Response, SnapshotSlice, Write,
 };
 use crate::records::batch::BatchBuilder;
-use crate::types::{ErrorCode, Now, Offset, Ticket, Token};
+use crate::types::{ErrorCode, Offset, Ticket, Token};
 
 /// Limit of the open reads, so that the core never waits for space in the disk's queue. Peers may
 /// disconnect before their reads complete.
 pub(super) const READINGS_MAX: usize = 1_000;
 
-impl Node {
-    pub(super) fn write(
-        &mut self,
-        raft_token: Token,
-        write: Write,
-        then: Vec<Output>,
-        effects: &mut Vec<Effect>,
-    ) {
-        self.discard_checked(&write);
+/// Limit of the durable batches in memory.
+const TAIL_BYTES_MAX: usize = 4 << 20;
+
+/// A write that is not durable yet.
+struct OpenWrite {
+    /// Log end after an append.
+    end: Option<Offset>,
+    raft_token: Token,
+    then: Vec<Output>,
+}
+
+/// The purpose of an open read.
+pub(super) enum Reading {
+    Fetch {
+        ticket: Ticket,
+        response: FetchResponse,
+        from: Offset,
+    },
+    Snapshot {
+        ticket: Ticket,
+        response: FetchSnapshotResponse,
+        position: i64,
+    },
+    /// Replay committed batches from this offset on.
+    Replay { from: Offset },
+    /// Check the log before the first event.
+    StartCheck,
+    /// Leadership was lost, and the requester was notified.
+    Cancelled,
+}
+
+/// A range of the log to read.
+#[derive(Clone, Copy)]
+pub(super) struct ReadRange {
+    pub(super) from: Offset,
+    /// Exclusive.
+    pub(super) until: Offset,
+    pub(super) max_bytes: usize,
+}
+
+/// The commands that the disk has not completed, and the newest batches.
+pub(super) struct DiskQueue {
+    last_token: u64,
+    writes: BTreeMap<Token, OpenWrite>,
+    readings: BTreeMap<Token, Reading>,
+    tail: Tail,
+}
+
+impl DiskQueue {
+    pub(super) const fn new() -> Self {
+        Self {
+            last_token: 0,
+            writes: BTreeMap::new(),
+            readings: BTreeMap::new(),
+            tail: Tail::new(TAIL_BYTES_MAX),
+        }
+    }
+
+    fn token(&mut self) -> Token {
+        self.last_token += 1;
+        Token(self.last_token)
+    }
+
+    pub(super) fn is_writing(&self) -> bool {
+        !self.writes.is_empty()
+    }
+
+    pub(super) fn is_reading_for_replay(&self) -> bool {
+        let mut readings = self.readings.values();
+        readings.any(|reading| matches!(reading, Reading::Replay { .. }))
+    }
+
+    /// The batch that begins at `first`, if it is in memory.
+    pub(super) fn batch(&self, first: Offset) -> Option<Bytes> {
+        self.tail.batch(first)
+    }
+
+    /// The command for a write of raft.
+    pub(super) fn write(&mut self, raft_token: Token, write: Write, then: Vec<Output>) -> Command {
         // The disk has its own tokens, because it also gets reads.
         let token = self.token();
         let command = match write {
@@ -47,8 +117,6 @@ impl Node {
                 timestamp,
                 records,
             } => {
-                let voters = self.raft.voters_at(first);
-                self.audit.control_appended(first, voters, &records);
                 let mut builder = BatchBuilder::control(first, epoch, timestamp);
                 for record in &records {
                     builder
@@ -74,119 +142,58 @@ impl Node {
             Write::Restart { at } => Command::RestartLog { token, at },
             Write::QuorumState(state) => Command::SaveQuorumState { token, state },
         };
+        let end = match &command {
+            Command::Append { end, batches, .. } => {
+                self.tail.append(batches.clone());
+                Some(*end)
+            }
+            _ => None,
+        };
         let write = OpenWrite {
-            end: self.note_append(&command),
+            end,
             raft_token,
             then,
         };
         self.writes.insert(token, write);
-        effects.push(Effect::Disk(command));
+        command
     }
 
-    /// Keeps and counts the batches of an append, and returns its end.
-    fn note_append(&mut self, command: &Command) -> Option<Offset> {
-        let Command::Append {
-            first,
-            end,
-            batches,
-            ..
-        } = command
-        else {
-            return None;
-        };
-        let records = match self.raft.is_leader() {
-            true => &mut self.counters.appended_records,
-            false => &mut self.counters.fetched_records,
-        };
-        records.add(end.0.abs_diff(first.0));
-        self.tail.append(batches.clone());
-        self.snapshots.stored.log_bytes += batches.len() as u64;
-        Some(*end)
-    }
-
-    pub(super) fn disk_completed(
-        &mut self,
-        now: Now,
-        completion: Completion,
-        effects: &mut Vec<Effect>,
-    ) {
-        match completion {
-            Completion::Appended(token)
-            | Completion::QuorumStateSaved(token)
-            | Completion::LogRestarted { token } => self.written(now, token, effects),
-            Completion::Truncated {
-                token,
-                removed_bytes,
-            } => {
-                let log_bytes = &mut self.snapshots.stored.log_bytes;
-                *log_bytes = log_bytes.saturating_sub(removed_bytes);
-                self.written(now, token, effects);
-            }
-            Completion::LogStartMoved {
-                token,
-                removed_bytes,
-            } => {
-                self.written(now, token, effects);
-                self.log_start_moved(now, removed_bytes, effects);
-            }
-            Completion::SnapshotPartWritten { id, end } => {
-                self.drive(now, Input::SnapshotPartWritten { id, end }, effects);
-            }
-            Completion::SnapshotReceived { id, outcome } => {
-                self.snapshot_received(now, id, outcome, effects);
-            }
-            Completion::Read { token, batches } => self.read(now, token, batches, effects),
-            Completion::SnapshotRead { token, chunk } => self.snapshot_read(token, chunk, effects),
-            Completion::SnapshotWritten(stored) => self.snapshot_written(now, stored, effects),
-            Completion::SnapshotNotWritten { id, reason } => {
-                self.snapshots.not_written(now.instant, id, &reason);
-            }
-            Completion::Closed => {}
-            Completion::Failed(reason) => self.halt(reason, None, effects),
-        }
-    }
-
-    fn written(&mut self, now: Now, token: Token, effects: &mut Vec<Effect>) {
-        let Some(write) = self.writes.remove(&token) else {
-            return self.halt_for_completion(token, effects);
-        };
+    /// Returns raft's token, and the outputs that waited; `None` without such a write.
+    pub(super) fn written(&mut self, token: Token) -> Option<(Token, Vec<Output>)> {
+        let write = self.writes.remove(&token)?;
         if let Some(end) = write.end {
             self.tail.trim(end);
         }
-        self.drive(now, Input::Written(write.raft_token), effects);
-        self.execute(now, write.then, effects);
+        Some((write.raft_token, write.then))
     }
 
-    fn halt_for_completion(&mut self, token: Token, effects: &mut Vec<Effect>) {
-        let reason = format!("The disk reported an unexpected completion (bug): {token:?}");
-        self.halt(reason, None, effects);
-    }
-
-    fn read(&mut self, now: Now, token: Token, batches: Bytes, effects: &mut Vec<Effect>) {
-        match self.readings.remove(&token) {
-            Some(Reading::Fetch {
-                ticket,
-                response,
-                from,
-            }) => {
-                let answer = Answer::Raft(self.raft.fetch_with(response, from, batches));
-                effects.push(Effect::Reply { ticket, answer });
-            }
-            Some(Reading::Replay { from }) => self.replay_read(now, from, batches, effects),
-            Some(Reading::StartCheck) => self.check_batches(now, batches, effects),
-            Some(Reading::Cancelled) => {}
-            Some(Reading::Snapshot { .. }) | None => self.halt_for_completion(token, effects),
+    /// A snapshot replaces the log: open appends are lost with the old one.
+    pub(super) fn forget_log(&mut self) {
+        self.tail.clear();
+        for write in self.writes.values_mut() {
+            write.end = None;
         }
     }
 
-    fn snapshot_read(&mut self, token: Token, chunk: SnapshotChunk, effects: &mut Vec<Effect>) {
+    pub(super) fn begin_read(&mut self, purpose: Reading) -> Token {
+        let token = self.token();
+        self.readings.insert(token, purpose);
+        token
+    }
+
+    pub(super) fn end_read(&mut self, token: Token) -> Option<Reading> {
+        self.readings.remove(&token)
+    }
+
+    /// Returns the reply to FetchSnapshot; `None` without such a read.
+    pub(super) fn snapshot_read(&mut self, token: Token, chunk: SnapshotChunk) -> Option<Effect> {
         let Some(Reading::Snapshot {
             ticket,
             mut response,
             position,
         }) = self.readings.remove(&token)
         else {
-            return self.halt_for_completion(token, effects);
+            return None;
         };
         let error = RaftError::Partition;
         match chunk {
@@ -206,7 +213,7 @@ impl Node {
             }
         }
         let answer = Answer::Raft(Response::FetchSnapshot(response));
-        effects.push(Effect::Reply { ticket, answer });
+        Some(Effect::Reply { ticket, answer })
     }
 
     /// This node no longer leads.
@@ -232,6 +239,7 @@ impl Node {
         ticket: Ticket,
         response: FetchResponse,
         range: ReadRange,
+        raft: &Raft,
         effects: &mut Vec<Effect>,
     ) {
         let records = self.tail.read(range.from, range.until, range.max_bytes);
@@ -245,7 +253,7 @@ impl Node {
             return self.submit_read(range, reading, effects);
         }
         let records = records.unwrap_or_default();
-        let answer = Answer::Raft(self.raft.fetch_with(response, from, records));
+        let answer = Answer::Raft(raft.fetch_with(response, from, records));
         effects.push(Effect::Reply { ticket, answer });
     }
 
@@ -255,8 +263,7 @@ impl Node {
         purpose: Reading,
         effects: &mut Vec<Effect>,
     ) {
-        let token = self.token();
-        self.readings.insert(token, purpose);
+        let token = self.begin_read(purpose);
         effects.push(Effect::Disk(Command::Read {
             token,
             from: range.from,
@@ -278,14 +285,13 @@ impl Node {
             let answer = Answer::Raft(Response::FetchSnapshot(response));
             return effects.push(Effect::Reply { ticket, answer });
         }
-        let token = self.token();
         let id = response.id;
         let reading = Reading::Snapshot {
             ticket,
             response,
             position,
         };
-        self.readings.insert(token, reading);
+        let token = self.begin_read(reading);
         effects.push(Effect::Disk(Command::ReadSnapshot {
             token,
             id,

@@ -145,6 +145,25 @@ pub enum Effect {
     Stopped,
 }
 
+impl Effect {
+    pub(super) const fn controller_reply(
+        ticket: Ticket,
+        result: Result<controller::Reply, ApiError>,
+    ) -> Self {
+        let answer = Answer::Controller(result);
+        Self::Reply { ticket, answer }
+    }
+}
+
+/// A client request without its body.
+pub(super) struct RequestMeta {
+    pub(super) ticket: Ticket,
+    pub(super) arrived: Instant,
+    /// API version.
+    pub(super) version: i16,
+    pub(super) context: Box<controller::Context>,
+}
+
 /// The state that readers outside of the core see.
 #[derive(Clone, Debug)]
 pub struct Published {

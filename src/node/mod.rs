@@ -3,6 +3,9 @@
 //! [`Node::step`] handles an event and returns effects, which the shell executes in order;
 //! [`Node::next_wakeup`] returns when to call it without an event. One thread runs the node.
 //!
+//! Each state has one owner, which never gets the [`Node`]. The node's own methods connect the
+//! owners, and only they give inputs to raft.
+//!
 //! * The active controller *decides* on the working image, *replays* the records on it, and
 //!   *proposes* them to raft, with those of other requests in one batch. Each reply waits until its
 //!   records are committed. A reply without records waits for all uncommitted ones, because the
@@ -24,11 +27,11 @@ mod interface;
 mod leader;
 mod leadership;
 mod load;
+mod metadata;
 mod ports;
 mod register;
 mod responses;
 mod snapshots;
-mod state;
 mod status;
 mod tail;
 #[cfg(test)]

@@ -4,86 +4,108 @@
 //! It repeats, with a growing pause, until the published image contains the incarnation of this
 //! process.
 
-use super::core::Node;
-use super::interface::Effect;
-use super::state::{Leading, RegistrationState, RequestMeta};
-use crate::controller::{Context, Request};
-use crate::raft::CallFault;
+use crate::controller::brokers::register_controller::Registration;
+use crate::image::Image;
+use crate::raft::{CallFault, Peer, Raft};
 use crate::types::features::MetadataVersion;
-use crate::types::{ErrorCode, Now, Ticket};
+use crate::types::{ApiError, Epoch, ErrorCode, Instant, NodeId, Now};
 
 /// Time for the response and then the record. It is longer than the timeout of the request.
 const TIMEOUT_MS: u64 = 10_000;
 
-impl Node {
-    pub(super) fn register_self(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.stopping || self.halted || self.only_observes() || !self.is_unregistered() {
-            self.registration_state = RegistrationState::default();
-            return;
-        }
-        let epoch = self.raft.epoch();
-        let state = &mut self.registration_state;
-        if state.epoch != Some(epoch) {
-            *state = RegistrationState::default();
-        }
-        if state.retry_at.is_some_and(|at| at > now.instant) {
-            return;
-        }
-        state.retry_at = None;
-        let is_active = matches!(self.leading, Leading::Active { .. });
-        let leader = self.raft.leader_peer().filter(|_| !is_active);
-        if !is_active && leader.is_none() {
-            return;
-        }
-        tracing::debug!(epoch = epoch.0, "Registering this controller");
-        state.epoch = Some(epoch);
-        state.retry_at = Some(now.instant.plus_ms(TIMEOUT_MS));
-        match leader {
-            Some(to) => effects.push(Effect::Register {
-                to,
-                registration: Box::new(self.registration.clone()),
-            }),
-            None => self.register_locally(now, effects),
+/// The first pause after a failure; it doubles with each one, like in Kafka.
+const RETRY_MS: u64 = 100;
+
+/// The longest pause, like in Kafka.
+const RETRY_MS_MAX: u64 = 120_000;
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Attempts {
+    /// Epoch of the last attempt: a new leader gets one at once.
+    epoch: Option<Epoch>,
+    failures: u32,
+    /// No attempt before this time.
+    retry_at: Option<Instant>,
+}
+
+impl Attempts {
+    fn failed(&mut self, now: Instant) {
+        let pause = RETRY_MS << self.failures.min(20);
+        self.failures += 1;
+        self.retry_at = Some(now.plus_ms(pause.min(RETRY_MS_MAX)));
+    }
+}
+
+/// How a registration reaches the active controller.
+pub(super) enum Route {
+    /// This node is the active controller.
+    Local,
+    Remote(Peer),
+}
+
+/// The registration of this controller with the active one.
+pub(super) struct Registrar {
+    registration: Registration,
+    attempts: Attempts,
+}
+
+impl Registrar {
+    pub(super) fn new(registration: Registration) -> Self {
+        Self {
+            registration,
+            attempts: Attempts::default(),
         }
     }
 
-    fn is_unregistered(&self) -> bool {
-        let image = &self.published.image;
+    pub(super) const fn registration(&self) -> &Registration {
+        &self.registration
+    }
+
+    pub(super) fn deadline(&self) -> Instant {
+        self.attempts.retry_at.unwrap_or(Instant::NEVER)
+    }
+
+    /// Whether `image` could contain this process as the controller `id`, but does not.
+    pub(super) fn is_missing_in(&self, image: &Image, id: NodeId) -> bool {
         let level = image.features().metadata_version();
-        let known = image.controllers().get(&self.settings.node_id);
+        let known = image.controllers().get(&id);
         level.is_some_and(MetadataVersion::controller_registration)
             && known.is_none_or(|it| it.incarnation != self.registration.incarnation_id)
     }
 
-    /// This node is the active controller.
-    fn register_locally(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let request = Request::ControllerRegistration(self.registration.clone());
-        let meta = RequestMeta {
-            ticket: Ticket::default(),
-            arrived: now.instant,
-            version: 0,
-            context: Box::new(Context {
-                request: "ControllerRegistration",
-                ..Context::default()
-            }),
-        };
-        let result = self
-            .check_load(now, &meta, &request)
-            .and_then(|()| self.decide(now, meta, request, effects));
-        if let Err(error) = result {
-            self.registration_state.failed(now.instant);
-            tracing::warn!("Cannot register this controller yet: {error}");
+    /// Forgets the earlier attempts, and the time of the next one.
+    pub(super) fn reset(&mut self) {
+        self.attempts = Attempts::default();
+    }
+
+    /// Begins an attempt, if one is due and the leader is known.
+    pub(super) fn attempt(&mut self, raft: &Raft, is_active: bool, now: Instant) -> Option<Route> {
+        let epoch = raft.epoch();
+        if self.attempts.epoch != Some(epoch) {
+            self.reset();
         }
+        if self.attempts.retry_at.is_some_and(|at| at > now) {
+            return None;
+        }
+        self.attempts.retry_at = None;
+        let route = match is_active {
+            true => Route::Local,
+            false => Route::Remote(raft.leader_peer()?),
+        };
+        tracing::debug!(epoch = epoch.0, "Registering this controller");
+        self.attempts.epoch = Some(epoch);
+        self.attempts.retry_at = Some(now.plus_ms(TIMEOUT_MS));
+        Some(route)
+    }
+
+    pub(super) fn failed_locally(&mut self, error: &ApiError, now: Instant) {
+        self.attempts.failed(now);
+        tracing::warn!("Cannot register this controller yet: {error}");
     }
 
     /// See [`super::Event::Registered`].
-    pub(super) fn registered(
-        &mut self,
-        now: Now,
-        outcome: Result<ErrorCode, CallFault>,
-        effects: &mut Vec<Effect>,
-    ) {
-        let state = &mut self.registration_state;
+    pub(super) fn registered(&mut self, now: Now, outcome: Result<ErrorCode, CallFault>) {
+        let state = &mut self.attempts;
         if outcome == Ok(ErrorCode::None) {
             tracing::info!("Registered this controller with the active controller");
             state.failures = 0;
@@ -103,6 +125,5 @@ impl Node {
             }
             state.failed(now.instant);
         }
-        self.register_self(now, effects);
     }
 }

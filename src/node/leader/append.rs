@@ -1,36 +1,119 @@
-//! Appending the leader's decisions. Decisions that are made at the same time, or while the log is
-//! being written, share a batch, a copy of the image and a write.
+//! What a leader appends, from its activation to the loss of its leadership.
 
-use super::batching::{EncodedRecords, OpenBatch, encode, server_error};
+use super::activation::{report_active, report_gap};
+use super::batching::{EncodedRecords, encode, server_error};
+use super::leading::Leading;
+use super::text_of;
+use super::writer::Writer;
+use crate::controller;
 use crate::controller::audit::{Origin, Summary, is_logged};
+use crate::image::ScanPosition;
+use crate::image::gap::{self, Gap};
 use crate::node::core::Node;
 use crate::node::interface::Effect;
-use crate::node::load::replayer::{Elected, NodeImage};
-use crate::raft::{Input, Proposal};
+use crate::node::ports::hand_over_ports;
+use crate::raft::Input;
 use crate::records::VersionedRecord;
-use crate::records::batch::BatchBuilder;
 use crate::types::features::MetadataVersion;
-use crate::types::{ApiError, Epoch, Instant, Now, Offset};
-
-/// A larger batch is proposed at once.
-const SHARED_BYTES_MAX: usize = 64 << 10;
-
-/// How long decisions may wait for a write of the log. The other voters can commit them even if
-/// this node's disk is slow.
-pub(in crate::node) const BATCH_WAIT_MS_MAX: u64 = 5;
+use crate::types::{ApiError, Epoch, Now, Offset};
 
 impl Node {
-    /// The offset of the next record.
-    pub fn next_offset(&self) -> Offset {
-        let open = self.open_batch.as_ref();
-        open.map_or_else(|| self.raft.log_end(), |it| it.builder.next_offset())
+    /// Begins to write if this node is elected and all committed records are replayed.
+    pub(in crate::node) fn activate_if_ready(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let Leading::Elected(epoch) = self.leading else {
+            return;
+        };
+        if self.stopping || self.metadata.working().end() != self.raft.log_end() {
+            return;
+        }
+        let position = ScanPosition::default();
+        let writer = Writer::new(epoch);
+        self.leading = Leading::Activating { writer, position };
+        let voters = self.raft.voter_ids();
+        let view = self.view(now, &voters);
+        let bootstrap = self.activation.bootstrap();
+        let (records, atomic) = match controller::activation::records(&view, bootstrap) {
+            Ok(activation) => activation,
+            Err(reason) => return self.halt(reason, None, effects),
+        };
+        let needs_gap = report_gap(self.metadata.working(), self.raft.leads_unproven());
+        if !self.write_activation(now, records, atomic, effects) {
+            return;
+        }
+        if !needs_gap {
+            return self.activate(now, epoch, effects);
+        }
+        let first = Vec::from_iter(gap::begin(self.metadata.working().image(), epoch));
+        if self.write_activation(now, first, true, effects) {
+            self.continue_gap(now, effects);
+        }
     }
 
-    /// The end of the uncommitted records, exclusive: a reply without records waits for it.
-    pub(super) fn uncommitted_end(&self) -> Option<Offset> {
-        let open = self.open_batch.as_ref();
-        open.map(|it| it.builder.next_offset())
-            .or_else(|| self.forks.end())
+    /// Writes the next piece of the gap, if this node is writing one.
+    pub(in crate::node) fn continue_gap(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let Leading::Activating { writer, position } = &self.leading else {
+            return;
+        };
+        let (epoch, position) = (writer.epoch(), *position);
+        if !self.can_run_periodic() {
+            return;
+        }
+        let (image, count) = (self.metadata.working().image(), self.settings.slice);
+        let (records, next) = Gap::of_leader(epoch).piece(image, position, count);
+        if !self.write_activation(now, records, false, effects) {
+            return;
+        }
+        match next {
+            Some(next) => {
+                if let Leading::Activating { position, .. } = &mut self.leading {
+                    *position = next;
+                }
+                self.propose(now, effects);
+            }
+            None => self.activate(now, epoch, effects),
+        }
+    }
+
+    /// The sessions of the brokers begin now: their heartbeats were rejected until here.
+    fn activate(&mut self, now: Now, epoch: Epoch, effects: &mut Vec<Effect>) {
+        let image = self.metadata.working().image();
+        let last = Vec::from_iter(gap::skip_producer_ids(image, epoch));
+        if !self.write_activation(now, last, true, effects) {
+            return;
+        }
+        let voters = self.raft.voter_ids();
+        let mut soft = self.activation.soft_state(&self.view(now, &voters), epoch);
+        hand_over_ports(std::mem::take(&mut self.ports), &mut soft, &self.raft, now);
+        if let Some(writer) = self.leading.take_writer() {
+            self.leading = Leading::Active { writer, soft };
+        }
+        report_active(&self.view(now, &voters), epoch);
+        self.publish_again(effects);
+        self.register_self(now, effects);
+    }
+
+    /// Returns false if this node has lost its leadership, or halts.
+    fn write_activation(
+        &mut self,
+        now: Now,
+        records: Vec<VersionedRecord>,
+        atomic: bool,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let Err(error) = self.append(now, records, atomic, None, effects) else {
+            return true;
+        };
+        if self.leading.writer().is_some() {
+            let reason = format!("Cannot write the activation records: {}", text_of(error));
+            self.halt(reason, None, effects);
+        }
+        false
+    }
+
+    /// The offset of the next record.
+    pub fn next_offset(&self) -> Offset {
+        let open_end = self.leading.writer().and_then(Writer::open_end);
+        open_end.unwrap_or_else(|| self.raft.log_end())
     }
 
     /// Replays records on the working image and adds them to the open batch. With `atomic`, all of
@@ -50,9 +133,10 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) -> Result<(), ApiError> {
         if records.is_empty() {
-            return self.active_epoch().map(drop);
+            return self.check_writing();
         }
-        let level = self.working.image().features().metadata_version();
+        let working = self.metadata.working();
+        let level = working.image().features().metadata_version();
         let has_audit_records =
             self.settings.has_audit_records && level.is_some_and(MetadataVersion::supports_no_op);
         let recorded = origin.filter(|_| has_audit_records);
@@ -60,11 +144,11 @@ impl Node {
         // That of a part of the records is not larger.
         let whole = audit_record(records.len())?;
         let encoded = EncodedRecords::new(&records, atomic, whole.as_ref().map(Vec::len))?;
-        let (begin, features_end) = (self.next_offset(), self.working.features_end());
+        let (begin, features_end) = (self.next_offset(), working.features_end());
         let mut done = 0;
         while done < records.len() {
-            let open = self.open_batch.as_ref();
-            if open.is_some_and(|it| !it.fits(&encoded, done)) {
+            let writer = self.leading.writer();
+            if writer.is_some_and(|it| it.lacks_space(&encoded, done)) {
                 self.propose(now, effects);
             }
             let part = &records[done..done + encoded.count_in_batch(done)];
@@ -72,19 +156,26 @@ impl Node {
                 true => audit_record(part.len())?,
                 false => None,
             };
+            let Some(writer) = self.leading.writer_mut() else {
+                return Err(self.not_controller());
+            };
+            let log_end = self.raft.log_end();
             if let Some(value) = own.as_ref().or(whole.as_ref()) {
-                self.open_batch(now)?.push(value);
+                writer.push(value, log_end, now);
             }
-            let (logged, first) = (origin.filter(|_| is_logged()), self.next_offset());
-            let line = logged.map(|it| (it, Summary::of(part, self.working.image())));
+            let first = writer.open_end().unwrap_or(log_end);
+            let logged = origin.filter(|_| is_logged());
+            let line = logged.map(|it| (it, Summary::of(part, self.metadata.working().image())));
             for (record, value) in part.iter().zip(encoded.values(done)) {
-                let offset = self.open_batch(now)?.push(value);
-                let elected = Elected::by(&record.record, offset, self.working.image());
-                self.elected.extend(elected);
-                if let Err(reason) = self.working.replay_record(&record.record, offset) {
+                let offset = writer.push(value, log_end, now);
+                if let Err(reason) = self.metadata.replay_own(&record.record, offset) {
                     self.counters.metadata_errors += 1;
                     tracing::error!("Rejected a decision with an invalid record (bug): {reason}");
-                    self.undo(begin, features_end, effects);
+                    if let Err(why) = writer.undo(begin, features_end, log_end, &mut self.metadata)
+                    {
+                        let why = format!("Cannot roll back the records of a request: {why}");
+                        self.halt(why, None, effects);
+                    }
                     let text = format!("the request would write an invalid record: {reason}");
                     return Err(server_error(text));
                 }
@@ -94,118 +185,44 @@ impl Node {
             }
             done += part.len();
         }
-        self.working.end_decision(begin);
-        let open = self.open_batch.as_ref();
-        if open.is_some_and(|it| it.builder.size() >= SHARED_BYTES_MAX) {
+        self.metadata.end_decision(begin);
+        if self.leading.writer().is_some_and(Writer::has_large_batch) {
             self.propose(now, effects);
         }
-        self.active_epoch().map(drop)
+        self.check_writing()
     }
 
-    /// Removes the records from `begin` on from the open batch and the working image.
-    ///
-    /// The image is rebuilt from the last full batch. A copy before each decision would be slower,
-    /// because each decision would then copy the parts that it changes.
-    fn undo(&mut self, begin: Offset, features_end: Offset, effects: &mut Vec<Effect>) {
-        let Some(open) = self.open_batch.take() else {
-            return;
-        };
-        self.elected.retain(|it| it.offset < begin);
-        let mut state = self.forks.newest().unwrap_or(&self.committed).clone();
-        match self.rebuild_until(begin, open, &mut state) {
-            Ok(kept) => self.open_batch = kept,
-            Err(reason) => {
-                let reason = format!("Cannot roll back the records of a request: {reason}");
-                return self.halt(reason, None, effects);
-            }
-        }
-        if self.open_batch.is_some() {
-            state.keep_features_end(features_end);
-        }
-        self.working = state;
-    }
-
-    /// The records of a batch before `begin`, replayed on `state`; `None` if there are none.
-    fn rebuild_until(
-        &self,
-        begin: Offset,
-        open: OpenBatch,
-        state: &mut NodeImage,
-    ) -> Result<Option<OpenBatch>, String> {
-        let (since, first) = (open.since, self.raft.log_end());
-        if begin <= first {
-            return Ok(None);
-        }
-        let batch = open.builder.build();
-        let mut builder = BatchBuilder::data(first, batch.epoch(), since.wall);
-        for record in batch.records() {
-            let record = record.map_err(|fault| fault.to_string())?;
-            if record.offset >= begin {
-                break;
-            }
-            let value = record.value.unwrap_or_default();
-            let decoded = VersionedRecord::decode(&value).map_err(|fault| fault.to_string())?;
-            state.replay_record(&decoded.record, record.offset)?;
-            builder.push(None, Some(&value));
-        }
-        Ok(Some(OpenBatch { since, builder }))
-    }
-
-    /// When the open batch is proposed at the latest.
-    pub(in crate::node) fn batch_deadline(&self) -> Instant {
-        let open = self.open_batch.as_ref();
-        open.map_or(Instant::NEVER, |it| {
-            it.since.instant.plus_ms(BATCH_WAIT_MS_MAX)
-        })
-    }
-
-    /// Call this after the last available event. Proposes the open batch, unless the log is being
-    /// written: the next write waits for that one anyway, and further decisions can join the batch.
-    pub fn settle(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.raft.is_leader() {
-            self.leader_seen(now);
-        }
-        self.watch_ports(now, effects);
-        if self.writes.is_empty() {
-            self.propose(now, effects);
-        }
-    }
-
-    /// Gives the open batch to raft and keeps a copy of the image after it.
+    /// Gives the open batch to raft.
     pub(in crate::node) fn propose(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.halted {
-            return;
+        if !self.halted
+            && let Some(writer) = self.leading.writer_mut()
+            && let Some(proposal) = writer.close_batch(self.metadata.working(), now.instant)
+        {
+            self.drive(now, Input::Propose(proposal), effects);
         }
-        let Some(open) = self.open_batch.take() else {
-            return;
-        };
-        let batch = open.builder.build();
-        let mut state = self.working.clone();
-        state.end_own_batch(open.since.wall);
-        let (first, end) = (batch.base_offset(), batch.end_offset());
-        let epoch = batch.epoch();
-        let batches = batch.into_bytes();
-        self.forks.push(batches.len(), state, now.instant);
-        let proposal = Proposal {
-            epoch,
-            first,
-            end,
-            batches,
-        };
-        self.drive(now, Input::Propose(proposal), effects);
     }
 
-    fn open_batch(&mut self, now: Now) -> Result<&mut OpenBatch, ApiError> {
-        let epoch = self.active_epoch()?;
-        let first = self.raft.log_end();
-        Ok(self.open_batch.get_or_insert_with(|| OpenBatch {
-            since: now,
-            builder: BatchBuilder::data(first, epoch, now.wall),
-        }))
+    fn check_writing(&self) -> Result<(), ApiError> {
+        let writer = self.leading.writer();
+        writer.map(drop).ok_or_else(|| self.not_controller())
     }
 
-    fn active_epoch(&self) -> Result<Epoch, ApiError> {
-        let epoch = self.leading.writing_epoch();
-        epoch.ok_or_else(|| self.not_controller())
+    pub(in crate::node) fn lose_leadership(&mut self, effects: &mut Vec<Effect>) {
+        self.audit
+            .abandon(self.leading.writer().and_then(Writer::open_start));
+        let (mut waiting, mut unfinished) = (Vec::new(), Vec::new());
+        if let Leading::Active { soft, .. } = &mut self.leading {
+            unfinished.extend(soft.works.drain());
+            self.ports = std::mem::take(&mut soft.crashes.ports);
+        }
+        if let Some(writer) = self.leading.take_writer() {
+            waiting = writer.abandon(&mut self.metadata);
+            self.skipped_work = None;
+        }
+        self.disk.cancel_fetches(effects);
+        for ticket in waiting.into_iter().chain(unfinished) {
+            effects.push(Effect::controller_reply(ticket, Err(self.not_controller())));
+        }
+        self.publish_again(effects);
     }
 }

@@ -79,11 +79,6 @@ impl Forks {
     pub(crate) fn is_busy(&self) -> bool {
         self.is_full() || self.bytes >= Self::BUSY_BYTES
     }
-
-    pub(crate) fn clear(&mut self) {
-        self.queue.clear();
-        self.bytes = 0;
-    }
 }
 
 #[cfg(test)]
@@ -129,9 +124,5 @@ mod tests {
         assert_eq!(load(&forks), (true, false));
         commit(&mut forks, 20);
         assert_eq!(load(&forks), (false, false));
-
-        let mut forks = forks_of(&[Forks::BYTES_MAX]);
-        forks.clear();
-        assert_eq!((load(&forks), forks.end()), ((false, false), None));
     }
 }

@@ -1,52 +1,33 @@
-//! The active controller: requests, periodic work, and the loss of leadership.
+//! Runs the controller's rules: for requests, periodic work and signs of brokers.
 
-mod activation;
-pub(super) mod append;
+pub(super) mod activation;
+mod append;
 pub(super) mod audit;
-pub(super) mod batching;
-pub(super) mod deferred;
-pub(super) mod forks;
+mod batching;
+mod deferred;
+mod forks;
+pub(super) mod leading;
+pub(super) mod writer;
 
-use self::batching::OpenBatch;
-use self::forks::Forks;
+use self::leading::Leading;
+use self::writer::Writer;
 use super::core::Node;
-use super::interface::{Answer, Effect};
-use super::state::{Leading, RequestMeta};
+use super::interface::{Effect, RequestMeta};
+use super::ports::send_probes;
+use super::register::Route;
 use crate::controller::audit::{Origin, Summary, is_logged};
 use crate::controller::brokers::crashes::Sign;
+use crate::controller::brokers::ports::Ports;
 use crate::controller::brokers::signs;
 use crate::controller::{
-    self, BrokerRollback, Decision, KraftUpgrade, Reply, Request, Settings, SoftState, View, works,
+    self, BrokerRollback, Context, Decision, KraftUpgrade, Reply, Request, Settings, SoftState,
+    View, works,
 };
 use crate::raft::Input;
 use crate::records::VersionedRecord;
-use crate::types::{ApiError, ErrorCode, NodeId, Now, PortState, Ticket};
+use crate::types::{ApiError, BrokerNote, ErrorCode, NodeId, Now, PortState, Ticket};
 
 impl Node {
-    pub(super) fn lose_leadership(&mut self, effects: &mut Vec<Effect>) {
-        let open = self.open_batch.as_ref();
-        self.audit.abandon(open.map(OpenBatch::first));
-        let mut waiting = self.deferred.drain();
-        if let Leading::Active { soft, .. } = &mut self.leading {
-            waiting.extend(soft.works.drain());
-            self.ports = std::mem::take(&mut soft.crashes.ports);
-        }
-        if self.leading.writing_epoch().is_some() {
-            self.open_batch = None;
-            self.forks.clear();
-            self.elected.clear();
-            self.working = self.committed.clone();
-            self.skipped_work = None;
-        }
-        self.leading = Leading::No;
-        self.cancel_fetches(effects);
-        for ticket in waiting {
-            let answer = Answer::Controller(Err(self.not_controller()));
-            effects.push(Effect::Reply { ticket, answer });
-        }
-        self.publish_again(effects);
-    }
-
     pub(super) fn controller_request(
         &mut self,
         now: Now,
@@ -56,8 +37,7 @@ impl Node {
     ) {
         let ticket = meta.ticket;
         if let Err(error) = self.check_load(now, &meta, &request) {
-            let answer = Answer::Controller(Err(error));
-            return effects.push(Effect::Reply { ticket, answer });
+            return effects.push(Effect::controller_reply(ticket, Err(error)));
         }
         // Without a result, the request continues in further steps.
         if let Some(result) = self.decide(now, meta, request, effects).transpose() {
@@ -65,7 +45,56 @@ impl Node {
         }
     }
 
-    /// A decision, even an error, depends on the uncommitted records: its reply waits for them.
+    pub(super) fn register_self(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let (image, id) = (&self.metadata.published().image, self.settings.node_id);
+        let takes_part = !self.stopping && !self.halted && !self.only_observes();
+        if !takes_part || !self.registrar.is_missing_in(image, id) {
+            return self.registrar.reset();
+        }
+        let is_active = self.leading.is_active();
+        match self.registrar.attempt(&self.raft, is_active, now.instant) {
+            Some(Route::Remote(to)) => {
+                let registration = Box::new(self.registrar.registration().clone());
+                effects.push(Effect::Register { to, registration });
+            }
+            Some(Route::Local) => self.register_locally(now, effects),
+            None => {}
+        }
+    }
+
+    /// This node is the active controller.
+    fn register_locally(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let request = Request::ControllerRegistration(self.registrar.registration().clone());
+        let meta = RequestMeta {
+            ticket: Ticket::default(),
+            arrived: now.instant,
+            version: 0,
+            context: Box::new(Context {
+                request: "ControllerRegistration",
+                ..Context::default()
+            }),
+        };
+        let result = self
+            .check_load(now, &meta, &request)
+            .and_then(|()| self.decide(now, meta, request, effects));
+        if let Err(error) = result {
+            self.registrar.failed_locally(&error, now.instant);
+        }
+    }
+
+    /// The error for requests to a node that is not the active controller. The messages are those
+    /// of Kafka.
+    fn not_controller(&self) -> ApiError {
+        let leader = self.raft.leader().filter(|&id| id != self.settings.node_id);
+        ApiError::new(
+            ErrorCode::NotController,
+            leader.map_or_else(
+                || "No controller appears to be active.".to_owned(),
+                |id| format!("The active controller appears to be node {id}."),
+            ),
+        )
+    }
+
     fn reply(
         &mut self,
         ticket: Ticket,
@@ -73,40 +102,31 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         let is_deposed = matches!(&result, Err(error) if error.code == ErrorCode::NotController);
-        match self.uncommitted_end() {
-            Some(end) if !is_deposed => self.deferred.push(end, ticket, result),
-            _ => {
-                let answer = Answer::Controller(result);
-                effects.push(Effect::Reply { ticket, answer });
-            }
+        match self.leading.writer_mut() {
+            Some(writer) if !is_deposed => writer.reply(ticket, result, effects),
+            _ => effects.push(Effect::controller_reply(ticket, result)),
         }
     }
 
     /// Rejects a request that waited too long, or while too much work is uncommitted.
-    pub(super) fn check_load(
+    fn check_load(
         &mut self,
         now: Now,
         meta: &RequestMeta,
         request: &Request,
     ) -> Result<(), ApiError> {
-        if !matches!(self.leading, Leading::Active { .. }) {
+        let Leading::Active { writer, soft } = &self.leading else {
             return Err(self.not_controller());
-        }
+        };
         let waited = now.instant.since(meta.arrived);
         self.counters.queue_ms.add(waited);
         let limit = queue_limit_ms(request, &self.settings);
         let message = if limit.is_some_and(|limit| waited >= limit) {
             tracing::debug!("Rejected a request that waited for {waited} ms");
             None
-        } else if self.forks.is_full() {
-            Some(format!(
-                "More than {} batches or {} bytes wait for the disk.",
-                Forks::COUNT_MAX,
-                Forks::BYTES_MAX
-            ))
-        } else if self.deferred.is_full() {
-            Some("Too many replies wait for the disk.".to_owned())
-        } else if !self.with_soft(now, |_, soft| soft.works.has_slot(request)) {
+        } else if let Some(text) = writer.overload() {
+            Some(text)
+        } else if !soft.works.has_slot(request) {
             Some("Too many requests that need several steps are in progress.".to_owned())
         } else {
             return Ok(());
@@ -124,7 +144,7 @@ impl Node {
     }
 
     /// Decides a request and appends the records. Returns no reply if the request needs more steps.
-    pub(super) fn decide(
+    fn decide(
         &mut self,
         now: Now,
         meta: RequestMeta,
@@ -223,25 +243,29 @@ impl Node {
 
     /// Runs a rule on the working image and the soft state.
     fn with_soft<T>(&mut self, now: Now, rule: impl FnOnce(&View<'_>, &mut SoftState) -> T) -> T {
-        let leading = std::mem::replace(&mut self.leading, Leading::No);
-        let Leading::Active { epoch, mut soft } = leading else {
+        let (metadata, voters) = (&self.metadata, self.raft.voter_ids());
+        let view = metadata.view(&self.settings, &self.raft, self.next_offset(), now, &voters);
+        let Leading::Active { soft, .. } = &mut self.leading else {
             unreachable!("rules run only on the active controller");
         };
-        let result = rule(&self.view(now, &self.raft.voter_ids()), &mut soft);
-        self.leading = Leading::Active { epoch, soft };
-        result
+        rule(&view, soft)
     }
 
-    pub(super) fn view<'a>(&'a self, now: Now, voters: &'a [NodeId]) -> View<'a> {
-        View {
-            image: self.working.image(),
-            committed: &self.published.image,
-            settings: &self.settings,
-            now,
-            next_offset: self.next_offset(),
-            kraft_version: self.raft.kraft_version().cast_signed(),
-            voters,
+    fn view<'a>(&'a self, now: Now, voters: &'a [NodeId]) -> View<'a> {
+        self.metadata
+            .view(&self.settings, &self.raft, self.next_offset(), now, voters)
+    }
+
+    pub(super) fn notes(&self, now: Now) -> Vec<BrokerNote> {
+        match &self.leading {
+            Leading::Active { soft, .. } => soft.notes(&self.view(now, &[])),
+            _ => Vec::new(),
         }
+    }
+
+    /// Periodic work waits while too many records are uncommitted, until its next completion.
+    pub(super) fn can_run_periodic(&self) -> bool {
+        !self.stopping && !self.halted && !self.leading.writer().is_some_and(Writer::is_busy)
     }
 
     /// Runs one due task: other events come between two tasks.
@@ -262,7 +286,7 @@ impl Node {
 
     /// A controller that cannot do periodic work drops the sign, and lets the session run out.
     pub(super) fn observe_broker(&mut self, now: Now, sign: Sign, effects: &mut Vec<Effect>) {
-        if !matches!(self.leading, Leading::Active { .. }) {
+        if !self.leading.is_active() {
             if let Sign::Knocked(knock, state) = sign {
                 self.with_ports(now, |ports, view| ports.knocked(view, knock, state));
             }
@@ -280,10 +304,27 @@ impl Node {
     }
 
     fn knock(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let knocks = self.with_soft(now, |_, soft| {
-            std::mem::take(&mut soft.crashes.ports.knocks)
-        });
-        effects.extend(knocks.into_iter().map(|it| Effect::Knock(Box::new(it))));
+        self.with_soft(now, |_, soft| send_probes(&mut soft.crashes.ports, effects));
+    }
+
+    /// Old metadata would name addresses that no longer belong to a broker.
+    pub(super) fn stands_by(&self) -> bool {
+        let is_active = self.leading.is_active();
+        self.metadata.published().is_current && !is_active && !self.only_observes()
+    }
+
+    pub(super) fn watch_ports(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if self.ports.has_standby_work(now.instant) && self.stands_by() {
+            self.with_ports(now, Ports::stand_by);
+            send_probes(&mut self.ports, effects);
+        }
+    }
+
+    /// Runs a rule of a standby controller.
+    fn with_ports(&mut self, now: Now, rule: impl FnOnce(&mut Ports, &View<'_>)) {
+        let (metadata, next) = (&self.metadata, self.next_offset());
+        let view = metadata.view(&self.settings, &self.raft, next, now, &[]);
+        rule(&mut self.ports, &view);
     }
 
     /// Writes the records of periodic work. If that fails, this node resigns: the soft state has

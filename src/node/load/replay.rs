@@ -1,26 +1,63 @@
-//! Commits, and the replay of committed batches while this node does not lead.
+//! From the log to the published image: the check at the start, commits, and the replay of
+//! committed batches while this node does not lead.
 
 use bytes::Bytes;
 
+use super::replayer::NodeImage;
 use crate::disk::Command;
 use crate::node::core::Node;
-use crate::node::interface::{Answer, Effect};
-use crate::node::state::{ReadRange, Reading};
-use crate::records::batch::Batch;
-use crate::types::{Now, Offset, OffsetAndEpoch};
+use crate::node::disk::{ReadRange, Reading};
+use crate::node::interface::Effect;
+use crate::node::metadata::Stop;
+use crate::types::{Epoch, Now, Offset, OffsetAndEpoch};
 
 /// Limit of one read of the log for the replay.
 const REPLAY_BYTES_MAX: usize = 4 << 20;
 
-/// Why a replay stopped.
-enum Stop {
-    /// No more batches.
-    AtEnd,
-    /// Not the whole next batch is committed.
-    NotCommitted,
-}
-
 impl Node {
+    /// Checks the first image, and the bootstrap records while the log is empty.
+    ///
+    /// # Errors
+    /// Why this controller must not start.
+    pub fn check_first_image(&self) -> Result<(), String> {
+        let policy = self.metadata.working().policy();
+        policy.check_image(self.metadata.working().image())?;
+        let is_new = self.raft.log_end() == Offset::ZERO;
+        let mut bootstrap = self.activation.bootstrap().iter().filter(|_| is_new);
+        bootstrap.try_for_each(|it| policy.check_record(&it.record))
+    }
+
+    /// The disk has read the next batches for the check at the start.
+    pub(in crate::node) fn check_batches(
+        &mut self,
+        now: Now,
+        batches: Bytes,
+        effects: &mut Vec<Effect>,
+    ) {
+        let (check, log_end) = (&mut self.start_check, self.raft.log_end());
+        match check.check(batches, log_end, &mut self.disk, effects) {
+            Ok(deferred) => {
+                for event in deferred {
+                    self.process_event(now, event, effects);
+                }
+            }
+            Err((offset, why)) => {
+                let reason = format!("A record in the log cannot be replayed: {why}");
+                self.halt(reason, Some(offset), effects);
+            }
+        }
+    }
+
+    /// After a start, only the check of the log has replayed the records after the snapshot.
+    pub(in crate::node) fn topics_of_split(&self) -> Option<usize> {
+        let checked = self.start_check.image();
+        let committed = self.metadata.committed();
+        let newest = checked
+            .filter(|it| it.end() > committed.end())
+            .unwrap_or(committed);
+        self.raft.split().map(|_| newest.image().topic_count())
+    }
+
     /// All records below `end` are committed.
     pub(in crate::node) fn records_committed(
         &mut self,
@@ -28,77 +65,76 @@ impl Node {
         end: Offset,
         effects: &mut Vec<Effect>,
     ) {
-        if end <= self.high_watermark {
+        if !self.metadata.raise_high_watermark(end) {
             return;
         }
-        self.high_watermark = end;
         self.audit.commit(end);
         let commit = OffsetAndEpoch {
             offset: end,
             epoch: self.raft.epoch_of(end.prev()),
         };
         effects.push(Effect::Disk(Command::SaveCommit { commit }));
-        if self.leading.writing_epoch().is_none() {
+        let Some(writer) = self.leading.writer_mut() else {
             return self.replay_more(now, effects);
-        }
+        };
         // Control batches do not change the image.
-        let mut committed = self.committed.clone();
-        if let Some(fork) = self
-            .forks
-            .commit(end, now.instant, &mut self.counters.commit_ms)
-        {
+        let mut committed = self.metadata.committed().clone();
+        if let Some(fork) = writer.commit(end, now.instant, &mut self.counters.commit_ms) {
             committed = fork.state;
             self.snapshots.add_committed(fork.bytes);
         }
         committed.pass_control_batches(end);
         self.publish(committed, effects);
         self.snapshot_if_due(now, effects);
-        while let Some((ticket, reply)) = self.deferred.pop(end) {
-            let answer = Answer::Controller(reply);
-            effects.push(Effect::Reply { ticket, answer });
+        if let Some(writer) = self.leading.writer_mut() {
+            writer.release_replies(end, effects);
         }
         self.register_self(now, effects);
     }
 
     /// Replays committed batches: from memory as far as possible, then from the disk.
     pub(in crate::node) fn replay_more(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let mut readings = self.readings.values();
-        let is_reading = readings.any(|reading| matches!(reading, Reading::Replay { .. }));
-        if is_reading || self.halted || self.leading.writing_epoch().is_some() {
+        if self.disk.is_reading_for_replay() || self.halted || self.leading.writer().is_some() {
             return;
         }
-        let from = self.working.end();
-        self.adopt_checked();
-        while self.working.end() < self.high_watermark
-            && let Some(batch) = self.tail.batch(self.working.end())
+        let from = self.metadata.working().end();
+        let committed = self.metadata.high_watermark();
+        if let Some((image, bytes)) = self.start_check.take_committed(committed)
+            && self.metadata.skip_to(image)
+        {
+            self.snapshots.add_committed(bytes);
+        }
+        while !self.metadata.is_replayed()
+            && let Some(batch) = self.disk.batch(self.metadata.working().end())
         {
             let bytes = batch.len();
-            match self.replay_batches(batch) {
+            match self.metadata.replay_batches(batch) {
                 Ok(Stop::NotCommitted) => break,
                 Ok(Stop::AtEnd) => self.snapshots.add_committed(bytes),
                 Err(fault) => return self.halt_for_record(fault, effects),
             }
         }
-        if self.working.end() > from {
+        if self.metadata.working().end() > from {
             self.publish_if_complete(now, effects);
         }
-        if self.working.end() >= self.high_watermark {
+        if self.metadata.is_replayed() {
             self.activate_if_ready(now, effects);
-        } else if self.tail.batch(self.working.end()).is_none() {
-            let from = self.working.end();
+        } else if self.disk.batch(self.metadata.working().end()).is_none() {
+            let from = self.metadata.working().end();
             let range = ReadRange {
                 from,
-                until: self.high_watermark,
+                until: self.metadata.high_watermark(),
                 max_bytes: REPLAY_BYTES_MAX,
             };
-            self.submit_read(range, Reading::Replay { from }, effects);
+            self.disk
+                .submit_read(range, Reading::Replay { from }, effects);
         }
     }
 
     /// Publishes only complete replays: a published image makes the next changes copy its parts.
     fn publish_if_complete(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.working.end() >= self.high_watermark {
-            self.publish(self.working.clone(), effects);
+        if self.metadata.is_replayed() {
+            self.publish(self.metadata.working().clone(), effects);
             self.snapshot_if_due(now, effects);
             self.register_self(now, effects);
         }
@@ -112,13 +148,13 @@ impl Node {
         batches: Bytes,
         effects: &mut Vec<Effect>,
     ) {
-        if from != self.working.end() {
+        if from != self.metadata.working().end() {
             // The image was reset meanwhile.
             return self.replay_more(now, effects);
         }
         self.snapshots.add_committed(batches.len());
-        let result = self.replay_batches(batches);
-        let has_replayed = self.working.end() > from;
+        let result = self.metadata.replay_batches(batches);
+        let has_replayed = self.metadata.working().end() > from;
         match result {
             Err(fault) => self.halt_for_record(fault, effects),
             Ok(_) if has_replayed => {
@@ -138,21 +174,22 @@ impl Node {
         self.halt(reason, Some(offset), effects);
     }
 
-    fn replay_batches(&mut self, mut bytes: Bytes) -> Result<Stop, (Offset, String)> {
-        loop {
-            let next = Batch::take_from(&mut bytes);
-            let next = next.map_err(|fault| (self.working.end(), fault.to_string()))?;
-            let Some(batch) = next else {
-                return Ok(Stop::AtEnd);
-            };
-            if batch.last_offset() < self.working.end() {
-                continue;
-            }
-            if batch.last_offset() >= self.high_watermark {
-                return Ok(Stop::NotCommitted);
-            }
-            let elected = self.working.replay_batch(&batch)?;
-            self.elected.extend(elected);
+    pub(in crate::node) fn publish(&mut self, committed: NodeImage, effects: &mut Vec<Effect>) {
+        let (epoch, is_active) = (self.epoch_below(committed.end()), self.leading.is_active());
+        let (metadata, counters) = (&mut self.metadata, &mut self.counters);
+        effects.push(metadata.publish(committed, epoch, &self.raft, is_active, counters));
+    }
+
+    /// Publishes the same image with the current state of the quorum.
+    pub(in crate::node) fn publish_again(&mut self, effects: &mut Vec<Effect>) {
+        self.publish(self.metadata.committed().clone(), effects);
+    }
+
+    /// The image of a leader's snapshot is published before raft learns of the snapshot.
+    fn epoch_below(&self, end: Offset) -> Epoch {
+        match self.snapshots.stored.snapshots.last() {
+            Some(newest) if newest.id.offset == end => newest.id.epoch,
+            _ => self.raft.epoch_of(end.prev()),
         }
     }
 }

@@ -11,30 +11,138 @@
 use bytes::Bytes;
 
 use super::replayer::NodeImage;
-use crate::node::core::Node;
+use crate::node::disk::{DiskQueue, ReadRange, Reading};
 use crate::node::interface::{Effect, Event};
-use crate::node::state::{Checked, ReadRange, Reading, StartCheck};
 use crate::raft::Write;
 use crate::records::batch::Batch;
-use crate::types::{Now, Offset};
+use crate::types::Offset;
 
 /// Limit of one read.
 const READ_BYTES_MAX: usize = 4 << 20;
 
+/// The image after the records that were checked.
+#[derive(Clone)]
+pub(in crate::node) struct Checked {
+    state: NodeImage,
+    /// Size of the batches after the newest snapshot.
+    bytes: usize,
+}
+
+pub(in crate::node) enum StartCheck {
+    Running {
+        checked: Checked,
+        /// Events that wait for the end of the check.
+        deferred: Vec<Event>,
+    },
+    /// The image waits for the commit of its records.
+    Passed(Checked),
+    /// The image is in use or outdated, or the log had nothing to check.
+    Over,
+}
+
 impl StartCheck {
-    /// `None` if the log ends in `image`.
-    pub(in crate::node) fn new(image: &NodeImage, log_end: Offset) -> Option<Self> {
-        (image.end() < log_end).then(|| Self {
+    pub(in crate::node) fn new(image: &NodeImage, log_end: Offset) -> Self {
+        if image.end() >= log_end {
+            return Self::Over;
+        }
+        Self::Running {
             checked: Checked {
                 state: image.clone(),
                 bytes: 0,
             },
             deferred: Vec::new(),
-        })
+        }
+    }
+
+    pub(in crate::node) const fn is_running(&self) -> bool {
+        matches!(self, Self::Running { .. })
+    }
+
+    /// The result of the check, until it is used.
+    pub(in crate::node) const fn image(&self) -> Option<&NodeImage> {
+        match self {
+            Self::Passed(checked) => Some(&checked.state),
+            Self::Running { .. } | Self::Over => None,
+        }
+    }
+
+    /// Returns the event unless it has to wait. The first one that waits begins the check.
+    pub(in crate::node) fn admit(
+        &mut self,
+        event: Event,
+        log_end: Offset,
+        disk: &mut DiskQueue,
+        effects: &mut Vec<Effect>,
+    ) -> Option<Event> {
+        let Self::Running { checked, deferred } = self else {
+            return Some(event);
+        };
+        if matches!(event, Event::Disk(_)) {
+            return Some(event);
+        }
+        deferred.push(event);
+        if deferred.len() == 1 {
+            checked.read_more(log_end, disk, effects);
+        }
+        None
+    }
+
+    /// The disk has read the next batches. After the last ones, returns the events that waited.
+    /// The error has the offset of a record that cannot be replayed.
+    pub(in crate::node) fn check(
+        &mut self,
+        batches: Bytes,
+        log_end: Offset,
+        disk: &mut DiskQueue,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Vec<Event>, (Offset, String)> {
+        let Self::Running { checked, deferred } = self else {
+            return Ok(Vec::new());
+        };
+        let from = checked.state.end();
+        checked.replay(batches)?;
+        // Missing batches are reported once they are committed.
+        let end = checked.state.end();
+        if end > from && end < log_end {
+            checked.read_more(log_end, disk, effects);
+            return Ok(Vec::new());
+        }
+        let events = std::mem::take(deferred);
+        *self = Self::Passed(checked.clone());
+        Ok(events)
+    }
+
+    /// Discards the image if `write` may replace its records by others.
+    pub(in crate::node) fn note_write(&mut self, write: &Write) {
+        if matches!(write, Write::Truncate { .. } | Write::Restart { .. }) && !self.is_running() {
+            *self = Self::Over;
+        }
+    }
+
+    /// The image with the size of its batches, if all records in it are below `committed`.
+    pub(in crate::node) fn take_committed(
+        &mut self,
+        committed: Offset,
+    ) -> Option<(NodeImage, usize)> {
+        let Checked { state, bytes } = match self {
+            Self::Passed(checked) if checked.state.end() <= committed => checked.clone(),
+            _ => return None,
+        };
+        *self = Self::Over;
+        Some((state, bytes))
     }
 }
 
 impl Checked {
+    fn read_more(&self, log_end: Offset, disk: &mut DiskQueue, effects: &mut Vec<Effect>) {
+        let range = ReadRange {
+            from: self.state.end(),
+            until: log_end,
+            max_bytes: READ_BYTES_MAX,
+        };
+        disk.submit_read(range, Reading::StartCheck, effects);
+    }
+
     fn replay(&mut self, mut batches: Bytes) -> Result<(), (Offset, String)> {
         loop {
             let next = Batch::take_from(&mut batches);
@@ -46,99 +154,6 @@ impl Checked {
                 }
                 None => return Ok(()),
             }
-        }
-    }
-}
-
-impl Node {
-    /// Checks the first image, and the bootstrap records while the log is empty.
-    ///
-    /// # Errors
-    /// Why this controller must not start.
-    pub fn check_first_image(&self) -> Result<(), String> {
-        let policy = self.working.policy();
-        policy.check_image(self.working.image())?;
-        let is_new = self.raft.log_end() == Offset::ZERO;
-        let mut bootstrap = self.bootstrap.iter().filter(|_| is_new);
-        bootstrap.try_for_each(|it| policy.check_record(&it.record))
-    }
-
-    /// Returns the event if the log is checked.
-    pub(in crate::node) fn defer_until_checked(
-        &mut self,
-        event: Event,
-        effects: &mut Vec<Effect>,
-    ) -> Option<Event> {
-        let Some(check) = &mut self.start_check else {
-            return Some(event);
-        };
-        if matches!(event, Event::Disk(_)) {
-            return Some(event);
-        }
-        check.deferred.push(event);
-        if check.deferred.len() == 1 {
-            self.read_unchecked(effects);
-        }
-        None
-    }
-
-    fn read_unchecked(&mut self, effects: &mut Vec<Effect>) {
-        if let Some(check) = &self.start_check {
-            let range = ReadRange {
-                from: check.checked.state.end(),
-                until: self.raft.log_end(),
-                max_bytes: READ_BYTES_MAX,
-            };
-            self.submit_read(range, Reading::StartCheck, effects);
-        }
-    }
-
-    /// The disk has read the next batches.
-    pub(in crate::node) fn check_batches(
-        &mut self,
-        now: Now,
-        batches: Bytes,
-        effects: &mut Vec<Effect>,
-    ) {
-        let Some(check) = &mut self.start_check else {
-            return;
-        };
-        let checked = &mut check.checked;
-        let from = checked.state.end();
-        if let Err((offset, why)) = checked.replay(batches) {
-            let reason = format!("A record in the log cannot be replayed: {why}");
-            return self.halt(reason, Some(offset), effects);
-        }
-        // Missing batches are reported once they are committed.
-        let end = checked.state.end();
-        if end > from && end < self.raft.log_end() {
-            return self.read_unchecked(effects);
-        }
-        let Some(StartCheck { checked, deferred }) = self.start_check.take() else {
-            return;
-        };
-        self.checked = Some(checked);
-        for event in deferred {
-            self.process_event(now, event, effects);
-        }
-    }
-
-    /// Records of the image may be replaced by others.
-    pub(in crate::node) fn discard_checked(&mut self, write: &Write) {
-        if matches!(write, Write::Truncate { .. } | Write::Restart { .. }) {
-            self.checked = None;
-        }
-    }
-
-    /// Uses the image of the check if all records in it are committed.
-    pub(super) fn adopt_checked(&mut self) {
-        let committed = self.high_watermark;
-        let checked = self.checked.take_if(|it| it.state.end() <= committed);
-        if let Some(checked) = checked
-            && checked.state.end() > self.working.end()
-        {
-            self.working = checked.state;
-            self.snapshots.add_committed(checked.bytes);
         }
     }
 }

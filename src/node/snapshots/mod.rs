@@ -17,8 +17,8 @@ use std::sync::Arc;
 use self::snapshot_state::CHECK_INTERVAL_MS;
 use super::core::Node;
 use super::interface::{Effect, Loaded};
+use super::leader::leading::Leading;
 use super::load::replayer::NodeImage;
-use super::state::Leading;
 use crate::disk::{self, Command, Content, ReceiveError, SnapshotOrder, StoredSnapshot};
 use crate::image::Image;
 use crate::raft::{ControlRecord, Input, LoadedSnapshot};
@@ -45,11 +45,11 @@ impl Content for ImageContent {
 impl Node {
     /// See [`super::Event::SnapshotRequested`].
     pub(super) fn snapshot_requested(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let newest = self.snapshots.newest;
+        let (newest, committed) = (self.snapshots.newest, self.metadata.committed());
         if self.stopping {
             return tracing::info!("No snapshot is written during the shutdown");
         }
-        if self.committed.end() <= newest {
+        if committed.end() <= newest {
             return tracing::info!(
                 "No snapshot is needed: no records were committed after the newest one, which \
                  ends at {newest}"
@@ -58,9 +58,9 @@ impl Node {
         self.snapshots.requested = true;
         if self.snapshots.writing {
             tracing::info!("Another snapshot follows the current one");
-        } else if self.committed.incomplete().is_some() {
+        } else if committed.incomplete().is_some() {
             tracing::info!("Snapshot skipped: the view is incomplete");
-        } else if self.committed.image().open_transaction().is_some() {
+        } else if committed.image().open_transaction().is_some() {
             tracing::info!("The snapshot waits for the end of a metadata transaction");
         }
         self.snapshot_if_due(now, effects);
@@ -69,7 +69,8 @@ impl Node {
     /// Writes a snapshot of the committed image if one is due. A snapshot must contain all records
     /// below its end, so it waits for the end of a metadata transaction.
     pub(super) fn snapshot_if_due(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let (image, end) = (self.committed.image(), self.committed.end());
+        let committed = self.metadata.committed();
+        let (image, end) = (committed.image(), committed.end());
         if self.stopping || self.halted || image.open_transaction().is_some() {
             return;
         }
@@ -78,7 +79,7 @@ impl Node {
             return;
         }
         // Skipped records must stay on disk, for a restart and for a newer release.
-        if self.committed.incomplete().is_some() {
+        if committed.incomplete().is_some() {
             return;
         }
         let Some(why) = self.snapshots.is_due(now.instant, end) else {
@@ -92,7 +93,7 @@ impl Node {
         self.snapshots.begin(now.instant);
         effects.push(Effect::Disk(Command::WriteSnapshot(SnapshotOrder {
             id,
-            last_timestamp: self.committed.timestamp(),
+            last_timestamp: committed.timestamp(),
             timestamp: now.wall,
             control: self.control_records(end),
             content: Arc::new(ImageContent(image.clone())),
@@ -233,38 +234,26 @@ impl Node {
             Err(reason) => return self.halt(reason, None, effects),
         };
         let id = stored.id;
-        let is_new = id.offset > self.committed.end() && self.raft.accepts_snapshot(id);
+        let is_new = id.offset > self.metadata.committed().end() && self.raft.accepts_snapshot(id);
         if self.stopping || !is_new {
             tracing::warn!(target: super::LOAD, "Ignored the loaded snapshot {id}: not needed");
             return self.drive(now, Input::SnapshotFailed(id), effects);
         }
-        let policy = self.working.policy();
+        let policy = self.metadata.working().policy();
         if let Err(why) = policy.check_image(&image) {
             return self.halt(format!("The leader's snapshot {id}: {why}"), None, effects);
         }
         self.counters.snapshots_loaded += 1;
         tracing::info!(target: super::LOAD, "Adopting the leader's snapshot {id}");
         let restarts = self.raft.log_ends_before(id);
-        let same_features = image.settled().features() == self.published.image.features();
         let timestamp = stored.last_timestamp.unwrap_or(Timestamp(0));
-        self.working = NodeImage::new(image, id.offset, timestamp, incomplete, policy);
-        if same_features {
-            self.working.keep_features_end(self.published.features_end);
-        }
+        let image = NodeImage::new(image, id.offset, timestamp, incomplete, policy);
+        self.metadata.adopt_snapshot(image, restarts);
         if restarts {
-            self.published.replaced_end = id.offset;
-            // Open appends are lost with the old log.
-            self.tail.clear();
-            for write in self.writes.values_mut() {
-                write.end = None;
-            }
+            self.disk.forget_log();
         }
         self.snapshots.adopt(stored, restarts, now.instant);
-        // The reported high watermark is older than the snapshot.
-        self.reported = None;
-        self.published.is_current = false;
-        self.published.own_log = None;
-        self.publish(self.working.clone(), effects);
+        self.publish(self.metadata.working().clone(), effects);
         let loaded = LoadedSnapshot { id, control };
         self.drive(now, Input::SnapshotLoaded(loaded), effects);
     }

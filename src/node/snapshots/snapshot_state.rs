@@ -2,7 +2,8 @@
 
 use super::retention::{RetentionRules, StoredFiles};
 use crate::disk::StoredSnapshot;
-use crate::types::{Instant, Offset, OffsetAndEpoch};
+use crate::node::status::Status;
+use crate::types::{Instant, Now, Offset, OffsetAndEpoch};
 
 /// Time between two checks of the retention, like in Kafka. Also the pause before a failed snapshot
 /// is written again, unless the operator requests one: each attempt may fill the disk for a moment
@@ -37,13 +38,13 @@ pub(in crate::node) struct Snapshots {
     /// When to check the retention; `None` before the first check.
     pub(super) check_at: Option<Instant>,
     /// When a replica last fetched a part of a snapshot.
-    pub(in crate::node) fetched_at: Option<Instant>,
+    fetched_at: Option<Instant>,
     /// The disk had no space for the last part of the leader's snapshot. This was logged.
     pub(in crate::node) is_disk_full: bool,
     /// The shell is replaying the leader's snapshot.
-    pub(in crate::node) is_loading: bool,
+    pub(super) is_loading: bool,
     /// Time and size of the last snapshot that this process wrote.
-    pub(in crate::node) last_written: Option<(Instant, u64)>,
+    pub(super) last_written: Option<(Instant, u64)>,
 }
 
 impl Snapshots {
@@ -73,6 +74,32 @@ impl Snapshots {
     /// Adds the size of committed batches.
     pub(in crate::node) fn add_committed(&mut self, bytes: usize) {
         self.bytes = self.bytes.saturating_add(bytes as u64);
+    }
+
+    pub(in crate::node) const fn log_appended(&mut self, bytes: usize) {
+        self.stored.log_bytes += bytes as u64;
+    }
+
+    pub(in crate::node) const fn log_truncated(&mut self, bytes: u64) {
+        self.stored.log_bytes = self.stored.log_bytes.saturating_sub(bytes);
+    }
+
+    /// A replica fetches a part of a snapshot.
+    pub(in crate::node) const fn note_fetch(&mut self, now: Instant) {
+        self.fetched_at = Some(now);
+    }
+
+    pub(in crate::node) const fn is_loading(&self) -> bool {
+        self.is_loading
+    }
+
+    pub(in crate::node) fn describe(&self, now: Now, status: &mut Status) {
+        let snapshots = self.stored.snapshots.iter().copied();
+        status.snapshots = snapshots.filter(|it| it.id.offset > Offset::ZERO).collect();
+        status.snapshot_written = self
+            .last_written
+            .map(|(at, bytes)| (now.wall_at(at), bytes));
+        status.log_bytes = self.stored.log_bytes;
     }
 
     pub(super) fn begin(&mut self, now: Instant) {

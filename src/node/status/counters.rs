@@ -38,7 +38,7 @@ pub struct Counters {
 
 impl Counters {
     /// Forgets the values that are no longer recent.
-    pub(super) fn advance(&mut self, now: Instant) {
+    pub(in crate::node) fn advance(&mut self, now: Instant) {
         for series in [
             &mut self.election_ms,
             &mut self.commit_ms,

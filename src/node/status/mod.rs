@@ -5,6 +5,7 @@
 
 pub(super) mod counters;
 mod report;
+pub(super) mod vitals;
 
 use std::collections::BTreeMap;
 

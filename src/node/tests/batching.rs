@@ -5,7 +5,7 @@ use kafka_protocol::messages::{UnregisterBrokerRequest, UpdateFeaturesRequest};
 
 use super::*;
 use crate::controller::RECORDS_PER_OPERATION_MAX;
-use crate::node::leader::append::BATCH_WAIT_MS_MAX;
+use crate::node::leader::writer::BATCH_WAIT_MS_MAX;
 use crate::records::{RemoveTopicRecord, TopicRecord};
 
 impl Bench {
@@ -137,7 +137,7 @@ fn lost_leadership_discards_the_open_batch() {
         assert_eq!(error.code, ErrorCode::NotController);
     }
     assert!(bench.published.image == committed);
-    assert!(*bench.node.working.image() == committed);
+    assert!(*bench.node.metadata.working().image() == committed);
     // Earlier decisions are in the log before the vote.
     assert_eq!(bench.node.raft().log_end(), begin.plus(6));
     bench.settle();
@@ -191,11 +191,14 @@ fn invalid_decision_is_undone_and_others_in_the_batch_stay() {
         if open {
             others.push(bench.heartbeat(2, epoch, epoch, false));
         }
-        let features_end = bench.node.working.features_end();
-        let (before, end) = (bench.node.working.image().clone(), bench.node.next_offset());
+        let features_end = bench.node.metadata.working().features_end();
+        let (before, end) = (
+            bench.node.metadata.working().image().clone(),
+            bench.node.next_offset(),
+        );
         bench.rejects_invalid(vec![topic_record(true), topic_record(false)], true);
-        assert!(*bench.node.working.image() == before);
-        assert_eq!(bench.node.working.features_end(), features_end);
+        assert!(*bench.node.metadata.working().image() == before);
+        assert_eq!(bench.node.metadata.working().features_end(), features_end);
         assert_eq!(bench.node.next_offset(), end);
         others.push(bench.heartbeat(2, epoch, epoch, open));
         bench.settle();
@@ -222,7 +225,7 @@ fn full_batches_of_an_invalid_decision_stay() {
     assert_eq!(bench.batches_since(batches), [full]);
     assert!(bench.published.image.topic_by_name("t").is_some());
     assert!(bench.published.image == bench.replayed());
-    assert!(*bench.node.working.image() == bench.published.image);
+    assert!(*bench.node.metadata.working().image() == bench.published.image);
     assert_eq!(bench.halted, None);
 }
 

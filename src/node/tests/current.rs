@@ -70,7 +70,8 @@ fn follower_is_current_when_it_reaches_the_high_watermark_of_its_leader() {
     let (log, end) = leaders_log();
     let (first, rest) = log.split_at(log.len() - 1);
     let mut bench = Bench::observing(Vec::new(), 9);
-    bench.node.published.own_log = Some(Image::empty());
+    let image = bench.node.metadata.working().clone();
+    bench.node.metadata = metadata::Metadata::new(image, Some(Image::empty()), bench.node.raft());
     bench.follow(4);
     bench.answer_fetch(end, bytes(first));
     assert_eq!(bench.published.end, first.last().unwrap().1);

@@ -96,7 +96,7 @@ fn truncated_batches_leave_memory_and_log_size() {
         write: Write::Truncate { end: from },
         then: Vec::new(),
     });
-    assert!(bench.node.tail.batch(from).is_none());
+    assert!(bench.node.disk.batch(from).is_none());
     let mut other = BatchBuilder::data(from, Epoch(5), Timestamp(1));
     let record = Record::from(crate::records::NoOpRecord::default());
     other.push_record(&record.at(0)).unwrap();
@@ -127,7 +127,8 @@ fn follower_registers_until_the_log_contains_it() {
     let mut log = leaders_log();
     // The log contains another incarnation of node 1.
     let mut bench = Bench::given(&log);
-    bench.node.registration.incarnation_id = Uuid::from_u128(5);
+    let other = bench.node.registrar.registration().clone();
+    bench.node.registrar = register::Registrar::new(other.with_incarnation_id(Uuid::from_u128(5)));
     bench.output(Output::Committed(log[log.len() - 1].1));
     let receivers = bench.registrations.clone();
     assert_eq!(receivers.len(), 1);
@@ -207,7 +208,10 @@ fn batch_on_disk_is_not_read_again_until_all_of_it_is_committed() {
     assert!(end.prev() > first);
     let mut bench = Bench::observing(log, 9);
     assert!(reads_end_after_commit(&mut bench, end.prev()));
-    assert_eq!((bench.node.working.end(), &bench.halted), (first, &None));
+    assert_eq!(
+        (bench.node.metadata.working().end(), &bench.halted),
+        (first, &None)
+    );
     bench.output(Output::Committed(end));
     bench.settle();
     assert_eq!(bench.published.end, end);

@@ -207,7 +207,7 @@ fn large_silent_broker_is_fenced() {
 fn periodic_work_waits_for_a_slow_disk() {
     let (mut bench, _) = Bench::with_broker();
     let mut topics = 0..;
-    while !bench.node.forks.is_busy() {
+    while !bench.node.leading.writer().unwrap().is_busy() {
         let name = format!("topic-{}", topics.next().unwrap());
         bench.submit_create(&name, 1_000);
     }
@@ -246,7 +246,7 @@ fn lost_leadership_fails_requests_and_restores_the_image() {
     }
     assert!(!bench.published.active);
     assert!(bench.published.image == committed);
-    assert_eq!(bench.node.forks.end(), None);
+    assert!(bench.node.leading.writer().is_none());
     let late = bench.heartbeat(2, epoch, epoch, false);
     let error = bench.reply(late).as_ref().unwrap_err();
     assert_eq!(error.code, ErrorCode::NotController);

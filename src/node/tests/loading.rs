@@ -134,14 +134,14 @@ fn late_read_of_the_old_log_is_ignored() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     let log = bench.log.clone();
-    bench
+    let token = bench
         .node
-        .readings
-        .insert(Token(4_000), Reading::Replay { from: Offset::ZERO });
+        .disk
+        .begin_read(Reading::Replay { from: Offset::ZERO });
     bench.load(loaded(id(500, 4), &[2]));
     let batches: Vec<u8> = log.iter().flat_map(|(_, _, it)| it.to_vec()).collect();
     bench.step(Event::Disk(Completion::Read {
-        token: Token(4_000),
+        token,
         batches: Bytes::from(batches),
     }));
     bench.settle();
@@ -271,6 +271,6 @@ fn first_image_has_the_timestamp_of_a_snapshot_with_records() {
         parts.stored.snapshots.push(loaded(id, &[]).stored);
         let node = Node::new(parts);
         assert_eq!(node.published().last_timestamp, Timestamp(timestamp));
-        assert_eq!(node.working.written(), Timestamp(timestamp));
+        assert_eq!(node.metadata.working().written(), Timestamp(timestamp));
     }
 }

@@ -27,7 +27,8 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::state::{Leading, Reading};
+use super::disk::Reading;
+use super::leader::leading::Leading;
 use super::*;
 use crate::controller::{self, Reply, Request as ControllerRequest, Settings};
 use crate::disk::{Command, Completion, SnapshotOrder, StoredSnapshot};
@@ -250,7 +251,7 @@ impl Bench {
             tickets: 0,
         };
         bench.step(Event::WakeUp);
-        while bench.node.start_check.is_some() && bench.halted.is_none() {
+        while bench.node.start_check.is_running() && bench.halted.is_none() {
             assert!(bench.complete_one());
         }
         bench

@@ -237,14 +237,14 @@ fn fetch_of_records_deleted_meanwhile_gets_the_snapshot() {
         response: bench.fetch_response(),
         from: Offset(1),
     };
-    bench.node.readings.insert(Token(5_000), old);
+    let token = bench.node.disk.begin_read(old);
     for id in 2..30 {
         bench.register(id, 0xb00 + id as u128);
         bench.settle();
     }
     assert!(bench.log_start() > Offset(1));
     bench.step(Event::Disk(Completion::Read {
-        token: Token(5_000),
+        token,
         batches: Bytes::new(),
     }));
     match &bench.replies[&Ticket(77)] {
@@ -269,9 +269,9 @@ fn fetch_of_a_deleted_snapshot_is_not_found() {
         },
         position: 0,
     };
-    bench.node.readings.insert(Token(5_001), reading);
+    let token = bench.node.disk.begin_read(reading);
     bench.step(Event::Disk(Completion::SnapshotRead {
-        token: Token(5_001),
+        token,
         chunk: SnapshotChunk::NotFound,
     }));
     match &bench.replies[&Ticket(78)] {

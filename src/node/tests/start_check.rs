@@ -58,7 +58,7 @@ fn snapshot_above_the_supported_level_is_rejected() {
         &[],
     );
     let mut own = Bench::active();
-    own.node.working.set_policy(policy);
+    own.node.metadata.set_policy(policy);
     assert!(
         own.node
             .check_first_image()
@@ -66,7 +66,7 @@ fn snapshot_above_the_supported_level_is_rejected() {
             .contains("at most 32")
     );
     let mut follower = Bench::observing(Vec::new(), 9);
-    follower.node.working.set_policy(policy);
+    follower.node.metadata.set_policy(policy);
     follower.follow(4);
     follower.step(Event::SnapshotLoaded(Ok(loaded)));
     assert!(follower.halted.unwrap().contains("at most 32"));
@@ -107,7 +107,7 @@ fn check_reads_until_the_log_ends_or_a_read_is_empty() {
         let mut batches = log[..readable].iter().map(|(.., batch)| batch.clone());
         let (mut effects, mut reads) = (Vec::new(), Vec::new());
         node.step(Now::default(), Event::WakeUp, &mut effects);
-        while node.start_check.is_some() && reads.len() <= log.len() {
+        while node.start_check.is_running() && reads.len() <= log.len() {
             let Some(Effect::Disk(Command::Read { token, from, .. })) = effects.pop() else {
                 panic!("no read after {reads:?}");
             };

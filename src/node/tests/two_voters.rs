@@ -194,7 +194,7 @@ fn leader_without_followers_resigns_and_fails_requests() {
     assert_eq!(code, ErrorCode::NotController);
     assert!(!bench.published.active);
     assert_eq!(bench.published.end, end);
-    assert!(bench.node.working.image().brokers().is_empty());
+    assert!(bench.node.metadata.working().image().brokers().is_empty());
     assert_eq!(bench.halted, None);
 }
 

@@ -1,0 +1,205 @@
+//! What a leader has decided, but not committed. Decisions that are made at the same time, or while
+//! the log is being written, share a batch, a copy of the image and a write.
+
+use super::batching::{EncodedRecords, OpenBatch};
+use super::deferred::Deferred;
+use super::forks::{Fork, Forks};
+use crate::controller::Reply;
+use crate::node::interface::Effect;
+use crate::node::load::replayer::NodeImage;
+use crate::node::metadata::Metadata;
+use crate::node::status::counters::Series;
+use crate::raft::Proposal;
+use crate::records::VersionedRecord;
+use crate::records::batch::BatchBuilder;
+use crate::types::{ApiError, Epoch, Instant, Now, Offset, Ticket};
+
+/// A larger batch is proposed at once.
+const SHARED_BYTES_MAX: usize = 64 << 10;
+
+/// How long decisions may wait for a write of the log. The other voters can commit them even if
+/// this node's disk is slow.
+pub(in crate::node) const BATCH_WAIT_MS_MAX: u64 = 5;
+
+/// It exists only while this node appends records, so nothing in it outlives a leadership.
+pub(in crate::node) struct Writer {
+    epoch: Epoch,
+    /// Decided and replayed records that raft does not have yet.
+    open_batch: Option<OpenBatch>,
+    forks: Forks,
+    deferred: Deferred<Result<Reply, ApiError>>,
+}
+
+impl Writer {
+    pub(super) fn new(epoch: Epoch) -> Self {
+        Self {
+            epoch,
+            open_batch: None,
+            forks: Forks::default(),
+            deferred: Deferred::default(),
+        }
+    }
+
+    pub(super) const fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    /// The end of the open batch, exclusive.
+    pub(super) fn open_end(&self) -> Option<Offset> {
+        self.open_batch.as_ref().map(|it| it.builder.next_offset())
+    }
+
+    /// When the open batch is proposed at the latest.
+    pub(in crate::node) fn deadline(&self) -> Instant {
+        let open = self.open_batch.as_ref();
+        open.map_or(Instant::NEVER, |it| {
+            it.since.instant.plus_ms(BATCH_WAIT_MS_MAX)
+        })
+    }
+
+    /// Whether periodic work has to wait for a commit.
+    pub(in crate::node) fn is_busy(&self) -> bool {
+        self.forks.is_busy()
+    }
+
+    /// The message for the client, if too much is uncommitted for another request.
+    pub(super) fn overload(&self) -> Option<String> {
+        if self.forks.is_full() {
+            return Some(format!(
+                "More than {} batches or {} bytes wait for the disk.",
+                Forks::COUNT_MAX,
+                Forks::BYTES_MAX
+            ));
+        }
+        self.deferred
+            .is_full()
+            .then(|| "Too many replies wait for the disk.".to_owned())
+    }
+
+    /// Whether an open batch lacks space for the records from the index `from` on.
+    pub(super) fn lacks_space(&self, records: &EncodedRecords, from: usize) -> bool {
+        self.open_batch.iter().any(|it| !it.fits(records, from))
+    }
+
+    /// Whether the open batch is too large to wait for further decisions.
+    pub(super) fn has_large_batch(&self) -> bool {
+        let open = self.open_batch.as_ref();
+        open.is_some_and(|it| it.builder.size() >= SHARED_BYTES_MAX)
+    }
+
+    /// Adds an encoded record to the open batch, or to a new one at `log_end`. Returns its offset.
+    pub(super) fn push(&mut self, value: &[u8], log_end: Offset, now: Now) -> Offset {
+        let open = self.open_batch.get_or_insert_with(|| OpenBatch {
+            since: now,
+            builder: BatchBuilder::data(log_end, self.epoch, now.wall),
+        });
+        open.push(value)
+    }
+
+    /// Removes the records from `begin` on from the open batch and the working image.
+    ///
+    /// The image is rebuilt from the last full batch. A copy before each decision would be slower,
+    /// because each decision would then copy the parts that it changes.
+    pub(super) fn undo(
+        &mut self,
+        begin: Offset,
+        features_end: Offset,
+        log_end: Offset,
+        metadata: &mut Metadata,
+    ) -> Result<(), String> {
+        let Some(open) = self.open_batch.take() else {
+            return Ok(());
+        };
+        let committed = metadata.committed();
+        let mut state = self.forks.newest().unwrap_or(committed).clone();
+        self.open_batch = rebuild_until(log_end, begin, open, &mut state)?;
+        if self.open_batch.is_some() {
+            state.keep_features_end(features_end);
+        }
+        metadata.undo(begin, state);
+        Ok(())
+    }
+
+    /// Closes the open batch for raft, and keeps a copy of `working`, the image after it.
+    pub(super) fn close_batch(&mut self, working: &NodeImage, now: Instant) -> Option<Proposal> {
+        let open = self.open_batch.take()?;
+        let batch = open.builder.build();
+        let mut state = working.clone();
+        state.end_own_batch(open.since.wall);
+        let proposal = Proposal {
+            epoch: batch.epoch(),
+            first: batch.base_offset(),
+            end: batch.end_offset(),
+            batches: batch.into_bytes(),
+        };
+        self.forks.push(proposal.batches.len(), state, now);
+        Some(proposal)
+    }
+
+    /// A decision, even an error, depends on the uncommitted records: its reply waits for them.
+    pub(super) fn reply(
+        &mut self,
+        ticket: Ticket,
+        result: Result<Reply, ApiError>,
+        effects: &mut Vec<Effect>,
+    ) {
+        match self.open_end().or_else(|| self.forks.end()) {
+            Some(end) => self.deferred.push(end, ticket, result),
+            None => effects.push(Effect::controller_reply(ticket, result)),
+        }
+    }
+
+    /// See [`Forks::commit`].
+    pub(in crate::node) fn commit(
+        &mut self,
+        end: Offset,
+        now: Instant,
+        latency_ms: &mut Series,
+    ) -> Option<Fork> {
+        self.forks.commit(end, now, latency_ms)
+    }
+
+    /// The records below `end` are committed and published.
+    pub(in crate::node) fn release_replies(&mut self, end: Offset, effects: &mut Vec<Effect>) {
+        while let Some((ticket, result)) = self.deferred.pop(end) {
+            effects.push(Effect::controller_reply(ticket, result));
+        }
+    }
+
+    /// The first offset that raft does not have, if there is an open batch.
+    pub(super) fn open_start(&self) -> Option<Offset> {
+        self.open_batch.as_ref().map(OpenBatch::first)
+    }
+
+    /// The leadership has ended. Returns the requests that wait for a reply.
+    pub(super) fn abandon(mut self, metadata: &mut Metadata) -> Vec<Ticket> {
+        metadata.discard_uncommitted();
+        self.deferred.drain()
+    }
+}
+
+/// The records of a batch from `first` to `begin`, replayed on `state`; `None` if there are none.
+fn rebuild_until(
+    first: Offset,
+    begin: Offset,
+    open: OpenBatch,
+    state: &mut NodeImage,
+) -> Result<Option<OpenBatch>, String> {
+    let since = open.since;
+    if begin <= first {
+        return Ok(None);
+    }
+    let batch = open.builder.build();
+    let mut builder = BatchBuilder::data(first, batch.epoch(), since.wall);
+    for record in batch.records() {
+        let record = record.map_err(|fault| fault.to_string())?;
+        if record.offset >= begin {
+            break;
+        }
+        let value = record.value.unwrap_or_default();
+        let decoded = VersionedRecord::decode(&value).map_err(|fault| fault.to_string())?;
+        state.replay_record(&decoded.record, record.offset)?;
+        builder.push(None, Some(&value));
+    }
+    Ok(Some(OpenBatch { since, builder }))
+}
