@@ -51,6 +51,43 @@ const LIMITS: &[Limit] = &[
         fix: "pass only the parts that the rule needs",
         sample: "fn f(node: &Node) {}",
     },
+    Limit {
+        paths: &["raft/"],
+        structs: &["Raft"],
+        pattern: FIELD,
+        max: 19,
+        fix: "put the field into the part that owns it",
+        sample: "    a: u8,",
+    },
+    Limit {
+        paths: &["raft/"],
+        structs: &["AsLeader", "AsFollower"],
+        pattern: FIELD,
+        max: 9,
+        fix: "return the result, and let the dispatch apply it",
+        sample: "    pub(in crate::raft) a: u8,",
+    },
+    Limit {
+        paths: &[
+            "raft/leader/",
+            "raft/follower/",
+            "raft/voters/",
+            "raft/log/",
+        ],
+        structs: &[],
+        pattern: r"\b(Raft|Role)\b",
+        max: 0,
+        fix: "write a method of `AsLeader`, `AsFollower` or the part that the rule changes",
+        sample: "impl Raft {}",
+    },
+    Limit {
+        paths: &["raft/"],
+        structs: &["Log", "Writes", "Calls", "Voters"],
+        pattern: r"(?m)^    pub\b",
+        max: 0,
+        fix: "keep the field private, and add a method",
+        sample: "    pub(super) a: u8,",
+    },
 ];
 
 impl Limit {

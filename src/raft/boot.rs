@@ -1,47 +1,13 @@
-//! Configuration, recovered state, and the role that a node starts with.
+//! The recovered state, and the role that a node starts with.
 
 use super::election::vote::Votes;
 use super::log::Log;
-use super::messages::{ControlRecord, Endpoint, VoterNode};
+use super::messages::{ControlRecord, VoterNode};
 use super::output::QuorumState;
 use super::recovery::loss::RecoveryOptions;
 use super::roles::{Candidate, Follower, Resigned, Role, Unattached};
 use super::voters::Voters;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp};
-
-/// Settings of a node.
-#[derive(Clone, Debug)]
-pub struct RaftConfig {
-    /// This node: its id and the id of its metadata log directory.
-    pub node: ReplicaKey,
-    pub cluster_id: String,
-    /// One endpoint for each controller listener; none for an observer without listeners.
-    pub endpoints: Vec<Endpoint>,
-    /// `controller.quorum.election.timeout.ms`
-    pub election_timeout_ms: u64,
-    /// `controller.quorum.fetch.timeout.ms`
-    pub fetch_timeout_ms: u64,
-    /// `controller.quorum.election.backoff.max.ms`
-    pub election_backoff_ms_max: u64,
-    /// `controller.quorum.voters`, with nil directories. Used until there is a voter record.
-    pub static_voters: Vec<VoterNode>,
-    /// `controller.quorum.bootstrap.servers`
-    pub bootstrap: Vec<(String, u16)>,
-    /// `controller.quorum.request.timeout.ms`
-    pub request_timeout_ms: u64,
-    /// `controller.quorum.retry.backoff.ms`
-    pub retry_backoff_ms: u64,
-    /// `controller.quorum.fetch.max.bytes`
-    pub fetch_bytes_max: u32,
-    /// `controller.quorum.fetch.snapshot.max.bytes`
-    pub snapshot_bytes_max: u32,
-    /// `controller.quorum.auto.join.enable`
-    pub auto_join: bool,
-    /// Supported range of kraft.version, both inclusive.
-    pub kraft_versions: (u16, u16),
-    /// Seed of the random timeouts.
-    pub seed: u64,
-}
 
 /// The state on disk, after recovery.
 #[derive(Clone, Debug, Default)]

@@ -1,25 +1,24 @@
 //! The state machine: its state, its entry point and the order of work in one step.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::collections::VecDeque;
 
-use super::boot::{Boot, RaftConfig, Start};
+use super::boot::{Boot, Start};
 use super::calls::Calls;
-use super::calls::outages::Outages;
 use super::check::Invariants;
+use super::config::RaftConfig;
 use super::election::avoidance::Avoidance;
 use super::election::preference::Preference;
 use super::follower::state::Fetching;
 use super::input::Input;
+use super::leader::state::Leader;
 use super::log::Log;
-use super::log::epochs::Epochs;
-use super::log::writes::Writes;
-use super::messages::{LeaderHint, Request, Response, UNKNOWN_DIRECTORY};
-use super::output::{Output, Peer, QuorumState, Write};
+use super::messages::{LeaderHint, Response, UNKNOWN_DIRECTORY};
+use super::output::{Output, QuorumState};
 use super::recovery::state::Recovery;
 use super::roles::{Role, Unattached};
+use super::step::Step;
 use super::voters::Voters;
-use crate::types::{Epoch, Instant, NodeId, Now, Offset, SplitMix, Ticket, Token};
+use crate::types::{Epoch, Instant, Now, SplitMix};
 
 /// Limit of the inputs that wait for a write of the election state.
 const DEFERRED_MAX: usize = 10_000;
@@ -33,22 +32,12 @@ pub struct Raft {
     pub(super) role: Role,
     pub(super) log: Log,
     pub(super) voters: Voters,
-    /// Records below it are committed. Unknown after a start, until a leader reports it.
-    pub(super) high_watermark: Option<Offset>,
-    /// The high watermark on disk at the start.
-    pub(super) stored_high_watermark: Option<Offset>,
     pub(super) recovery: Recovery,
     started: bool,
-    pub(super) writes: Writes,
     /// Inputs that wait until the election state is written.
     deferred: VecDeque<Input>,
     pub(super) fetching: Fetching,
     pub(super) calls: Calls,
-    pub(super) outages: Outages,
-    /// Voters that support the pre-vote, as far as known.
-    pub(super) with_pre_vote: BTreeSet<NodeId>,
-    /// Voters that do not support the pre-vote.
-    pub(super) without_pre_vote: BTreeSet<NodeId>,
     pub(super) elections: FailedElections,
     pub(super) avoidance: Avoidance,
     pub(super) preference: Preference,
@@ -56,14 +45,6 @@ pub struct Raft {
     pub(super) announced_in: Option<Epoch>,
     /// Rejected claims of leadership.
     pub(super) false_leaders: u64,
-    /// Static voters whose id two processes have used.
-    pub(super) shared_ids: BTreeSet<NodeId>,
-    /// Responses with a top-level error.
-    pub(super) top_errors: u64,
-    /// Set until [`Output::QuorumChanged`] is sent.
-    pub(super) quorum_changed: bool,
-    /// The last [`Output::KeepOpen`].
-    connections: Vec<Peer>,
     pub(super) shutdown: Option<Shutdown>,
     invariants: Invariants,
 }
@@ -101,41 +82,16 @@ pub(super) struct Shutdown {
     pub(super) is_ready: bool,
 }
 
-/// One step: the time and the outputs so far.
-pub(super) struct Step {
-    pub(super) now: Now,
-    /// Outputs without a dependency.
-    pub(super) local: Vec<Output>,
-    /// Outputs that other nodes can see. If the election state changes in this step, they wait
-    /// until it is durable.
-    pub(super) external: Vec<Output>,
-}
-
-impl Step {
-    pub(super) fn reply(&mut self, ticket: Ticket, response: Response) {
-        self.external.push(Output::Reply { ticket, response });
-    }
-
-    fn write(&mut self, token: Token, write: Write) {
-        let then = Vec::new();
-        self.local.push(Output::Write { token, write, then });
-    }
-}
-
 impl Raft {
     /// `next_wakeup` returns `now` until the first [`Self::handle`].
     pub fn new(config: RaftConfig, boot: Boot, now: Instant) -> Self {
-        let epochs = Epochs::new(boot.epochs);
-        let mut log = Log::new(boot.log_start, boot.log_end, epochs, boot.snapshots);
-        log.births.extend(boot.births);
-        let stored_high_watermark = boot.commit.map(|commit| commit.offset);
+        let log = Log::open(&boot, config.seed.cast_signed());
         let loss = boot.quorum_state.as_ref().and_then(|state| state.loss);
-        let recover = |options| Recovery::new(loss, options, log.end, now);
+        let recover = |options| Recovery::new(loss, options, log.end(), now);
         let mut recovery = boot.recovery.map(recover).unwrap_or_default();
         recovery.split = boot.quorum_state.as_ref().and_then(|state| state.split);
         recovery.former_voters = boot.former_voters;
         recovery.clocks.written = boot.written;
-        recovery.stamp = config.seed.cast_signed();
         let mut raft = Self {
             rng: SplitMix::new(config.seed),
             epoch: Epoch(0),
@@ -147,33 +103,19 @@ impl Raft {
             voters: Voters::new(config.static_voters.clone(), boot.control),
             config,
             log,
-            high_watermark: None,
-            stored_high_watermark,
             recovery,
             started: false,
-            writes: Writes::default(),
             deferred: VecDeque::new(),
             fetching: Fetching::default(),
             calls: Calls::default(),
-            outages: Outages::default(),
-            with_pre_vote: BTreeSet::new(),
-            without_pre_vote: BTreeSet::new(),
             elections: FailedElections::default(),
             avoidance: Avoidance::default(),
             preference: Preference::default(),
             announced_in: None,
             false_leaders: 0,
-            shared_ids: BTreeSet::new(),
-            top_errors: 0,
-            quorum_changed: true,
-            connections: Vec::new(),
             shutdown: None,
             invariants: Invariants::default(),
         };
-        // A node that can vote writes both copies of its state, and the loss, before anything else.
-        if boot.recovery.is_none() {
-            raft.writes.saved.clone_from(&boot.quorum_state);
-        }
         raft.resume(boot.quorum_state.unwrap_or_default(), now);
         raft
     }
@@ -198,23 +140,26 @@ impl Raft {
 
     /// Handles one input. See [the contract](super) for the execution of the outputs.
     pub fn handle(&mut self, now: Now, input: Input, outputs: &mut Vec<Output>) {
+        let mut quorum_changed = !self.started;
         if !self.started {
             self.started = true;
             self.step(now, None, outputs);
         }
-        let was_saving = self.writes.is_saving();
-        self.step(now, Some(input), outputs);
-        while !self.writes.is_saving()
+        let was_saving = self.log.writes().is_saving();
+        quorum_changed |= self.step(now, Some(input), outputs);
+        while !self.log.writes().is_saving()
             && let Some(input) = self.deferred.pop_front()
         {
-            self.step(now, Some(input), outputs);
+            quorum_changed |= self.step(now, Some(input), outputs);
         }
         // Timers come after the deferred inputs: a timer may start the next write, and a series of
         // writes would block the inputs, even a shutdown.
-        if was_saving && !self.writes.is_saving() {
-            self.step(now, Some(Input::WakeUp), outputs);
+        if was_saving && !self.log.writes().is_saving() {
+            quorum_changed |= self.step(now, Some(Input::WakeUp), outputs);
         }
-        self.report_quorum(outputs);
+        if quorum_changed {
+            self.report_quorum(outputs);
+        }
         self.invariants.check(self.state());
     }
 
@@ -224,7 +169,7 @@ impl Raft {
             return Instant(0);
         }
         // `handle` checks the timers after the write.
-        if self.writes.is_saving() {
+        if self.log.writes().is_saving() {
             return Instant::NEVER;
         }
         let shutdown = self
@@ -234,77 +179,38 @@ impl Raft {
         if self.is_frozen() {
             return self.calls.deadline().min(shutdown);
         }
+        let handover = |it: &Leader| it.handover_deadline(&self.log, &self.config);
         self.role
             .deadline()
             .min(self.calls.deadline())
             .min(self.fetching.deadline())
             .min(self.probe_deadline())
-            .min(self.handover_deadline())
+            .min(self.leadership().map_or(Instant::NEVER, handover))
             .min(self.avoidance.deadline())
             .min(self.preference.deadline())
             .min(shutdown)
     }
 
     fn report_quorum(&mut self, outputs: &mut Vec<Output>) {
-        if !std::mem::take(&mut self.quorum_changed) {
-            return;
-        }
         outputs.push(Output::QuorumChanged);
         let wanted = self.wanted_connections();
-        if wanted != self.connections {
-            self.connections.clone_from(&wanted);
-            outputs.push(Output::KeepOpen(wanted));
-        }
+        outputs.extend(self.calls.keep_open(wanted));
     }
 
-    /// `input` is `None` in the first step.
-    fn step(&mut self, now: Now, input: Option<Input>, outputs: &mut Vec<Output>) {
-        let mut step = Step {
-            now,
-            local: Vec::new(),
-            external: Vec::new(),
-        };
+    /// `input` is `None` in the first step. Returns whether the quorum has changed.
+    fn step(&mut self, now: Now, input: Option<Input>, outputs: &mut Vec<Output>) -> bool {
+        let mut step = Step::new(now);
         match input {
             None => self.start(&mut step),
-            Some(input) if self.writes.is_saving() && must_wait(&input) => {
+            Some(input) if self.log.writes().is_saving() && must_wait(&input) => {
                 self.defer(input, &mut step);
             }
             Some(input) => self.process(input, &mut step),
         }
         self.follow_up(&mut step);
+        let quorum_changed = step.quorum_changed;
         self.finish(step, outputs);
-    }
-
-    fn process(&mut self, input: Input, step: &mut Step) {
-        match input {
-            Input::Request {
-                ticket,
-                listener,
-                request,
-            } => self.request(ticket, listener, request, step),
-            Input::WakeUp if self.is_frozen() => self.expire_calls(step),
-            Input::WakeUp => self.check_timers(step),
-            Input::Written(token) => self.written(token, step),
-            Input::Propose(proposal) => self.propose(proposal, step),
-            Input::SnapshotWritten(id) => self.snapshot_written(id),
-            Input::SnapshotLoaded(loaded) => self.snapshot_loaded(loaded, step),
-            Input::Clean(id) => self.delete_log_before(id, step),
-            Input::Answered { call, outcome } => self.call_ended(call, outcome, step),
-            Input::Connecting(call) => drop(self.extend_call(call, step.now.instant)),
-            Input::Receiving(call) => self.call_progressed(call, step),
-            Input::PeerFound { peer, pre_vote } => self.peer_found(peer, pre_vote),
-            Input::PeerLost { peer } => self.peer_lost(peer, step),
-            Input::PeerUnreachable { peer } => self.peer_unreachable(peer, step.now.instant),
-            Input::SnapshotPartWritten { id, end } => self.snapshot_bytes_written(id, end),
-            Input::SnapshotFailed(id) => self.snapshot_failed(id, step),
-            Input::SnapshotDiskFull(id) => self.snapshot_disk_full(id, step),
-            Input::UpgradeKraftVersion(level) => self.upgrade_kraft_version(level, step),
-            Input::AvoidLeading(is_on) => self.avoidance.is_on = is_on,
-            Input::PreferLeading(is_on) => self.preference.is_on = is_on,
-            Input::CaughtUp => self.preference.is_ready = true,
-            Input::Resign => self.resign_without_successor(step),
-            Input::Shutdown => self.shut_down(step),
-        }
+        quorum_changed
     }
 
     /// The only voter starts an election at once.
@@ -340,52 +246,24 @@ impl Raft {
         }
     }
 
-    fn request(&mut self, ticket: Ticket, listener: Arc<str>, request: Request, step: &mut Step) {
-        let mut response = match request {
-            _ if let Some(refusal) = self.refusal(&request) => refusal,
-            Request::Vote(vote) => Response::Vote(self.vote(&listener, vote, step)),
-            Request::Survey(vote) => Response::Vote(self.answer_survey(&listener, &vote, step)),
-            Request::BeginQuorumEpoch(begin) => {
-                Response::BeginQuorumEpoch(self.begin_quorum_epoch(&listener, begin, step))
-            }
-            Request::EndQuorumEpoch(end) => {
-                Response::EndQuorumEpoch(self.end_quorum_epoch(&listener, end, step))
-            }
-            Request::DescribeQuorum(_) => {
-                Response::DescribeQuorum(self.describe_quorum(&listener, step))
-            }
-            Request::DescribeOwnView => {
-                Response::DescribeQuorum(self.describe_own_view(&listener, step))
-            }
-            Request::UpdateVoter(update) => {
-                return self.update_voter(ticket, listener, update, step);
-            }
-            Request::Fetch(fetch) => return self.fetch(ticket, listener, fetch, step),
-            Request::FetchSnapshot(fetch) => {
-                return self.fetch_snapshot(ticket, &listener, fetch, step);
-            }
-            Request::AddVoter(add) => return self.add_voter(ticket, add, step),
-            Request::RemoveVoter(remove) => return self.remove_voter(ticket, remove, step),
-        };
-        self.add_mark(&mut response, &listener, step);
-        step.reply(ticket, response);
-    }
-
     /// Work that may have become possible in this step.
     fn follow_up(&mut self, step: &mut Step) {
-        self.check_voters_changed(step);
-        if !self.writes.is_saving() {
+        // In every step, so that code that changes the log need not care about the role.
+        if self.voters.take_changed() {
+            self.membership_changed(step);
+        }
+        if !self.log.writes().is_saving() {
             self.check_recovery(step);
         }
-        if !self.writes.is_saving() && self.is_state_saved() {
+        if !self.log.writes().is_saving() && self.is_state_saved() {
             self.check_takeover(step);
         }
         self.count_pre_votes(step);
         self.check_search(step);
-        if !self.writes.is_saving() && self.is_state_saved() {
+        if !self.log.writes().is_saving() && self.is_state_saved() {
             self.count_votes(step);
             if let Role::Leader(role) = &self.role
-                && role.epoch_start.is_none()
+                && role.epoch_start().is_none()
                 && self.is_state_saved()
             {
                 self.begin_epoch(step);
@@ -400,9 +278,21 @@ impl Raft {
         self.stop_if_ready(step);
     }
 
+    /// This node has stored that it leads.
+    fn begin_epoch(&mut self, step: &mut Step) {
+        let first = self.log.end();
+        self.lead(step, |it, step| it.begin_epoch(step));
+        // An unproven leader keeps its mark until it has committed the gap that follows.
+        let end = match self.leads_unproven() {
+            true => self.log.end(),
+            false => first,
+        };
+        self.recovery.leader_end = Some((self.epoch, end));
+    }
+
     /// Whether the current election state is on disk.
     fn is_state_saved(&self) -> bool {
-        self.writes.saved.as_ref() == Some(&self.election_state())
+        self.log.writes().saved() == Some(&self.election_state())
     }
 
     /// Emits the outputs of a step. If the election state has changed, the external ones wait for
@@ -410,35 +300,11 @@ impl Raft {
     fn finish(&mut self, step: Step, outputs: &mut Vec<Output>) {
         outputs.extend(step.local);
         // During a write, no input can cause an output that depends on the new state.
-        if self.writes.is_saving() || self.is_state_saved() {
+        if self.log.writes().is_saving() || self.is_state_saved() {
             return outputs.extend(step.external);
         }
         let state = self.election_state();
-        outputs.push(Output::Write {
-            token: self.writes.save(state.clone(), step.now.instant),
-            write: Write::QuorumState(state),
-            then: step.external,
-        });
-    }
-
-    /// Writes an append after which the log ends at `end`.
-    pub(super) fn append(&mut self, end: Offset, write: Write, step: &mut Step) {
-        self.log.end = end;
-        step.write(self.writes.append(end, step.now.instant), write);
-    }
-
-    /// The records below `end` are committed: the last election had a winner.
-    pub(super) fn commit(&mut self, end: Offset, step: &mut Step) {
-        self.high_watermark = Some(end);
-        self.elections.slow = SlowRounds::default();
-        self.avoidance.committed(self.is_leader());
-        step.local.push(Output::Committed(end));
-    }
-
-    /// Writes a truncation or a move of the log start.
-    pub(super) fn cut(&mut self, write: Write, step: &mut Step) {
-        self.recovery.stamp = self.recovery.stamp.wrapping_add(1);
-        step.write(self.writes.cut(step.now.instant), write);
+        outputs.push(self.log.save(state, step.external, step.now.instant));
     }
 
     /// Whether this node may become the leader.
@@ -454,10 +320,7 @@ impl Raft {
     /// be the only node with that record. If it did not start elections, no node could win one: the
     /// others need its vote, and their logs are shorter. (Kafka's controllers are stuck then.)
     fn is_removal_uncommitted(&self) -> bool {
-        let known = self
-            .high_watermark
-            .max(self.stored_high_watermark)
-            .max(self.log.snapshot_end());
+        let known = self.log.known_commit();
         self.voters
             .changed_at()
             .filter(|at| Some(*at) >= known)
@@ -516,14 +379,7 @@ impl Raft {
             },
             None => &[],
         };
-        LeaderHint {
-            leader,
-            epoch: self.epoch,
-            endpoint: endpoints
-                .iter()
-                .find(|(name, _, _)| name == listener)
-                .map(|(_, host, port)| (host.clone(), *port)),
-        }
+        LeaderHint::new(leader, self.epoch, endpoints, listener)
     }
 }
 

@@ -271,6 +271,8 @@ pub enum RaftError {
 }
 
 impl RaftError {
+    pub(super) const NOT_LEADER: Self = Self::Partition(ErrorCode::NotLeaderOrFollower);
+
     pub(super) fn of(result: Result<(), Self>) -> Self {
         result.err().unwrap_or(Self::None)
     }
@@ -487,6 +489,39 @@ impl Response {
             Request::AddVoter(_) => Self::AddVoter(change),
             Request::RemoveVoter(_) => Self::RemoveVoter(change),
             Request::UpdateVoter(_) => Self::UpdateVoter(UpdateVoterResponse { error: code, hint }),
+        }
+    }
+}
+
+impl LeaderHint {
+    /// With the one of the leader's `endpoints` that is on `listener`.
+    pub(super) fn new(
+        leader: Option<NodeId>,
+        epoch: Epoch,
+        endpoints: &[Endpoint],
+        listener: &str,
+    ) -> Self {
+        let endpoint = endpoints.iter().find(|(name, ..)| name == listener);
+        Self {
+            leader,
+            epoch,
+            endpoint: endpoint.map(|(_, host, port)| (host.clone(), *port)),
+        }
+    }
+}
+
+impl FetchResponse {
+    /// A response without records and high watermark.
+    pub(super) fn empty(error: RaftError, hint: LeaderHint, log_start: Offset) -> Self {
+        Self {
+            error,
+            hint,
+            high_watermark: -1,
+            log_start,
+            diverging: None,
+            snapshot: None,
+            records: Bytes::new(),
+            leader: LeaderNote::default(),
         }
     }
 }

@@ -39,6 +39,9 @@
 //! After each step the core derives the necessary requests from its role (`requests.rs`): one at a
 //! time for each node ([`Output::Send`]), with a timeout (`calls/`).
 //!
+//! The rules of one role never get the whole [`Raft`]: `dispatch.rs` lends them the parts that they
+//! may change, as `AsLeader` or `AsFollower`. Elections and recovery span roles.
+//!
 //! `check.rs` contains the invariants of a node. One more rule: *a node never leads the same epoch
 //! twice*. Like Kafka, a leader serves records before they are durable, and a crash may lose them.
 //! The next epoch tells replicas with such records to truncate them.
@@ -49,7 +52,10 @@
 mod boot;
 mod calls;
 mod check;
+mod config;
+mod dispatch;
 mod election;
+mod fetches;
 mod follower;
 mod getters;
 mod input;
@@ -57,15 +63,19 @@ mod leader;
 mod log;
 mod machine;
 mod messages;
+mod not_leader;
 mod output;
 mod own_view;
 mod recovery;
 mod roles;
+mod shutdown;
 mod slow_disk;
+mod step;
 mod transition;
 mod voters;
 
-pub use boot::{Boot, RaftConfig};
+pub use boot::Boot;
+pub use config::RaftConfig;
 pub use follower::state::DownloadProgress;
 pub use input::{Input, LoadedSnapshot, Proposal};
 pub use machine::Raft;

@@ -1,12 +1,37 @@
 //! A node's own view of the quorum. DescribeQuorum alone reports nothing while there is no leader.
 
-use super::machine::{Raft, Step};
+use super::leader::serve::NOT_LEADER;
+use super::machine::Raft;
 use super::messages::{
     DescribeQuorumResponse, OwnView, RaftError, VoteRequest, VoteResponse, VoterView,
 };
 use super::recovery::loss::Loss;
+use super::step::Step;
+use crate::types::ErrorCode;
 
 impl Raft {
+    /// KIP-595, KIP-836, KIP-853.
+    pub(super) fn describe_quorum(&self, listener: &str, step: &Step) -> DescribeQuorumResponse {
+        let hint = self.hint(listener);
+        let high_watermark = self.leadership().and_then(|it| it.committed(&self.log));
+        let high_watermark = high_watermark.map_or(-1, |offset| offset.0);
+        let Some((voters, observers)) = self.replicas(step.now) else {
+            let error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
+            return DescribeQuorumResponse::failed(error, Some(NOT_LEADER.to_owned()), hint);
+        };
+        let nodes = self.voters.nodes().to_vec();
+        DescribeQuorumResponse {
+            error: RaftError::None,
+            message: None,
+            hint,
+            high_watermark,
+            voters,
+            observers,
+            nodes,
+            own: None,
+        }
+    }
+
     pub(super) fn describe_own_view(&self, listener: &str, step: &Step) -> DescribeQuorumResponse {
         DescribeQuorumResponse {
             own: Some(Box::new(self.own_view(listener, step))),
@@ -21,7 +46,7 @@ impl Raft {
         request: &VoteRequest,
         step: &Step,
     ) -> VoteResponse {
-        let result = self.check_cluster(request.cluster_id.as_deref());
+        let result = self.config.check_cluster(request.cluster_id.as_deref());
         VoteResponse {
             error: RaftError::of(result),
             hint: self.hint(listener),
@@ -35,7 +60,7 @@ impl Raft {
     pub(super) fn own_view(&self, listener: &str, step: &Step) -> OwnView {
         let voters = self.reported_voters().iter().map(|node| {
             let endpoint = node.endpoints.iter().find(|(name, ..)| name == listener);
-            let since = self.outages.since(node.key.id);
+            let since = self.calls.silent_since(node.key.id);
             VoterView {
                 key: node.key,
                 endpoint: endpoint.map(|(_, host, port)| (host.clone(), *port)),
@@ -49,11 +74,11 @@ impl Raft {
             is_recovering: self.loss().is_some_and(|loss| loss != Loss::Empty),
             mark: self.loss().into(),
             is_unproven: self.recovery.is_unproven(),
-            stamp: self.recovery.stamp,
+            stamp: self.log.stamp(),
             wall: step.now.wall,
             hint: self.hint(listener),
-            high_watermark: self.high_watermark.map_or(-1, |offset| offset.0),
-            log_end: self.log.end.0,
+            high_watermark: self.log.high_watermark().map_or(-1, |offset| offset.0),
+            log_end: self.log.end().0,
             last_epoch: self.log.last_epoch(),
             voters: voters.collect(),
             split: self.split(),

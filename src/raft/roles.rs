@@ -1,17 +1,10 @@
 //! The roles of a node, each with its data (KIP-595, KIP-853, KIP-996).
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
 use super::election::vote::{VoteState, Votes};
 use super::election::watch::Watch;
-use super::leader::claims::Identities;
-use super::leader::contact::Contact;
-use super::leader::progress::Progress;
-use super::leader::waiters::Waiters;
-use super::messages::{Endpoint, VoterNode};
-use super::recovery::loss::ProvenLoss;
-use crate::types::{CallId, Instant, NodeId, Offset, ReplicaKey, Ticket};
+use super::leader::state::Leader;
+use super::messages::Endpoint;
+use crate::types::{CallId, Instant, NodeId, ReplicaKey};
 
 /// The role in the current epoch.
 #[derive(Clone, Debug)]
@@ -124,87 +117,6 @@ pub(super) enum LeaderState {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Leader {
-    /// The voters that elected it.
-    pub(super) granted: Vec<NodeId>,
-    /// See [`super::Raft::leads_unproven`].
-    pub(super) is_unproven: bool,
-    pub(super) proven_loss: Option<ProvenLoss>,
-    /// First offset of the epoch, once its control batch is appended.
-    pub(super) epoch_start: Option<Offset>,
-    /// Set once the state machine is notified, after the epoch's control batch is committed.
-    pub(super) announced: bool,
-    /// How long the last commit took that did not wait for this node's disk.
-    pub(super) others_commit_ms: u64,
-    pub(super) progress: Progress,
-    pub(super) waiters: Waiters,
-    pub(super) contact: Contact,
-    pub(super) identities: Identities,
-    pub(super) change: VoterChange,
-}
-
-/// The leader's state of voter changes.
-#[derive(Clone, Debug, Default)]
-pub(super) struct VoterChange {
-    pub(super) pending: Option<PendingChange>,
-    /// Voters that sent UpdateRaftVoter at kraft.version 0, when no record can contain it.
-    pub(super) updates: BTreeMap<NodeId, VoterNode>,
-    /// The endpoints that each voter had before its last update.
-    pub(super) previous_endpoints: BTreeMap<NodeId, Vec<Endpoint>>,
-    /// Voters with a new endpoint that has not responded yet.
-    pub(super) moves: BTreeMap<NodeId, Move>,
-    /// Voters for which a fetch with another directory id was logged.
-    pub(super) wiped: BTreeSet<NodeId>,
-}
-
-/// An UpdateRaftVoter request with a new endpoint.
-#[derive(Clone, Debug)]
-pub(super) struct Move {
-    pub(super) node: VoterNode,
-    /// `None` after the response.
-    pub(super) waiting: Option<WaitingUpdate>,
-    /// Failed checks.
-    pub(super) failures: u64,
-}
-
-/// An UpdateRaftVoter request without a response.
-#[derive(Clone, Debug)]
-pub(super) struct WaitingUpdate {
-    pub(super) ticket: Ticket,
-    pub(super) listener: Arc<str>,
-    pub(super) deadline: Instant,
-}
-
-/// An AddRaftVoter or RemoveRaftVoter request.
-#[derive(Clone, Debug)]
-pub(super) struct PendingChange {
-    /// `None` after the response.
-    pub(super) ticket: Option<Ticket>,
-    pub(super) kind: ChangeKind,
-    /// A record that is in the log by then stays there.
-    pub(super) deadline: Instant,
-    pub(super) stage: ChangeStage,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ChangeKind {
-    Add,
-    Remove,
-}
-
-#[derive(Clone, Debug)]
-pub(super) enum ChangeStage {
-    /// ApiVersions was sent to the new voter.
-    CheckingVersions {
-        voter: ReplicaKey,
-        endpoints: Vec<Endpoint>,
-        ack_when_committed: bool,
-    },
-    /// The record is in the log, at this offset.
-    Appended(Offset),
-}
-
-#[derive(Clone, Debug)]
 pub(super) struct Resigned {
     pub(super) deadline: Instant,
     /// The successors, most caught up first. If it is empty, no voter waits before an election; a
@@ -314,26 +226,6 @@ impl Prospective {
     }
 }
 
-impl VoterChange {
-    pub(super) fn deadline(&self) -> Instant {
-        self.pending
-            .as_ref()
-            .map_or(Instant::NEVER, |pending| pending.deadline)
-    }
-
-    /// When the next UpdateRaftVoter request needs its response.
-    fn move_deadline(&self) -> Instant {
-        let waiting = self.moves.values().filter_map(|it| it.waiting.as_ref());
-        let first = waiting.map(|it| it.deadline).min();
-        first.unwrap_or(Instant::NEVER)
-    }
-
-    /// Whether a change is pending and has not timed out.
-    pub(super) fn is_pending(&self, now: Instant) -> bool {
-        self.pending.is_some() && self.deadline() > now
-    }
-}
-
 impl Role {
     /// The name in metrics and logs.
     pub(super) fn name(&self) -> &'static str {
@@ -405,12 +297,7 @@ impl Role {
                 .min(role.leader_state.elect_at())
                 .min(role.watch.next_timer())
                 .min(role.update.due.unwrap_or(Instant::NEVER)),
-            Self::Leader(role) => role
-                .waiters
-                .deadline()
-                .min(role.contact.deadline())
-                .min(role.change.deadline())
-                .min(role.change.move_deadline()),
+            Self::Leader(role) => role.deadline(),
             Self::Resigned(role) => role.deadline,
         }
     }

@@ -9,14 +9,12 @@
 //! time is no silence: the follower keeps its leader, and reports in its response to
 //! BeginQuorumEpoch that it replicates, which the leader counts like a fetch.
 
-use super::machine::{Raft, Step};
+use super::machine::Raft;
 use super::messages::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, Request, Response};
 use super::roles::{LeaderState, Role};
+use super::step::Step;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{ErrorCode, Instant};
-
-/// One write can have this many syncs, as when it begins a segment, and a follower's only one.
-const SYNCS_PER_WRITE_MAX: u64 = 8;
 
 /// After so many fetch timeouts a follower's disk counts as hung, not as slow.
 const HUNG_TIMEOUTS: u64 = 15;
@@ -24,33 +22,21 @@ const HUNG_TIMEOUTS: u64 = 15;
 impl Raft {
     /// For how long the disk has completed no write, if that is too long.
     pub fn disk_overdue_ms(&self, now: Instant) -> Option<u64> {
-        let ms = now.since(self.writes.waiting_since()?);
+        let ms = now.since(self.log.writes().waiting_since()?);
         (ms >= self.config.fetch_timeout_ms).then_some(ms)
     }
 
     /// Like [`Self::disk_overdue_ms`], but a longer fetch timeout does not hide the disk.
     pub(super) fn is_disk_behind(&self, now: Instant) -> bool {
         let limit_ms = self.config.fetch_timeout_ms.min(STOP_EVIDENCE_MS);
-        (self.writes.waiting_since()).is_some_and(|since| now.since(since) >= limit_ms)
-    }
-
-    /// When this leader resigns because of its disk.
-    pub(super) fn handover_deadline(&self) -> Instant {
-        let (Role::Leader(leader), Some(since)) = (&self.role, self.writes.waiting_since()) else {
-            return Instant::NEVER;
-        };
-        if !leader.announced || self.high_watermark <= Some(self.log.durable_end) {
-            return Instant::NEVER;
-        }
-        let limit_ms = SYNCS_PER_WRITE_MAX * leader.others_commit_ms;
-        since.plus_ms(limit_ms.max(self.config.fetch_timeout_ms))
+        (self.log.writes().waiting_since()).is_some_and(|since| now.since(since) >= limit_ms)
     }
 
     /// Whether this follower's next fetch waits for its disk.
     pub(super) fn is_writing_records(&self, now: Instant) -> bool {
         let hung_ms = HUNG_TIMEOUTS * self.config.fetch_timeout_ms;
         matches!(&self.role, Role::Follower(role) if role.leader_state == LeaderState::Alive)
-            && !self.writes.is_log_durable()
+            && !self.log.writes().is_log_durable()
             && self.disk_overdue_ms(now).is_none_or(|ms| ms < hung_ms)
     }
 
@@ -75,7 +61,7 @@ impl Raft {
             Request::Fetch(_) | Request::FetchSnapshot(_) => Some(Response::busy(request)),
             Request::DescribeOwnView => {
                 let hint = LeaderHint {
-                    epoch: self.writes.saved.as_ref()?.epoch,
+                    epoch: self.log.writes().saved()?.epoch,
                     ..LeaderHint::default()
                 };
                 let own = OwnView {

@@ -1,16 +1,14 @@
 //! Role changes: the only place that assigns a role (KIP-595, KIP-996).
 
 use super::election::vote::Votes;
-use super::leader::claims::Identities;
-use super::leader::contact::Contact;
-use super::leader::progress::Progress;
-use super::leader::waiters::Waiters;
-use super::machine::{Raft, Step};
+use super::leader::state::Leader;
+use super::machine::Raft;
 use super::messages::Endpoint;
+use super::output::Output;
 use super::roles::{
-    Candidate, FastElection, Follower, Leader, LeaderState, Prospective, Resigned, Role,
-    Unattached, VoterChange,
+    Candidate, FastElection, Follower, LeaderState, Prospective, Resigned, Role, Unattached,
 };
+use super::step::Step;
 use crate::types::{Epoch, Instant, NodeId, ReplicaKey};
 
 /// A fast election fails after this time.
@@ -64,13 +62,64 @@ impl Raft {
         self.epoch = epoch;
         let previous = std::mem::replace(&mut self.role, next);
         self.calls.clear();
-        self.quorum_changed = true;
+        step.quorum_changed = true;
         let was_prospective = matches!(previous, Role::Prospective(_));
         self.elections.is_repeated =
             self.repeats_search(was_prospective, from_epoch) || tried_fast && epoch == from_epoch;
         self.log_role((from, from_epoch), why);
         if let Role::Leader(leader) = previous {
             self.leave_leadership(*leader, step);
+        }
+    }
+
+    fn leave_leadership(&self, mut leader: Leader, step: &mut Step) {
+        if leader.is_announced() {
+            step.local.push(Output::LostLeadership {
+                epoch: self.epoch,
+                leader: match &self.role {
+                    Role::Follower(role) => Some(role.leader),
+                    _ => None,
+                },
+            });
+        }
+        leader.reject_waiting(|listener| self.hint(listener), &self.log, step);
+    }
+
+    /// This node, or others, may have become voters or stopped to be voters.
+    pub(super) fn membership_changed(&mut self, step: &mut Step) {
+        let own = self.config.node;
+        let now = step.now.instant;
+        step.quorum_changed = true;
+        if let Role::Leader(leader) = &mut self.role {
+            return leader.voters_changed(&self.voters, own, now);
+        }
+        if !self.is_eligible() {
+            match &mut self.role {
+                Role::Follower(role) => role.deadline = Instant::NEVER,
+                Role::Unattached(role) => role.deadline = Instant::NEVER,
+                Role::Prospective(_) | Role::Candidate(_) => {
+                    let to = Transition::Unattached {
+                        epoch: self.epoch,
+                        leader: self.role.leader(own.id),
+                    };
+                    self.transition(step, to, "no longer a voter");
+                }
+                Role::Leader(_) | Role::Resigned(_) => {}
+            }
+            return;
+        }
+        let fetch_deadline = self.fetch_deadline(now);
+        match &mut self.role {
+            Role::Follower(role) if role.deadline == Instant::NEVER => {
+                role.deadline = fetch_deadline;
+            }
+            Role::Unattached(role) if role.deadline == Instant::NEVER => {
+                let deadline = self.election_deadline(now);
+                if let Role::Unattached(role) = &mut self.role {
+                    role.deadline = deadline;
+                }
+            }
+            _ => {}
         }
     }
 
@@ -162,7 +211,12 @@ impl Raft {
             }
             Transition::Leader(votes) => {
                 self.elections.lost = 0;
-                Role::Leader(Box::new(self.new_leader(votes, now)))
+                Role::Leader(Box::new(Leader::new(
+                    votes,
+                    &self.config,
+                    &self.voters,
+                    now,
+                )))
             }
             Transition::Resigned { preferred } => {
                 let deadline = self.election_deadline(now);
@@ -201,26 +255,6 @@ impl Raft {
             }));
         }
         role
-    }
-
-    fn new_leader(&self, votes: Votes, now: Instant) -> Leader {
-        let own = self.config.node;
-        let mut contact = Contact::new(self.config.fetch_timeout_ms);
-        let others = self.voters.others(own.id).map(|node| node.key.id);
-        contact.set_voters(others, self.voters.find(own).is_some(), now);
-        Leader {
-            granted: votes.granted,
-            is_unproven: votes.is_unproven,
-            proven_loss: None,
-            epoch_start: None,
-            announced: false,
-            others_commit_ms: 0,
-            progress: Progress::default(),
-            waiters: Waiters::default(),
-            contact,
-            identities: Identities::default(),
-            change: VoterChange::default(),
-        }
     }
 
     /// When a resigned leader looks for the next one. A node that is no longer a voter waits until

@@ -4,9 +4,11 @@
 //! only observes, and the other side may log each failure with a stack trace. So its pause doubles
 //! until a fetch succeeds, and is seconds long if only an operator can remove the cause.
 
-use crate::raft::machine::{Raft, Step};
+use super::Calls;
+use crate::raft::config::RaftConfig;
 use crate::raft::messages::CallFault;
 use crate::raft::output::PeerName;
+use crate::raft::step::Step;
 use crate::types::ErrorCode;
 
 /// Why a request did not help.
@@ -53,37 +55,35 @@ impl Setback {
     }
 }
 
-impl Raft {
-    /// Whether this node has no listener, so that it can never become a voter.
-    pub(in crate::raft) const fn only_observes(&self) -> bool {
-        self.config.endpoints.is_empty()
-    }
-
+impl Calls {
     /// Sends no request to a node for a while, because its response did not help.
-    pub(in crate::raft) fn back_off(&mut self, peer: PeerName, step: &Step) {
-        self.back_off_after(Setback::Transient, peer, step);
-    }
-
     pub(in crate::raft) fn back_off_after(
         &mut self,
         setback: Setback,
         peer: PeerName,
+        config: &RaftConfig,
         step: &Step,
     ) {
-        let mut ms = self.config.retry_backoff_ms;
-        if self.only_observes() {
+        let mut ms = config.retry_backoff_ms;
+        if config.only_observes() {
             let (first_ms, max_ms) = setback.pauses_ms();
-            ms = self.calls.next_pause(peer, first_ms.max(ms).max(1), max_ms);
+            ms = self.next_pause(peer, first_ms.max(ms).max(1), max_ms);
         }
-        self.calls.back_off(peer, step.now.instant, ms);
+        self.back_off(peer, step.now.instant, ms);
     }
 
     /// The request got no response.
-    pub(super) fn back_off_after_fault(&mut self, fault: CallFault, peer: PeerName, step: &Step) {
-        let (now, first_ms) = (step.now.instant, self.config.retry_backoff_ms);
-        match self.only_observes() {
-            true => self.back_off_after(Setback::of_fault(fault), peer, step),
-            false => self.calls.failed(peer, now, first_ms),
+    pub(super) fn back_off_after_fault(
+        &mut self,
+        fault: CallFault,
+        peer: PeerName,
+        config: &RaftConfig,
+        step: &Step,
+    ) {
+        let (now, first_ms) = (step.now.instant, config.retry_backoff_ms);
+        match config.only_observes() {
+            true => self.back_off_after(Setback::of_fault(fault), peer, config, step),
+            false => self.failed(peer, now, first_ms),
         }
     }
 }

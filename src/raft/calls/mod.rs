@@ -2,14 +2,19 @@
 //! failures.
 
 pub(super) mod backoff;
-pub(super) mod outages;
+mod outages;
+mod peers;
 mod requests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::types::{CallId, Instant, OffsetAndEpoch};
-
-use super::output::PeerName;
+use self::outages::Outages;
+use super::config::RaftConfig;
+use super::messages::PeerRequest;
+use super::output::{Output, Peer, PeerName};
+use super::step::Step;
+use super::voters::Voters;
+use crate::types::{CallId, Instant, NodeId, OffsetAndEpoch};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CallKind {
@@ -69,7 +74,7 @@ enum PeerState {
 /// The longest backoff, unless `controller.quorum.retry.backoff.ms` is longer.
 const BACKOFF_MS_MAX: u64 = 500;
 
-/// The open requests.
+/// The open requests, and what earlier ones have shown about the other nodes.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     last: u64,
@@ -79,6 +84,15 @@ pub(super) struct Calls {
     failures: BTreeMap<PeerName, u32>,
     /// The last result of [`Self::next_pause`].
     pauses: BTreeMap<PeerName, u64>,
+    outages: Outages,
+    /// Voters that support the pre-vote, as far as known.
+    with_pre_vote: BTreeSet<NodeId>,
+    /// Voters that do not support the pre-vote.
+    without_pre_vote: BTreeSet<NodeId>,
+    /// Responses with a top-level error.
+    top_errors: u64,
+    /// The last [`Output::KeepOpen`].
+    connections: Vec<Peer>,
 }
 
 impl Calls {
@@ -102,8 +116,35 @@ impl Calls {
         states.any(|state| matches!(state, PeerState::Busy { kind, .. } if wanted(*kind)))
     }
 
+    /// Sends a request to `peer`, which is free.
+    pub(super) fn send(
+        &mut self,
+        peer: Peer,
+        kind: CallKind,
+        request: PeerRequest,
+        config: &RaftConfig,
+        voters: &Voters,
+        step: &mut Step,
+    ) {
+        let call = Call {
+            peer: peer.name,
+            kind,
+        };
+        let deadline = step.now.instant.plus_ms(config.request_timeout_ms);
+        let call = self.begin(call, deadline);
+        if let PeerName::Node(id) = peer.name {
+            self.outages
+                .begin(id, Some(call), step.now.instant, voters.nodes());
+        }
+        step.external.push(Output::Send {
+            call,
+            to: peer,
+            request,
+        });
+    }
+
     /// Adds a request to `call.peer`, which is free.
-    pub(super) fn begin(&mut self, call: Call, deadline: Instant) -> CallId {
+    fn begin(&mut self, call: Call, deadline: Instant) -> CallId {
         self.last += 1;
         let id = CallId(self.last);
         let kind = call.kind;
@@ -145,7 +186,7 @@ impl Calls {
 
     /// `peer` did not respond. Each backoff is twice as long as the one before, because every
     /// request may need a name lookup and a new connection.
-    pub(super) fn failed(&mut self, peer: PeerName, now: Instant, first_ms: u64) {
+    fn failed(&mut self, peer: PeerName, now: Instant, first_ms: u64) {
         let failures = self.failures.entry(peer).or_default();
         let ms = first_ms << (*failures).min(10);
         *failures = failures.saturating_add(1);
@@ -153,7 +194,7 @@ impl Calls {
     }
 
     /// Twice the last pause for `peer`, within limits. `first_ms` has priority.
-    pub(super) fn next_pause(&mut self, peer: PeerName, first_ms: u64, max_ms: u64) -> u64 {
+    fn next_pause(&mut self, peer: PeerName, first_ms: u64, max_ms: u64) -> u64 {
         let pause = self.pauses.entry(peer).or_default();
         *pause = pause.saturating_mul(2).min(max_ms).max(first_ms);
         *pause
@@ -216,8 +257,6 @@ impl Calls {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::NodeId;
-
     const PEER: PeerName = PeerName::Node(NodeId(2));
 
     fn call(kind: CallKind) -> Call {

@@ -7,11 +7,11 @@ use crate::types::{CallId, Instant, NodeId};
 
 /// The start of each outage, and the newest request in it.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct Outages(BTreeMap<NodeId, (Instant, Option<CallId>)>);
+pub(super) struct Outages(BTreeMap<NodeId, (Instant, Option<CallId>)>);
 
 impl Outages {
     /// A request was sent to a node or, without `call`, its connection failed.
-    pub(in crate::raft) fn begin(
+    pub(super) fn begin(
         &mut self,
         id: NodeId,
         call: Option<CallId>,
@@ -31,7 +31,7 @@ impl Outages {
         self.0.remove(&id);
     }
 
-    pub(in crate::raft) fn since(&self, id: NodeId) -> Option<Instant> {
+    pub(super) fn since(&self, id: NodeId) -> Option<Instant> {
         self.0.get(&id).map(|(since, _)| *since)
     }
 }

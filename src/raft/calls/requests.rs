@@ -5,13 +5,14 @@
 
 use super::backoff::Setback;
 use super::{Call, CallKind};
-use crate::raft::machine::{Raft, Step};
+use crate::raft::machine::Raft;
 use crate::raft::messages::{
-    BeginQuorumEpochRequest, CallFault, EndQuorumEpochRequest, Endpoint, LeaderHint, PeerRequest,
-    PeerResponse, RaftError, Request, Response, VoteRequest, VoteResponse, VoterNode,
+    CallFault, EndQuorumEpochRequest, LeaderHint, PeerRequest, PeerResponse, RaftError, Request,
+    Response, UpdateVoterResponse, VoteRequest, VoteResponse,
 };
 use crate::raft::output::{Output, Peer, PeerName};
 use crate::raft::roles::{LeaderState, Role};
+use crate::raft::step::Step;
 use crate::raft::transition::Transition;
 use crate::types::{CallId, Epoch, ErrorCode, Instant, NodeId};
 
@@ -27,13 +28,15 @@ impl Raft {
             Role::Candidate(_) => self.request_votes(CallKind::Vote, step),
             Role::Follower(role) => {
                 let is_leader_silent = role.watch.is_leader_silent();
-                self.update_voter_if_due(step);
+                if let Some(mut follower) = self.as_follower() {
+                    follower.update_voter_if_due(step);
+                }
                 self.fetch_next(step);
                 if is_leader_silent {
                     self.request_votes(CallKind::PreVote, step);
                 }
             }
-            Role::Leader(_) => self.send_begin_quorum_epoch(step),
+            Role::Leader(_) => self.lead(step, |it, step| it.send_begin_quorum_epoch(step)),
         }
     }
 
@@ -45,69 +48,13 @@ impl Raft {
         request: PeerRequest,
         step: &mut Step,
     ) {
-        let call = Call {
-            peer: peer.name,
-            kind,
-        };
-        let deadline = step.now.instant.plus_ms(self.config.request_timeout_ms);
-        let call = self.calls.begin(call, deadline);
-        if let PeerName::Node(id) = peer.name {
-            let (now, voters) = (step.now.instant, self.voters.nodes());
-            self.outages.begin(id, Some(call), now, voters);
-        }
-        step.external.push(Output::Send {
-            call,
-            to: peer,
-            request,
-        });
-    }
-
-    pub(in crate::raft) fn cluster_id(&self) -> Option<String> {
-        Some(self.config.cluster_id.clone())
-    }
-
-    /// The listener for requests between controllers: the first controller listener.
-    pub(in crate::raft) fn peer_listener(&self) -> &str {
-        let first = self.config.endpoints.first();
-        first.map_or("", |(name, _, _)| name)
-    }
-
-    /// For a node without listeners: the listener on which a voter is a bootstrap server.
-    fn bootstrap_listener(&self) -> Option<&str> {
-        let servers = &self.config.bootstrap;
-        let mut endpoints = self.voters.nodes().iter().flat_map(|it| &it.endpoints);
-        let found = endpoints.find(|(_, h, p)| servers.iter().any(|it| (&it.0, &it.1) == (h, p)));
-        found.map(|(name, ..)| name.as_str())
-    }
-
-    /// The one of a node's `endpoints` that this node connects to.
-    pub fn peer_at(&self, id: NodeId, endpoints: &[Endpoint]) -> Option<Peer> {
-        let listener = self.peer_listener();
-        let named = |listener: &str| endpoints.iter().find(|(name, ..)| name == listener);
-        let (_, host, port) = match (named(listener), endpoints) {
-            (None, [only]) if listener.is_empty() => only,
-            (None, _) if listener.is_empty() => named(self.bootstrap_listener()?)?,
-            (found, _) => found?,
-        };
-        Some(Peer {
-            name: PeerName::Node(id),
-            host: host.clone(),
-            port: *port,
-        })
-    }
-
-    pub(in crate::raft) fn other_voters(&self) -> Vec<(VoterNode, Peer)> {
-        let others = self.voters.others(self.config.node.id);
-        let peers = others.filter_map(|node| {
-            let peer = self.peer_at(node.key.id, &node.endpoints)?;
-            Some((node.clone(), peer))
-        });
-        peers.collect()
+        self.calls
+            .send(peer, kind, request, &self.config, &self.voters, step);
     }
 
     fn request_votes(&mut self, kind: CallKind, step: &mut Step) {
         let (last_epoch, last_offset) = self.log.position();
-        for (node, peer) in self.other_voters() {
+        for (node, peer) in self.voters.peers(&self.config) {
             let id = node.key.id;
             let is_open = self
                 .role
@@ -117,7 +64,7 @@ impl Raft {
                 continue;
             }
             let request = VoteRequest {
-                cluster_id: self.cluster_id(),
+                cluster_id: self.config.request_cluster_id(),
                 voter: Some(node.key),
                 candidate: self.config.node,
                 epoch: self.epoch,
@@ -129,53 +76,19 @@ impl Raft {
         }
     }
 
-    /// To voters that do not fetch, or whose directory id needs a confirmation.
-    fn send_begin_quorum_epoch(&mut self, step: &mut Step) {
-        let now = step.now.instant;
-        let Role::Leader(leader) = &mut self.role else {
-            return;
-        };
-        let due = leader.contact.begin_due(now);
-        for id in &due {
-            leader.contact.begin_sent(*id, now);
-        }
-        if due.is_empty() && !leader.identities.is_any_request_due() {
-            return;
-        }
-        for (node, peer) in self.other_voters() {
-            let Role::Leader(leader) = &mut self.role else {
-                return;
-            };
-            let is_due =
-                due.contains(&node.key.id) || leader.identities.is_request_due(node.key.id);
-            if !is_due || !self.calls.is_free(peer.name, now) {
-                continue;
-            }
-            let voter = leader.identities.begin_request(node.key);
-            let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
-                cluster_id: self.cluster_id(),
-                voter: Some(voter),
-                leader_id: self.config.node.id,
-                epoch: self.epoch,
-                endpoints: self.config.endpoints.clone(),
-            });
-            self.send(peer, CallKind::BeginQuorumEpoch, request.into(), step);
-        }
-    }
-
     fn send_end_quorum_epoch(&mut self, step: &mut Step) {
         let Role::Resigned(role) = &self.role else {
             return;
         };
         let role = role.clone();
-        for (node, peer) in self.other_voters() {
+        for (node, peer) in self.voters.peers(&self.config) {
             let id = node.key.id;
             let is_done = role.unreachable.contains(&id) || role.notified.contains(&id);
             if is_done || !self.calls.is_free(peer.name, step.now.instant) {
                 continue;
             }
             let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
-                cluster_id: self.cluster_id(),
+                cluster_id: self.config.request_cluster_id(),
                 leader_id: self.config.node.id,
                 epoch: self.epoch,
                 preferred: role.preferred.clone(),
@@ -192,7 +105,7 @@ impl Raft {
         step: &mut Step,
     ) {
         if matches!(outcome, Ok(_) | Err(CallFault::Unsupported)) {
-            self.outages.responded(id);
+            self.calls.note_response(id);
         }
         if outcome.is_ok() {
             self.fetching.delay.responded(id);
@@ -200,7 +113,9 @@ impl Raft {
         let Some(call) = self.calls.end(id) else {
             return;
         };
-        self.fetch_ended(call, &outcome, step.now.instant);
+        if let Some(mut follower) = self.as_follower() {
+            follower.fetch_ended(call, &outcome, step.now.instant);
+        }
         match outcome {
             Ok(response) => {
                 self.calls.succeeded(call.peer);
@@ -215,7 +130,10 @@ impl Raft {
                 if let (CallFault::Closed, true, PeerName::Node(peer)) =
                     (fault, is_fetch, call.peer)
                 {
-                    self.fetch_refused(peer, id, step);
+                    self.peer_lost(peer, step);
+                    if let Some(mut follower) = self.as_follower() {
+                        follower.fetch_refused(peer, id);
+                    }
                 }
             }
         }
@@ -230,12 +148,13 @@ impl Raft {
     /// See [`crate::raft::Input::Receiving`]. A slow link must not count as a silent leader, so the
     /// timeouts restart.
     pub(in crate::raft) fn call_progressed(&mut self, id: CallId, step: &mut Step) {
-        self.outages.responded(id);
+        self.calls.note_response(id);
         if let Some(call) = self.extend_call(id, step.now.instant)
-            && matches!(&self.role, Role::Follower(it) if call.peer == PeerName::Node(it.leader))
+            && let Some(mut follower) = self.as_follower()
+            && call.peer == PeerName::Node(follower.state.leader)
         {
+            follower.fetch_progressed(step.now.instant);
             self.leader_responded(step);
-            self.fetch_progressed(step.now.instant);
         }
     }
 
@@ -265,9 +184,13 @@ impl Raft {
                 match (&mut self.role, call.peer) {
                     (Role::Resigned(role), PeerName::Node(id)) => role.notified.push(id),
                     (_, PeerName::Node(id)) if is_accepted => {
-                        self.begin_accepted(id, response.is_replicating, step);
+                        self.lead(step, |it, step| {
+                            it.begin_accepted(id, response.is_replicating, step)
+                        });
                     }
-                    (_, PeerName::Node(id)) => self.begin_rejected(id, response.error),
+                    (_, PeerName::Node(id)) => {
+                        self.lead(step, |it, _| it.begin_rejected(id, response.error))
+                    }
                     _ => {}
                 }
             }
@@ -289,6 +212,50 @@ impl Raft {
                 response,
             ) => self.voter_call_ended(call, Ok(response), step),
             _ => self.call_failed(call, CallFault::Garbage, step),
+        }
+    }
+
+    /// A request of a change of the voters has ended.
+    fn voter_call_ended(
+        &mut self,
+        call: Call,
+        outcome: Result<PeerResponse, CallFault>,
+        step: &mut Step,
+    ) {
+        match (call.kind, outcome) {
+            (CallKind::Versions, outcome) => self.lead(step, |it, step| match call.peer {
+                PeerName::Moved(id) => it.move_checked(id, &outcome, step),
+                _ => it.versions_received(call, outcome, step),
+            }),
+            (
+                CallKind::UpdateVoter,
+                Ok(PeerResponse::Response(Response::UpdateVoter(response))),
+            ) => self.update_ended(call, &response, step),
+            (_, outcome) => {
+                if let Some(mut follower) = self.as_follower() {
+                    follower.entry_call_ended(call, outcome, step);
+                }
+            }
+        }
+    }
+
+    fn update_ended(&mut self, call: Call, response: &UpdateVoterResponse, step: &mut Step) {
+        let error = match response.error {
+            // Kafka before 4.1 does not accept updates at kraft.version 0.
+            ErrorCode::None | ErrorCode::UnsupportedVersion => RaftError::None,
+            code => RaftError::Partition(code),
+        };
+        if self.accept_response(call, error, &response.hint, step) {
+            let deadline = self.fetch_deadline(step.now.instant);
+            if let Some(mut follower) = self.as_follower() {
+                follower.update_accepted(deadline);
+            }
+        } else if error != RaftError::None {
+            tracing::warn!(
+                code = %response.error,
+                "The leader rejected UpdateRaftVoter; if this repeats, check that it can connect \
+                 to the advertised.listeners of this node"
+            );
         }
     }
 
@@ -317,7 +284,8 @@ impl Raft {
             }
             return true;
         }
-        self.back_off(call.peer, step);
+        self.calls
+            .back_off_after(Setback::Transient, call.peer, &self.config, step);
         false
     }
 
@@ -333,7 +301,8 @@ impl Raft {
     ) -> bool {
         if let RaftError::Top(code) = error {
             self.log_top_error(call, code);
-            self.back_off_after(Setback::of_error(code), call.peer, step);
+            self.calls
+                .back_off_after(Setback::of_error(code), call.peer, &self.config, step);
             return false;
         }
         let before = (self.epoch, std::mem::discriminant(&self.role));
@@ -351,14 +320,19 @@ impl Raft {
             return true;
         }
         tracing::debug!(peer = ?call.peer, ?error, kind = ?call.kind, "Request failed");
-        self.back_off_after(Setback::of_error(error.code()), call.peer, step);
+        self.calls.back_off_after(
+            Setback::of_error(error.code()),
+            call.peer,
+            &self.config,
+            step,
+        );
         false
     }
 
     fn log_top_error(&mut self, call: Call, code: ErrorCode) {
-        self.top_errors += 1;
+        let count = self.calls.count_top_error();
         // The error may repeat for as long as both nodes run.
-        if !self.top_errors.is_power_of_two() {
+        if !count.is_power_of_two() {
             return;
         }
         let advice = match code {
@@ -373,7 +347,7 @@ impl Raft {
             peer = %call.peer,
             %code,
             cluster = self.config.cluster_id,
-            count = self.top_errors,
+            count,
             "A node rejects the requests of this node: {advice}"
         );
     }
@@ -387,7 +361,7 @@ impl Raft {
         let own = self.config.node.id;
         match hint.leader.filter(|id| *id != own && *id >= NodeId(0)) {
             Some(leader) => {
-                let listener = self.peer_listener().to_owned();
+                let listener = self.config.peer_listener().to_owned();
                 let endpoint = hint.endpoint.clone();
                 let endpoint = endpoint.map(|(host, port)| (listener, host, port));
                 // A response has no directory id, which a voter of a dynamic quorum needs.
@@ -429,7 +403,8 @@ impl Raft {
 
     fn call_failed(&mut self, call: Call, fault: CallFault, step: &mut Step) {
         tracing::debug!(peer = ?call.peer, kind = ?call.kind, ?fault, "No response");
-        self.back_off_after_fault(fault, call.peer, step);
+        self.calls
+            .back_off_after_fault(fault, call.peer, &self.config, step);
         match (call.kind, call.peer) {
             (CallKind::Probe(probe), peer) => self.probe_failed(probe, peer, fault, step),
             (_, PeerName::Node(id) | PeerName::Moved(id)) => {
@@ -474,7 +449,7 @@ impl Raft {
     fn pre_vote_failed(&mut self, id: NodeId, fault: CallFault, step: &mut Step) {
         let is_unsupported = fault == CallFault::Unsupported;
         if is_unsupported {
-            self.without_pre_vote.insert(id);
+            self.calls.note_without_pre_vote(id);
         }
         let Role::Prospective(role) = &mut self.role else {
             return;
@@ -494,25 +469,6 @@ impl Raft {
         }
     }
 
-    /// See [`crate::raft::Input::PeerUnreachable`].
-    pub(in crate::raft) fn peer_unreachable(&mut self, peer: NodeId, now: Instant) {
-        self.outages.begin(peer, None, now, self.voters.nodes());
-    }
-
-    /// See [`crate::raft::Input::PeerFound`].
-    pub(in crate::raft) fn peer_found(&mut self, peer: NodeId, pre_vote: bool) {
-        self.outages.connected(peer);
-        let is_voter = self.voters.ids().contains(&peer);
-        let (known, other) = match pre_vote {
-            true => (&mut self.with_pre_vote, &mut self.without_pre_vote),
-            false => (&mut self.without_pre_vote, &mut self.with_pre_vote),
-        };
-        other.remove(&peer);
-        if is_voter {
-            known.insert(peer);
-        }
-    }
-
     pub(in crate::raft) fn expire_calls(&mut self, step: &mut Step) {
         let now = step.now.instant;
         for call in self.calls.take_expired(now) {
@@ -529,7 +485,7 @@ impl Raft {
         if self.is_stopping() || !(leads || self.voters.find(self.config.node).is_some()) {
             return Vec::new();
         }
-        let others = self.other_voters().into_iter();
+        let others = self.voters.peers(&self.config).into_iter();
         others.map(|(_, peer)| peer).collect()
     }
 }

@@ -9,11 +9,10 @@
 //! next handover waits, each time twice as long.
 
 use super::avoidance::Hold;
-use crate::raft::machine::{Raft, Step};
-use crate::raft::messages::FetchRequest;
-use crate::raft::roles::Role;
+use crate::raft::machine::Raft;
+use crate::raft::step::Step;
 use crate::raft::transition::Transition;
-use crate::types::Instant;
+use crate::types::{Instant, ReplicaKey};
 
 /// After a fetch timeout, a Java voter needs up to two election timeouts for a second attempt.
 const ELECTION_TIMEOUTS: u64 = 3;
@@ -48,31 +47,14 @@ impl Raft {
         self.avoidance.hold = Some(Hold::Until(now.plus_ms(ms)));
     }
 
-    /// Resigns in favour of the sender of a valid fetch from the end of the log, if it is willing.
-    pub(in crate::raft) fn hands_over(&mut self, fetch: &FetchRequest, step: &mut Step) -> bool {
-        let (now, avoidance) = (step.now.instant, &self.avoidance);
-        if !avoidance.is_on || fetch.is_reluctant || now < avoidance.next_handover {
-            return false;
-        }
-        let (Role::Leader(leader), Some(voter)) = (&self.role, self.voters.find(fetch.replica))
-        else {
-            return false;
-        };
-        // Only this leader can report a loss that a replica has proven to it.
-        let is_needed = leader.proven_loss.is_some() || leader.change.is_pending(now);
-        let has_all = leader.progress.voter_end(voter.key) == Some(self.log.end)
-            && self.committed_in_epoch() == Some(self.log.end);
-        // A voter that accepts no connections could win, but no other one could follow it.
-        if is_needed || !has_all || self.outages.since(voter.key.id).is_some() {
-            return false;
-        }
-        let preferred = vec![voter.key];
-        let pause_ms = self.config.fetch_timeout_ms << (avoidance.handovers + 1).min(DOUBLINGS_MAX);
+    /// Resigns in favour of a willing voter that has the whole log.
+    pub(in crate::raft) fn hand_over(&mut self, successor: ReplicaKey, step: &mut Step) {
         self.avoidance.handovers += 1;
-        self.begin_hold(now);
+        let pause_ms = self.config.fetch_timeout_ms << self.avoidance.handovers.min(DOUBLINGS_MAX);
+        self.begin_hold(step.now.instant);
         self.avoidance.next_handover = self.avoidance.deadline().plus_ms(pause_ms);
+        let preferred = vec![successor];
         let why = "it avoids leading, and another voter has caught up";
         self.transition(step, Transition::Resigned { preferred }, why);
-        true
     }
 }

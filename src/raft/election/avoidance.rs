@@ -30,6 +30,10 @@ impl Avoidance {
         }
     }
 
+    pub(in crate::raft) fn wants_handover(&self, now: Instant) -> bool {
+        self.is_on && now >= self.next_handover
+    }
+
     pub(super) fn check_timer(&mut self, now: Instant) {
         if self.deadline() <= now {
             self.hold = Some(Hold::Over);

@@ -14,9 +14,11 @@
 //! starts elections.
 
 use super::watch::{STAGGER_MS, Watch};
-use crate::raft::machine::{Raft, Step};
+use crate::raft::follower::AsFollower;
+use crate::raft::machine::Raft;
 use crate::raft::output::PeerName;
 use crate::raft::roles::{Follower, LeaderState, Role};
+use crate::raft::step::Step;
 use crate::raft::transition::Transition;
 use crate::types::{CallId, Instant, NodeId};
 
@@ -36,38 +38,18 @@ impl Raft {
     /// `peer` closed or refused a connection.
     pub(in crate::raft) fn peer_lost(&mut self, peer: NodeId, step: &mut Step) {
         let now = step.now.instant;
-        self.peer_unreachable(peer, now);
-        let can_fail_over = self.can_fail_over_fast();
-        let own = self.config.node.id;
-        let voters = self.voters.ids().into_iter();
-        let before = voters.filter(|id| *id < own && *id != peer).count();
-        let elect_at = now.plus_ms(STAGGER_MS * before as u64);
-        let last = self.calls.last();
-        let Role::Follower(role) = &mut self.role else {
-            return;
-        };
-        // A follower that never fetched from this leader waits for the timeout: otherwise elections
-        // would follow each other while no majority is up.
-        let is_new = role.leader_state == LeaderState::Alive;
-        if !can_fail_over || !role.has_fetched || role.leader != peer || !is_new {
-            return;
-        }
-        role.leader_state = LeaderState::Disconnected {
-            elect_at,
-            tries: 0,
-            last,
-            refused: false,
-        };
-        // The next request shows whether the leader still accepts connections.
-        self.calls.end_backoff(PeerName::Node(peer));
-        if elect_at <= now {
+        self.calls.peer_unreachable(peer, &self.voters, now);
+        if self.can_fail_over_fast()
+            && let Some(mut follower) = self.as_follower()
+            && follower.disconnect(peer, now)
+        {
             self.start_fast_election(step);
         }
     }
 
     pub(super) fn can_fail_over_fast(&self) -> bool {
         let mut voters = self.voters.ids().into_iter();
-        self.is_eligible() && !voters.any(|id| self.without_pre_vote.contains(&id))
+        self.is_eligible() && !voters.any(|id| self.calls.lacks_pre_vote(id))
     }
 
     pub(super) fn start_fast_election(&mut self, step: &mut Step) {
@@ -77,41 +59,6 @@ impl Raft {
             self.transition(step, Transition::FastElection, why);
         } else if let Role::Follower(role) = &mut self.role {
             role.leader_state = LeaderState::Alive;
-        }
-    }
-
-    /// `peer` closed or refused the connection of a fetch.
-    pub(in crate::raft) fn fetch_refused(&mut self, peer: NodeId, call: CallId, step: &mut Step) {
-        self.peer_lost(peer, step);
-        if let Role::Follower(role) = &mut self.role
-            && role.leader == peer
-            && let LeaderState::Disconnected { last, refused, .. } = &mut role.leader_state
-        {
-            if call > *last {
-                *refused = true;
-            } else {
-                self.calls.end_backoff(PeerName::Node(peer));
-            }
-        }
-    }
-
-    /// This node granted a pre-vote: the other node goes first.
-    pub(super) fn delay_fast_election(&mut self, candidate: NodeId, now: Instant) {
-        if let Role::Follower(role) = &mut self.role {
-            role.watch.yield_to(candidate, self.config.node.id, now);
-            if let LeaderState::Disconnected { elect_at, .. } = &mut role.leader_state {
-                *elect_at = (*elect_at).max(now.plus_ms(3 * STAGGER_MS));
-            }
-        }
-    }
-
-    /// A successor of the resigned leader lacks records that this node has: this node does not wait
-    /// any longer.
-    pub(super) fn succeed_now(&mut self, now: Instant) {
-        if let Role::Follower(role) = &mut self.role
-            && role.leader_state == LeaderState::Resigned
-        {
-            role.deadline = role.deadline.min(now);
         }
     }
 
@@ -135,5 +82,62 @@ impl Raft {
             refused: fast.leader_gone,
         };
         follower
+    }
+}
+
+impl AsFollower<'_> {
+    /// The connection to `peer` is lost. Returns whether a fast election is due now.
+    fn disconnect(&mut self, peer: NodeId, now: Instant) -> bool {
+        let own = self.config.node.id;
+        let voters = self.voters.ids().into_iter();
+        let before = voters.filter(|id| *id < own && *id != peer).count();
+        let elect_at = now.plus_ms(STAGGER_MS * before as u64);
+        let last = self.calls.last();
+        // A follower that never fetched from this leader waits for the timeout: otherwise elections
+        // would follow each other while no majority is up.
+        let is_new = self.state.leader_state == LeaderState::Alive;
+        if !self.state.has_fetched || self.state.leader != peer || !is_new {
+            return false;
+        }
+        self.state.leader_state = LeaderState::Disconnected {
+            elect_at,
+            tries: 0,
+            last,
+            refused: false,
+        };
+        // The next request shows whether the leader still accepts connections.
+        self.calls.end_backoff(PeerName::Node(peer));
+        elect_at <= now
+    }
+
+    /// `peer` closed or refused the connection of a fetch.
+    pub(in crate::raft) fn fetch_refused(&mut self, peer: NodeId, call: CallId) {
+        if self.state.leader == peer
+            && let LeaderState::Disconnected { last, refused, .. } = &mut self.state.leader_state
+        {
+            if call > *last {
+                *refused = true;
+            } else {
+                self.calls.end_backoff(PeerName::Node(peer));
+            }
+        }
+    }
+
+    /// This node granted a pre-vote: the other node goes first.
+    pub(super) fn delay_fast_election(&mut self, candidate: NodeId, now: Instant) {
+        self.state
+            .watch
+            .yield_to(candidate, self.config.node.id, now);
+        if let LeaderState::Disconnected { elect_at, .. } = &mut self.state.leader_state {
+            *elect_at = (*elect_at).max(now.plus_ms(3 * STAGGER_MS));
+        }
+    }
+
+    /// A successor of the resigned leader lacks records that this node has: this node does not wait
+    /// any longer.
+    pub(super) fn succeed_now(&mut self, now: Instant) {
+        if self.state.leader_state == LeaderState::Resigned {
+            self.state.deadline = self.state.deadline.min(now);
+        }
     }
 }

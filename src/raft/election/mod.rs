@@ -11,12 +11,13 @@ pub(super) mod vote;
 pub(super) mod watch;
 
 use self::vote::Votes;
-use super::machine::{Raft, Step};
+use super::machine::Raft;
 use super::messages::{
-    BeginQuorumEpochRequest, EndQuorumEpochRequest, Endpoint, RaftError, Response, SimpleResponse,
+    BeginQuorumEpochRequest, EndQuorumEpochRequest, Endpoint, RaftError, SimpleResponse,
     VoteRequest, VoteResponse,
 };
 use super::roles::{LeaderState, Role};
+use super::step::Step;
 use super::transition::Transition;
 use crate::types::{Epoch, ErrorCode, Instant, NodeId, Offset, ReplicaKey};
 
@@ -44,7 +45,7 @@ impl Raft {
 
     /// Checks in the order of KIP-595, then votes.
     fn check_vote(&mut self, request: &VoteRequest, step: &mut Step) -> Result<bool, RaftError> {
-        self.check_cluster(request.cluster_id.as_deref())?;
+        self.config.check_cluster(request.cluster_id.as_deref())?;
         // No record can have the epoch of a real vote yet.
         let is_epoch_valid = match request.pre_vote {
             true => request.last_epoch <= request.epoch,
@@ -77,12 +78,17 @@ impl Raft {
         if !up_to_date && self.voters.find(request.candidate).is_some() {
             self.avoidance.note_shorter_log(request.candidate.id);
         }
-        if request.pre_vote && !up_to_date {
-            self.succeed_now(now);
+        if request.pre_vote
+            && let Some(mut follower) = self.as_follower()
+        {
+            if !up_to_date {
+                follower.succeed_now(now);
+            }
+            if granted {
+                follower.delay_fast_election(request.candidate.id, now);
+            }
         }
-        if granted && request.pre_vote {
-            self.delay_fast_election(request.candidate.id, now);
-        } else if granted {
+        if granted && !request.pre_vote {
             self.record_vote(request.candidate, now);
         }
         Ok(granted)
@@ -157,7 +163,7 @@ impl Raft {
         (epoch, leader): (Epoch, NodeId),
         step: &mut Step,
     ) -> Result<(), RaftError> {
-        self.check_cluster(cluster_id)?;
+        self.config.check_cluster(cluster_id)?;
         self.check_epoch_and_id(epoch, leader)?;
         if cluster_id.is_some() {
             self.check_second_leader((epoch, leader), true, step);
@@ -253,7 +259,10 @@ impl Raft {
                 self.start_fast_election(step);
             }
             Role::Follower(role) if role.watch.next_timer() <= now => {
-                self.check_response_late(now);
+                let can_fail_over = self.can_fail_over_fast();
+                if let Some(mut follower) = self.as_follower() {
+                    follower.check_response_late(can_fail_over, now);
+                }
             }
             Role::Candidate(role) if role.deadline <= now => self.end_voting(step),
             Role::Prospective(role) if role.deadline <= now => self.give_up_election(step),
@@ -264,29 +273,9 @@ impl Raft {
                 };
                 self.transition(step, to, "no voter replaced the resigned leader");
             }
-            Role::Leader(role) if role.contact.must_resign(now) => {
-                self.resign(step, "a majority of the voters does not fetch");
-            }
-            Role::Leader(_) if self.handover_deadline() <= now => {
-                self.resign(
-                    step,
-                    "its disk is much slower than those of the other voters",
-                );
-            }
-            Role::Leader(_) => self.check_leader_timers(step),
+            Role::Leader(_) => self.lead(step, |it, step| it.check_timers(step)),
             _ => {}
         }
-    }
-
-    fn check_leader_timers(&mut self, step: &mut Step) {
-        if let Role::Leader(leader) = &mut self.role {
-            for waiter in leader.waiters.take_due(step.now.instant) {
-                let response = self.fetch_response(&waiter, RaftError::None);
-                step.reply(waiter.ticket, Response::Fetch(response));
-            }
-        }
-        self.check_change_timeout(step);
-        self.expire_waiting_updates(step);
     }
 
     /// Returns to the role before the election.
@@ -362,15 +351,6 @@ impl Raft {
                 Transition::Prospective { wait_ms },
                 "lost the election",
             );
-        }
-    }
-
-    pub(super) fn check_cluster(&self, cluster_id: Option<&str>) -> Result<(), RaftError> {
-        match cluster_id {
-            Some(id) if id != self.config.cluster_id => {
-                Err(RaftError::Top(ErrorCode::InconsistentClusterId))
-            }
-            _ => Ok(()),
         }
     }
 

@@ -16,12 +16,13 @@
 
 use super::preference::{Attempt, Stage};
 use crate::raft::calls::{Call, CallKind};
-use crate::raft::machine::{Raft, Step};
+use crate::raft::machine::Raft;
 use crate::raft::messages::{
     FetchResponse, OwnView, RaftError, Request, VoteRequest, VoteResponse,
 };
 use crate::raft::output::PeerName;
 use crate::raft::roles::{LeaderState, Role, Unattached};
+use crate::raft::step::Step;
 use crate::raft::transition::Transition;
 use crate::types::{Epoch, Instant, NodeId, Offset, majority};
 
@@ -40,11 +41,6 @@ impl Raft {
     /// See [`crate::raft::Input::CaughtUp`].
     pub const fn has_caught_up(&self) -> bool {
         self.preference.is_ready
-    }
-
-    /// Whether no voter should take over from this leader.
-    pub(in crate::raft) fn wants_to_stay(&self) -> bool {
-        self.preference.is_on || self.proven_loss().is_some() || self.owes_gap()
     }
 
     /// A process that crashes whenever it leads must not take over after each restart.
@@ -68,10 +64,10 @@ impl Raft {
             && self.is_eligible()
             && !self.recovery.is_active()
             && !self.has_uncommitted_voter_change()
-            && self.writes.last_ms <= self.quick_ms()
+            && self.log.writes().last_ms() <= self.quick_ms()
             && !response.leader.stays
             && response.diverging.or(response.snapshot).is_none()
-            && (0..=self.log.end.0).contains(&response.high_watermark)
+            && (0..=self.log.end().0).contains(&response.high_watermark)
             && matches!(&self.role, Role::Follower(it) if it.leader_state == LeaderState::Alive)
     }
 
@@ -128,11 +124,11 @@ impl Raft {
     }
 
     fn poll(&mut self, epoch: Epoch, ids: &[NodeId], step: &mut Step) {
-        for (node, peer) in self.other_voters() {
+        for (node, peer) in self.voters.peers(&self.config) {
             let is_wanted = ids.contains(&node.key.id) && Some(node.key.id) != self.leader();
             if is_wanted && self.calls.is_free(peer.name, step.now.instant) {
                 let request = Request::Vote(VoteRequest {
-                    cluster_id: self.cluster_id(),
+                    cluster_id: self.config.request_cluster_id(),
                     voter: Some(node.key),
                     candidate: VoteRequest::NO_CANDIDATE,
                     epoch,

@@ -15,10 +15,12 @@ use super::lost_leader::pause_ms;
 use super::vote::Votes;
 use super::watch::{STAGGER_MS, Search, Watch};
 use crate::raft::calls::{Call, CallKind};
-use crate::raft::machine::{Raft, Step};
+use crate::raft::follower::AsFollower;
+use crate::raft::machine::Raft;
 use crate::raft::messages::{CallFault, PeerResponse};
 use crate::raft::output::PeerName;
-use crate::raft::roles::{LeaderState, Role};
+use crate::raft::roles::LeaderState;
+use crate::raft::step::Step;
 use crate::raft::transition::Transition;
 use crate::types::{Instant, NodeId};
 
@@ -49,33 +51,48 @@ fn new_votes(own: NodeId, leader: NodeId) -> Votes {
 impl Raft {
     /// `maxWaitMs` of the next fetch.
     pub(in crate::raft) fn fetch_wait_ms(&self) -> u16 {
-        let awaits_commit = self.only_observes() && self.high_watermark < Some(self.log.end);
+        let awaits_commit =
+            self.config.only_observes() && self.log.high_watermark() < Some(self.log.end());
         if awaits_commit || self.preference.is_urgent() {
             return FETCH_WAIT_MS_URGENT;
         }
         let mut others = self.voters.others(self.config.node.id);
-        let can_vote_early = others.all(|node| self.with_pre_vote.contains(&node.key.id));
+        let can_vote_early = others.all(|node| self.calls.has_pre_vote(node.key.id));
         match can_vote_early && self.can_fail_over_fast() {
             true => FETCH_WAIT_MS_SHORT,
             false => FETCH_WAIT_MS,
         }
     }
 
+    /// Starts an election if a majority misses the leader.
+    pub(in crate::raft) fn check_search(&mut self, step: &mut Step) {
+        let can_fail_over = self.can_fail_over_fast();
+        if let Some(mut follower) = self.as_follower()
+            && follower.count_search(can_fail_over, step.now.instant)
+        {
+            let why = "a majority receives no responses from the leader";
+            self.transition(step, Transition::Candidate, why);
+        }
+    }
+}
+
+impl AsFollower<'_> {
     /// The last request of this node is a fetch to `peer`.
     pub(in crate::raft) fn fetch_sent(&mut self, peer: PeerName, wait_ms: u16, now: Instant) {
         let limit_ms = self.fetching.delay.limit_ms(self.config.fetch_timeout_ms);
-        if let Role::Follower(role) = &mut self.role
-            && peer == PeerName::Node(role.leader)
-        {
+        if peer == PeerName::Node(self.state.leader) {
             let expected_at = now.plus_ms(wait_ms.into());
-            role.watch.expected_at = Some(expected_at);
+            self.state.watch.expected_at = Some(expected_at);
             // A follower that never fetched from this leader waits for the timeout.
-            let late_at = role.has_fetched.then(|| expected_at.plus_ms(limit_ms));
+            let late_at = self
+                .state
+                .has_fetched
+                .then(|| expected_at.plus_ms(limit_ms));
             // The limit may exceed the request timeout, so a repeated fetch does not restart it.
-            role.watch.late_at = role.watch.late_at.or(late_at);
-            role.watch.call = Some(self.calls.last());
-            if role.watch.is_leader_silent() {
-                self.fetching.delay.late_fetch = role.watch.call;
+            self.state.watch.late_at = self.state.watch.late_at.or(late_at);
+            self.state.watch.call = Some(self.calls.last());
+            if self.state.watch.is_leader_silent() {
+                self.fetching.delay.late_fetch = self.state.watch.call;
             }
         }
     }
@@ -86,13 +103,10 @@ impl Raft {
         outcome: &Result<PeerResponse, CallFault>,
         now: Instant,
     ) {
-        let Role::Follower(role) = &mut self.role else {
-            return;
-        };
-        if call.kind != CallKind::Fetch || call.peer != PeerName::Node(role.leader) {
+        if call.kind != CallKind::Fetch || call.peer != PeerName::Node(self.state.leader) {
             return;
         }
-        let expected_at = role.watch.expected_at.take();
+        let expected_at = self.state.watch.expected_at.take();
         // Responses with new records come earlier, and say nothing about the delay.
         if outcome.is_ok()
             && let Some(expected_at) = expected_at.filter(|at| *at <= now)
@@ -100,7 +114,7 @@ impl Raft {
             self.fetching.delay.add(now.since(expected_at));
         }
         if !matches!(outcome, Err(CallFault::Silent)) {
-            role.watch.late_at = None;
+            self.state.watch.late_at = None;
             self.end_search();
         }
     }
@@ -108,29 +122,21 @@ impl Raft {
     /// A long response is arriving: only the fetch timeout applies to the rest of it.
     pub(in crate::raft) fn fetch_progressed(&mut self, now: Instant) {
         self.end_search();
-        if let Role::Follower(role) = &mut self.role {
-            role.received_at = Some(now);
-            role.watch = Watch::default();
-        }
+        self.state.received_at = Some(now);
+        self.state.watch = Watch::default();
     }
 
     fn end_search(&mut self) {
-        if let Role::Follower(role) = &mut self.role
-            && role.watch.search.take().is_some()
-        {
+        if self.state.watch.search.take().is_some() {
             self.calls.forget(CallKind::PreVote);
         }
     }
 
     /// A timer of [`Watch`] expired.
-    pub(super) fn check_response_late(&mut self, now: Instant) {
-        let can_fail_over = self.can_fail_over_fast();
+    pub(super) fn check_response_late(&mut self, can_fail_over: bool, now: Instant) {
         let own = self.config.node.id;
         let limit_ms = self.fetching.delay.limit_ms(self.config.fetch_timeout_ms);
-        let Role::Follower(role) = &mut self.role else {
-            return;
-        };
-        let (leader, watch) = (role.leader, &mut role.watch);
+        let (leader, watch) = (self.state.leader, &mut self.state.watch);
         if let Some(search) = &mut watch.search
             && search.retry_at.take_if(|at| *at <= now).is_some()
         {
@@ -141,7 +147,9 @@ impl Raft {
         };
         if now.since(late_at) > TIMER_DELAY_MS_MAX {
             watch.late_at = Some(now.plus_ms(limit_ms));
-        } else if can_fail_over && watch.search.is_none() && role.leader_state == LeaderState::Alive
+        } else if can_fail_over
+            && watch.search.is_none()
+            && self.state.leader_state == LeaderState::Alive
         {
             tracing::debug!(leader = leader.0, "The response to a fetch is late");
             self.fetching.delay.late_fetch = watch.call;
@@ -153,26 +161,22 @@ impl Raft {
         }
     }
 
-    /// Starts an election if a majority misses the leader.
-    pub(in crate::raft) fn check_search(&mut self, step: &mut Step) {
-        let can_fail_over = self.can_fail_over_fast();
-        let Role::Follower(role) = &mut self.role else {
-            return;
+    /// Returns whether a majority misses the leader.
+    fn count_search(&mut self, can_fail_over: bool, now: Instant) -> bool {
+        let Some(search) = &mut self.state.watch.search else {
+            return false;
         };
-        let Some(search) = &mut role.watch.search else {
-            return;
-        };
-        if !can_fail_over || role.leader_state != LeaderState::Alive {
+        if !can_fail_over || self.state.leader_state != LeaderState::Alive {
             self.end_search();
         } else if search.retry_at.is_some() {
             // The next round of requests decides.
         } else if self.voters.has_majority(&search.votes.granted) {
-            let why = "a majority receives no responses from the leader";
-            self.transition(step, Transition::Candidate, why);
+            return true;
         } else if self.voters.cannot_win(&search.votes.rejected) {
             let pause_ms = pause_ms(3 * STAGGER_MS, search.tries);
-            search.retry_at = Some(step.now.instant.plus_ms(pause_ms));
+            search.retry_at = Some(now.plus_ms(pause_ms));
             search.tries = search.tries.saturating_add(1);
         }
+        false
     }
 }

@@ -11,8 +11,9 @@
 //! and their pre-votes wait for the same write. The slow voter rejects those for one more timeout,
 //! or it would end each round at the moment in which it decides the round.
 
-use crate::raft::machine::{Raft, Step};
+use crate::raft::machine::Raft;
 use crate::raft::roles::Role;
+use crate::raft::step::Step;
 use crate::types::{Instant, NodeId};
 
 /// Each addition is at most so many election timeouts: a candidate may have died.
@@ -76,7 +77,7 @@ impl Raft {
             // The voters store their leader before they fetch.
             Role::Leader(role) => {
                 let ms = others_ms + self.elections.slow.extra_ms;
-                return role.contact.expect_from(now.plus_ms(ms));
+                return role.expect_fetches_from(now.plus_ms(ms));
             }
             Role::Resigned(_) => return,
         };

@@ -5,46 +5,37 @@
 //! costs one part; an inconsistent response restarts the download. While the disk is full, the node
 //! fetches one byte from time to time: its response contains the size to check the free space for.
 
+use super::AsFollower;
 use super::rejection::Rejection;
-use super::state::{Download, DownloadProgress, Stage};
-use crate::raft::calls::backoff::Setback;
-use crate::raft::calls::{Call, CallKind};
-use crate::raft::machine::{Raft, Step};
+use super::state::{Download, DownloadProgress, Fetching, Stage};
+use crate::raft::calls::CallKind;
+use crate::raft::config::RaftConfig;
 use crate::raft::messages::{
     FetchSnapshotRequest, FetchSnapshotResponse, RaftError, Request, SnapshotSlice,
 };
 use crate::raft::output::{Output, Peer, PeerName};
-use crate::raft::roles::Role;
-use crate::types::{Instant, Offset, OffsetAndEpoch};
+use crate::raft::step::Step;
+use crate::types::{Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 /// No metadata snapshot comes near this size: 64 GiB.
 const SNAPSHOT_BYTES_MAX: u64 = 1 << 36;
 
-impl Raft {
-    /// `None` unless this node fetches a snapshot from its current leader.
-    pub fn download_progress(&self) -> Option<DownloadProgress> {
-        let download = self.fetching.download?;
-        (Some(download.leader) == self.leader()).then(|| download.progress())
-    }
-
+impl AsFollower<'_> {
     /// The leader responded to a fetch with a snapshot id.
     pub(super) fn snapshot_offered(&mut self, id: OffsetAndEpoch) -> Result<(), Rejection> {
-        let Role::Follower(role) = &self.role else {
-            return Ok(());
-        };
         // A log with a later epoch than the quorum could not win votes, nor be opened.
         let has_begun = id.epoch <= self.epoch;
-        if has_begun && (Offset(1)..self.committed_floor()).contains(&id.offset) {
+        if has_begun && (Offset(1)..self.log.committed_floor()).contains(&id.offset) {
             return Err(Rejection::LostCommitted(
                 "it offers a snapshot that ends before committed records of this node",
             ));
         }
-        if id.offset <= Offset::ZERO || !has_begun || !self.accepts_snapshot(id) {
+        if id.offset <= Offset::ZERO || !has_begun || !self.log.accepts_snapshot(id) {
             return Err(Rejection::DifferentLog(
                 "it offers a snapshot that does not match this log",
             ));
         }
-        let leader = role.leader;
+        let leader = self.state.leader;
         let download = &mut self.fetching.download;
         if download.is_none_or(|it| it.id != id || it.leader != leader) {
             tracing::info!(end = id.offset.0, leader = leader.0, "Fetching a snapshot");
@@ -54,23 +45,30 @@ impl Raft {
     }
 
     /// Fetches the next part of the snapshot. Returns false if there is none to fetch.
-    pub(super) fn fetch_snapshot_part(&mut self, leader: &Peer, step: &mut Step) -> bool {
+    pub(in crate::raft) fn fetch_snapshot_part(
+        &mut self,
+        leader: &Peer,
+        replica: ReplicaKey,
+        step: &mut Step,
+    ) -> bool {
         let Some(download) = self.fetching.download else {
             return false;
         };
-        if PeerName::Node(download.leader) != leader.name || !self.accepts_snapshot(download.id) {
+        if PeerName::Node(download.leader) != leader.name || !self.log.accepts_snapshot(download.id)
+        {
             self.fetching.download = None;
             return false;
         }
         let Some(position) = download.next_position() else {
             return true;
         };
-        let (configured, target_ms) = (self.config.snapshot_bytes_max, self.part_target_ms());
+        let (configured, target_ms) =
+            (self.config.snapshot_bytes_max, self.config.part_target_ms());
         let part_size = &mut self.fetching.part_size;
         let part_bytes = part_size.request(step.now.instant, configured, target_ms);
         let request = Request::FetchSnapshot(FetchSnapshotRequest {
-            cluster_id: self.cluster_id(),
-            replica: self.replica_key(),
+            cluster_id: self.config.request_cluster_id(),
+            replica,
             current_leader_epoch: self.epoch.0,
             id: download.id,
             position: position.cast_signed(),
@@ -81,29 +79,18 @@ impl Raft {
         true
     }
 
-    /// `part`: size of the file, position and bytes, all unchecked.
-    pub(in crate::raft) fn snapshot_response_received(
+    /// The leader responded to the request for this part. Returns whether the part is usable.
+    pub(in crate::raft) fn accept_part(
         &mut self,
-        call: Call,
+        peer: PeerName,
+        (id, position): (OffsetAndEpoch, u64),
         response: FetchSnapshotResponse,
         step: &mut Step,
-    ) {
-        let CallKind::FetchSnapshot(id, position) = call.kind else {
-            return;
-        };
-        let (now, target_ms) = (step.now.instant, self.part_target_ms());
-        let bytes = response.slice.as_ref().map_or(0, |it| it.bytes.len());
-        self.fetching.part_size.received(bytes, now, target_ms);
-        if !self.accept_leader_response(call, response.error, &response.hint, step) {
-            if is_permanent(response.error) {
-                self.abandon_download(call.peer, id, step);
-            }
-            return;
-        }
+    ) -> bool {
         let is_wanted = |it: &Download| it.id == id && it.next_position() == Some(position);
         let Some(download) = self.fetching.download.filter(is_wanted) else {
             tracing::debug!(?id, position, "Ignored an outdated part of a snapshot");
-            return;
+            return false;
         };
         let is_found = response.error == RaftError::None
             && response.id.offset >= Offset::ZERO
@@ -111,9 +98,13 @@ impl Raft {
         match response.slice {
             Some(part) if is_found => {
                 let is_same = response.id == id;
-                self.snapshot_part_received(call.peer, (download, position), part, is_same, step);
+                self.snapshot_part_received(peer, (download, position), part, is_same, step)
             }
-            _ => self.abandon_download(call.peer, id, step),
+            _ => {
+                self.back_off(peer, step);
+                self.fetching.abandon_download(id, self.config, step);
+                false
+            }
         }
     }
 
@@ -124,7 +115,7 @@ impl Raft {
         slice: SnapshotSlice,
         is_same: bool,
         step: &mut Step,
-    ) {
+    ) -> bool {
         let (size, bytes) = (u64::try_from(slice.size).unwrap_or(0), slice.bytes);
         let end = position.saturating_add(bytes.len() as u64);
         let is_valid = is_same
@@ -134,7 +125,7 @@ impl Raft {
             && (position + 1..=size).contains(&end);
         let is_loading = download.is_loading();
         if is_loading || (is_valid && end == size) {
-            download.stage = Stage::Loading(Some(self.next_contact(step)));
+            download.stage = Stage::Loading(Some(next_contact(self.config, step)));
         } else if is_valid {
             download.stage = Stage::Writing(end);
         } else {
@@ -146,7 +137,8 @@ impl Raft {
         self.fetching.download = Some(download);
         if !is_valid {
             let why = Rejection::InvalidResponse("a part of a snapshot is inconsistent");
-            return self.reject(peer, why, step);
+            self.reject(peer, why, step);
+            return false;
         }
         if !is_loading {
             step.local.push(Output::WriteSnapshotPart {
@@ -156,14 +148,27 @@ impl Raft {
                 size,
             });
         }
-        self.leader_responded(step);
+        true
+    }
+}
+
+impl Fetching {
+    /// `None` unless this node fetches a snapshot from `leader`.
+    pub(in crate::raft) fn download_progress(&self, leader: NodeId) -> Option<DownloadProgress> {
+        self.download
+            .filter(|it| it.leader == leader)
+            .map(Download::progress)
     }
 
     /// The leader no longer has the snapshot. The next fetch gets a new offer.
-    fn abandon_download(&mut self, peer: PeerName, id: OffsetAndEpoch, step: &Step) {
-        self.back_off(peer, step);
-        let next_contact = self.next_contact(step);
-        match &mut self.fetching.download {
+    pub(in crate::raft) fn abandon_download(
+        &mut self,
+        id: OffsetAndEpoch,
+        config: &RaftConfig,
+        step: &Step,
+    ) {
+        let next_contact = next_contact(config, step);
+        match &mut self.download {
             // This node has the whole file.
             Some(it) if it.is_loading() => it.stage = Stage::Loading(Some(next_contact)),
             _ => {
@@ -173,14 +178,9 @@ impl Raft {
         }
     }
 
-    /// When to contact the leader again while this node loads a snapshot or waits for disk space.
-    fn next_contact(&self, step: &Step) -> Instant {
-        step.now.instant.plus_ms(self.config.fetch_timeout_ms / 4)
-    }
-
     /// See [`crate::raft::Input::SnapshotPartWritten`].
     pub(in crate::raft) fn snapshot_bytes_written(&mut self, id: OffsetAndEpoch, end: u64) {
-        if let Some(download) = &mut self.fetching.download
+        if let Some(download) = &mut self.download
             && download.id == id
             && download.stage == Stage::Writing(end)
         {
@@ -188,19 +188,15 @@ impl Raft {
         }
     }
 
-    /// See [`crate::raft::Input::SnapshotFailed`].
-    pub(in crate::raft) fn snapshot_failed(&mut self, id: OffsetAndEpoch, step: &Step) {
-        if self.end_download(id)
-            && let Role::Follower(role) = &self.role
-        {
-            self.back_off_after(Setback::Lasting, PeerName::Node(role.leader), step);
-        }
-    }
-
     /// See [`crate::raft::Input::SnapshotDiskFull`].
-    pub(in crate::raft) fn snapshot_disk_full(&mut self, id: OffsetAndEpoch, step: &Step) {
-        let next_contact = self.next_contact(step);
-        if let Some(download) = self.fetching.download.as_mut().filter(|it| it.id == id) {
+    pub(in crate::raft) fn snapshot_disk_full(
+        &mut self,
+        id: OffsetAndEpoch,
+        config: &RaftConfig,
+        step: &Step,
+    ) {
+        let next_contact = next_contact(config, step);
+        if let Some(download) = self.download.as_mut().filter(|it| it.id == id) {
             download.size = None;
             download.stage = Stage::DiskFull(Some(next_contact));
         }
@@ -208,12 +204,11 @@ impl Raft {
 
     /// Returns whether there was a download of this snapshot.
     pub(in crate::raft) fn end_download(&mut self, id: OffsetAndEpoch) -> bool {
-        self.fetching.download.take_if(|it| it.id == id).is_some()
+        self.download.take_if(|it| it.id == id).is_some()
     }
 }
 
-/// Whether another FetchSnapshot would fail, too. Kafka 4.4 responds with a top-level
-/// UNKNOWN_SERVER_ERROR if the snapshot is deleted or the position is after its end.
-fn is_permanent(error: RaftError) -> bool {
-    Setback::of_error(error.code()) == Setback::Lasting
+/// When to contact the leader again while this node loads a snapshot or waits for disk space.
+fn next_contact(config: &RaftConfig, step: &Step) -> Instant {
+    step.now.instant.plus_ms(config.fetch_timeout_ms / 4)
 }

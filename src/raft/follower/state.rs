@@ -3,16 +3,19 @@
 use std::fmt;
 
 use super::rejection::Rejection;
+use crate::raft::config::RaftConfig;
 use crate::raft::election::watch::ResponseDelay;
+use crate::raft::log::Log;
+use crate::raft::messages::{FetchSnapshotResponse, FetchedBatch};
 use crate::raft::output::PeerName;
-use crate::types::{Instant, NodeId, OffsetAndEpoch};
+use crate::types::{Instant, NodeId, Offset, OffsetAndEpoch};
 
 #[derive(Clone, Debug, Default)]
 pub(in crate::raft) struct Fetching {
     /// Receiver and log end of the last fetch. A response counts only if the log still ends there.
     pub(super) sent: Option<(PeerName, OffsetAndEpoch)>,
     pub(in crate::raft) download: Option<Download>,
-    pub(super) fetch_size: PartSize,
+    fetch_size: PartSize,
     pub(super) part_size: PartSize,
     pub(in crate::raft) delay: ResponseDelay,
     /// Rejected responses.
@@ -117,6 +120,49 @@ impl fmt::Display for DownloadProgress {
 }
 
 impl Fetching {
+    /// The high watermark in a fetch.
+    pub(in crate::raft) fn reported_commit(&self, log: &Log) -> Option<Offset> {
+        match self.last_rejection {
+            // After a restart, only the stored commit offset proves a loss to the leader.
+            Some((_, Rejection::LostCommitted(_))) => Some(log.committed_floor()),
+            _ => log.high_watermark(),
+        }
+    }
+
+    /// A fetch from `tip` goes to `peer`. Returns its limit in bytes.
+    pub(in crate::raft) fn begin_fetch(
+        &mut self,
+        peer: PeerName,
+        tip: OffsetAndEpoch,
+        config: &RaftConfig,
+        now: Instant,
+    ) -> u32 {
+        self.sent = Some((peer, tip));
+        self.fetch_size
+            .request(now, config.fetch_bytes_max, config.part_target_ms())
+    }
+
+    pub(in crate::raft) fn measure_fetch(
+        &mut self,
+        batches: &[FetchedBatch],
+        config: &RaftConfig,
+        now: Instant,
+    ) {
+        let bytes = batches.iter().map(|it| it.bytes.len()).sum();
+        self.fetch_size
+            .received(bytes, now, config.part_target_ms());
+    }
+
+    pub(in crate::raft) fn measure_part(
+        &mut self,
+        response: &FetchSnapshotResponse,
+        config: &RaftConfig,
+        now: Instant,
+    ) {
+        let bytes = response.slice.as_ref().map_or(0, |it| it.bytes.len());
+        self.part_size.received(bytes, now, config.part_target_ms());
+    }
+
     pub(in crate::raft) fn deadline(&self) -> Instant {
         match self.download.map(|download| download.stage) {
             Some(Stage::Loading(Some(at)) | Stage::DiskFull(Some(at))) => at,

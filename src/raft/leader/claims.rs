@@ -83,20 +83,20 @@ impl Claim {
 
 /// What the leader knows about the processes of the static voters.
 #[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Identities(pub(super) BTreeMap<NodeId, Claim>);
+pub(super) struct Identities(pub(super) BTreeMap<NodeId, Claim>);
 
 impl Identities {
     /// Whether a voter needs BeginQuorumEpoch for a confirmation.
-    pub(in crate::raft) fn is_any_request_due(&self) -> bool {
+    pub(super) fn is_any_request_due(&self) -> bool {
         self.0.values().any(|claim| claim.is_request_due)
     }
 
-    pub(in crate::raft) fn is_request_due(&self, id: NodeId) -> bool {
+    pub(super) fn is_request_due(&self, id: NodeId) -> bool {
         self.0.get(&id).is_some_and(|claim| claim.is_request_due)
     }
 
     /// The leader sends BeginQuorumEpoch to `voter`. Returns the receiver that the request names.
-    pub(in crate::raft) fn begin_request(&mut self, voter: ReplicaKey) -> ReplicaKey {
+    pub(super) fn begin_request(&mut self, voter: ReplicaKey) -> ReplicaKey {
         let Some(claim) = self.0.get_mut(&voter.id) else {
             return voter;
         };

@@ -15,7 +15,7 @@ struct Voter {
 
 /// The other voters.
 #[derive(Clone, Debug)]
-pub(in crate::raft) struct Contact {
+pub(super) struct Contact {
     voters: BTreeMap<NodeId, Voter>,
     /// Whether the leader itself is a voter.
     leader_votes: bool,
@@ -26,7 +26,7 @@ pub(in crate::raft) struct Contact {
 }
 
 impl Contact {
-    pub(in crate::raft) fn new(fetch_timeout_ms: u64) -> Self {
+    pub(super) fn new(fetch_timeout_ms: u64) -> Self {
         Self {
             voters: BTreeMap::new(),
             leader_votes: false,
@@ -36,7 +36,7 @@ impl Contact {
         }
     }
 
-    pub(in crate::raft) fn set_voters(
+    pub(super) fn set_voters(
         &mut self,
         others: impl Iterator<Item = NodeId>,
         leader_votes: bool,
@@ -55,7 +55,7 @@ impl Contact {
     }
 
     /// A voter sent a valid fetch, or another request that proves that it follows this leader.
-    pub(in crate::raft) fn fetched(&mut self, id: NodeId, now: Instant) {
+    pub(super) fn fetched(&mut self, id: NodeId, now: Instant) {
         if let Some(voter) = self.voters.get_mut(&id) {
             voter.last_fetch = now;
             voter.begin_at = now.plus_ms(self.fetch_timeout_ms / 2);
@@ -64,30 +64,30 @@ impl Contact {
     }
 
     /// The voters cannot fetch before `at`.
-    pub(in crate::raft) fn expect_from(&mut self, at: Instant) {
+    pub(super) fn expect_from(&mut self, at: Instant) {
         self.expected_from = at;
         self.update_resign_time();
     }
 
-    pub(in crate::raft) fn begin_sent(&mut self, id: NodeId, now: Instant) {
+    pub(super) fn begin_sent(&mut self, id: NodeId, now: Instant) {
         if let Some(voter) = self.voters.get_mut(&id) {
             voter.begin_at = now.plus_ms(self.fetch_timeout_ms / 2);
         }
     }
 
     /// The voters that need BeginQuorumEpoch now.
-    pub(in crate::raft) fn begin_due(&self, now: Instant) -> Vec<NodeId> {
+    pub(super) fn begin_due(&self, now: Instant) -> Vec<NodeId> {
         let voters = self.voters.iter();
         let due = voters.filter(|(_, voter)| voter.begin_at <= now);
         due.map(|(id, _)| *id).collect()
     }
 
-    pub(in crate::raft) fn must_resign(&self, now: Instant) -> bool {
+    pub(super) fn must_resign(&self, now: Instant) -> bool {
         self.resign_at.is_some_and(|at| at <= now)
     }
 
     /// The next timer.
-    pub(in crate::raft) fn deadline(&self) -> Instant {
+    pub(super) fn deadline(&self) -> Instant {
         let begin = self.voters.values().map(|voter| voter.begin_at).min();
         let resign = self.resign_at.unwrap_or(Instant::NEVER);
         begin.unwrap_or(Instant::NEVER).min(resign)

@@ -14,39 +14,38 @@
 //!
 //! Two processes with the same directory id look like one.
 
+use super::AsLeader;
 use super::claims::Claim;
-use crate::raft::machine::{Raft, Step};
-use crate::raft::messages::RaftError;
+use crate::raft::calls::CallKind;
+use crate::raft::messages::{BeginQuorumEpochRequest, RaftError, Request};
 use crate::raft::output::PeerName;
-use crate::raft::roles::Role;
+use crate::raft::step::Step;
 use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey};
 
 /// The time that an address has for its response.
 const RESPONSE_MS: u64 = 1_000;
 
-impl Raft {
+impl AsLeader<'_> {
     /// A Fetch or FetchSnapshot for the epoch of this leader arrived.
     pub(in crate::raft) fn note_fetch(&mut self, key: ReplicaKey, now: Instant) {
         let is_static = self
             .voters
             .find(key)
             .is_some_and(|it| it.key.directory.is_nil());
-        if let Role::Leader(leader) = &mut self.role
-            && is_static
-            && key.id != self.config.node.id
-        {
-            let claim = leader.identities.0.entry(key.id).or_insert_with(|| Claim {
+        if is_static && key.id != self.config.node.id {
+            let claims = &mut self.state.identities.0;
+            let claim = claims.entry(key.id).or_insert_with(|| Claim {
                 directory: key.directory,
                 since: now,
                 ..Claim::default()
             });
             if claim.fetched(key, now) {
-                self.shared_ids.insert(key.id);
+                self.voters.note_shared(key.id);
             }
             let is_silent = |since| now.since(since) >= RESPONSE_MS;
             claim.is_presumed = claim.previous.is_none()
-                && !self.shared_ids.contains(&key.id)
-                && self.outages.since(key.id).is_some_and(is_silent);
+                && !self.voters.is_shared(key.id)
+                && self.calls.silent_since(key.id).is_some_and(is_silent);
             claim.warn_if_due(key.id, now);
             // The voter may just have started, after requests that failed.
             if claim.is_request_due && claim.since == now {
@@ -57,26 +56,54 @@ impl Raft {
 
     /// Whether `key` has the id of a static voter, but may be another process.
     pub(super) fn is_unconfirmed(&self, key: ReplicaKey) -> bool {
-        let (Role::Leader(leader), Some(voter)) = (&self.role, self.voters.find(key)) else {
+        let Some(voter) = self.voters.find(key) else {
             return false;
         };
-        let claim = leader.identities.0.get(&key.id);
+        let claim = self.state.identities.0.get(&key.id);
         voter.key.directory.is_nil()
             && !claim.is_some_and(|it| it.counts() && it.directory == key.directory)
     }
 
     /// Whether `key` is certainly another voter: unlike for a commit, no presumption counts.
     pub(in crate::raft) fn is_confirmed(&self, key: ReplicaKey) -> bool {
-        let (Role::Leader(leader), Some(voter)) = (&self.role, self.voters.find(key)) else {
+        let Some(voter) = self.voters.find(key) else {
             return false;
         };
-        let claim = leader.identities.0.get(&key.id);
+        let claim = self.state.identities.0.get(&key.id);
         let is_at_address =
             claim.is_some_and(|it| it.is_confirmed && it.directory == key.directory);
         // Any controller confirms a missing directory id.
         key.id != self.config.node.id
             && !key.directory.is_nil()
             && (voter.key == key || is_at_address)
+    }
+
+    /// To voters that do not fetch, or whose directory id needs a confirmation.
+    pub(in crate::raft) fn send_begin_quorum_epoch(&mut self, step: &mut Step) {
+        let now = step.now.instant;
+        let due = self.state.contact.begin_due(now);
+        for id in &due {
+            self.state.contact.begin_sent(*id, now);
+        }
+        if due.is_empty() && !self.state.identities.is_any_request_due() {
+            return;
+        }
+        for (node, peer) in self.voters.peers(self.config) {
+            let is_due =
+                due.contains(&node.key.id) || self.state.identities.is_request_due(node.key.id);
+            if !is_due || !self.calls.is_free(peer.name, now) {
+                continue;
+            }
+            let voter = self.state.identities.begin_request(node.key);
+            let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
+                cluster_id: self.config.request_cluster_id(),
+                voter: Some(voter),
+                leader_id: self.config.node.id,
+                epoch: self.epoch,
+                endpoints: self.config.endpoints.clone(),
+            });
+            self.send(peer, CallKind::BeginQuorumEpoch, request.into(), step);
+        }
     }
 
     /// The node at the address of voter `id` accepted BeginQuorumEpoch.
@@ -86,13 +113,10 @@ impl Raft {
         is_replicating: bool,
         step: &mut Step,
     ) {
-        let Role::Leader(leader) = &mut self.role else {
-            return;
-        };
         if is_replicating {
-            leader.contact.fetched(id, step.now.instant);
+            self.state.contact.fetched(id, step.now.instant);
         }
-        if leader.identities.request_accepted(id, step.now.instant) {
+        if self.state.identities.request_accepted(id, step.now.instant) {
             // A fetch of the voter may be waiting, and counts now.
             self.complete_waiting_fetches(step);
         }
@@ -100,12 +124,11 @@ impl Raft {
 
     /// The same node rejected it.
     pub(in crate::raft) fn begin_rejected(&mut self, id: NodeId, error: RaftError) {
-        if let Role::Leader(leader) = &mut self.role
-            && error.code() == ErrorCode::InvalidVoterKey
-            && let Some(claim) = leader.identities.0.get_mut(&id)
+        if error.code() == ErrorCode::InvalidVoterKey
+            && let Some(claim) = self.state.identities.0.get_mut(&id)
         {
             claim.is_presumed = false;
-            self.shared_ids.insert(id);
+            self.voters.note_shared(id);
         }
     }
 }

@@ -114,7 +114,7 @@ impl Progress {
 
     /// Moves replicas between voters and observers after a change of the voter set. A static voter
     /// is known by its id alone until the set contains its directory.
-    pub(in crate::raft) fn update_voters(&mut self, nodes: &[VoterNode], own: ReplicaKey) {
+    pub(super) fn update_voters(&mut self, nodes: &[VoterNode], own: ReplicaKey) {
         let mut before = std::mem::take(&mut self.voters);
         for node in nodes {
             let unnamed = ReplicaKey {
@@ -146,7 +146,7 @@ impl Progress {
     }
 
     /// The acknowledged log end of a voter.
-    pub(in crate::raft) fn voter_end(&self, key: ReplicaKey) -> Option<Offset> {
+    pub(super) fn voter_end(&self, key: ReplicaKey) -> Option<Offset> {
         self.voters.get(&key).map(|replica| replica.end)
     }
 

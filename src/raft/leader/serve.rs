@@ -1,19 +1,22 @@
-//! Requests that only the leader serves: Fetch, FetchSnapshot, DescribeQuorum (KIP-595, KIP-630).
+//! Requests that only the leader serves: Fetch and FetchSnapshot (KIP-595, KIP-630).
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::AsLeader;
+use super::state::Resignation;
 use super::waiters::Waiter;
+use crate::raft::config::RaftConfig;
 use crate::raft::log::Comparison;
-use crate::raft::machine::{Raft, Step};
 use crate::raft::messages::{
-    DescribeQuorumResponse, FetchRequest, FetchResponse, FetchSnapshotRequest,
-    FetchSnapshotResponse, LeaderHint, LeaderNote, RaftError, Response,
+    FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, LeaderNote,
+    RaftError, Response,
 };
 use crate::raft::output::Output;
-use crate::raft::roles::Role;
+use crate::raft::recovery::state::Recovery;
+use crate::raft::step::Step;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, Ticket};
 
 /// Limit of the records or snapshot bytes in a response: the size of the largest batch (KIP-595).
@@ -60,7 +63,39 @@ impl Response {
     }
 }
 
-impl Raft {
+impl RaftError {
+    /// The error of a node in epoch `own` that does not lead the epoch of a request.
+    pub(in crate::raft) fn not_leading(requested: i32, own: Epoch) -> Self {
+        match requested.cmp(&own.0) {
+            Ordering::Less => Self::Partition(ErrorCode::FencedLeaderEpoch),
+            Ordering::Greater => Self::Partition(ErrorCode::UnknownLeaderEpoch),
+            Ordering::Equal => Self::NOT_LEADER,
+        }
+    }
+}
+
+impl FetchRequest {
+    /// The checks of every role, in the order of KIP-595.
+    pub(in crate::raft) fn check(
+        &self,
+        config: &RaftConfig,
+        recovery: &Recovery,
+    ) -> Result<(), RaftError> {
+        config.check_cluster(self.cluster_id.as_deref())?;
+        let is_valid = self.max_wait_ms >= 0
+            && self.fetch_offset >= 0
+            && (0..=self.current_leader_epoch).contains(&self.last_fetched_epoch);
+        if !is_valid {
+            return Err(RaftError::Partition(ErrorCode::InvalidRequest));
+        }
+        if self.is_epoch_probe() && !recovery.knows_epoch() {
+            return Err(RaftError::Partition(ErrorCode::BrokerNotAvailable));
+        }
+        Ok(())
+    }
+}
+
+impl AsLeader<'_> {
     /// Responds now, or when there are new records.
     pub(in crate::raft) fn fetch(
         &mut self,
@@ -69,7 +104,8 @@ impl Raft {
         request: FetchRequest,
         step: &mut Step,
     ) {
-        if self.check_cluster(request.cluster_id.as_deref()).is_ok()
+        let cluster_id = request.cluster_id.as_deref();
+        if self.config.check_cluster(cluster_id).is_ok()
             && self.check_leads(request.current_leader_epoch).is_ok()
         {
             self.note_fetch(request.replica, step.now.instant);
@@ -80,7 +116,10 @@ impl Raft {
             request,
         };
         let result = self.check_fetch(&waiter.request, step);
-        if matches!(result, Ok(Found::Nothing)) && self.hands_over(&waiter.request, step) {
+        if matches!(result, Ok(Found::Nothing))
+            && let Some(successor) = self.willing_successor(&waiter.request, step.now.instant)
+        {
+            self.resign_with(Resignation::Handover(successor), step);
             return self.reject_fetch(waiter, step);
         }
         if !matches!(result, Ok(Found::Nothing)) || !self.may_wait(&waiter.request) {
@@ -88,35 +127,25 @@ impl Raft {
         }
         let wait_ms = u64::try_from(waiter.request.max_wait_ms).unwrap_or(0);
         let deadline = step.now.instant.plus_ms(wait_ms.min(WAIT_MS_MAX));
-        let Role::Leader(leader) = &mut self.role else {
+        if self.has_resigned() {
             // The fetch committed the removal of this node from the voters.
             return self.reject_fetch(waiter, step);
-        };
-        if let Err(waiter) = leader.waiters.add(deadline, waiter) {
+        }
+        if let Err(waiter) = self.state.waiters.add(deadline, waiter) {
             self.respond_to_fetch(waiter, Ok(Found::Nothing), step);
         }
     }
 
-    /// Checks in the order of KIP-595. A valid fetch acknowledges all records below its offset.
+    /// A valid fetch acknowledges all records below its offset.
     fn check_fetch(&mut self, request: &FetchRequest, step: &mut Step) -> Result<Found, RaftError> {
-        self.check_cluster(request.cluster_id.as_deref())?;
-        let is_valid = request.max_wait_ms >= 0
-            && request.fetch_offset >= 0
-            && (0..=request.current_leader_epoch).contains(&request.last_fetched_epoch);
-        if !is_valid {
-            return Err(RaftError::Partition(ErrorCode::InvalidRequest));
-        }
-        if request.is_epoch_probe() && !self.recovery.knows_epoch() {
-            return Err(RaftError::Partition(ErrorCode::BrokerNotAvailable));
-        }
+        request.check(self.config, self.recovery)?;
         self.check_leads(request.current_leader_epoch)?;
         if (request.is_end_probe() || !self.is_unconfirmed(request.replica))
-            && let Role::Leader(leader) = &mut self.role
             && let Some(voter) = self.voters.find(request.replica)
         {
-            leader
+            self.state
                 .progress
-                .watch_recovery(voter.key, request, self.log.end);
+                .watch_recovery(voter.key, request, self.log.end());
         }
         let offset = Offset(request.fetch_offset);
         match self.log.compare(offset, Epoch(request.last_fetched_epoch)) {
@@ -125,12 +154,12 @@ impl Raft {
                 Ok(Found::Diverging(end))
             }
             Comparison::Snapshot(id) => {
-                self.check_for_loss(request, self.log.end, step)?;
+                self.check_for_loss(request, self.log.end(), step)?;
                 Ok(Found::Snapshot(id))
             }
             Comparison::Prefix => {
                 self.acknowledge(request, step);
-                Ok(match offset < self.log.end {
+                Ok(match offset < self.log.end() {
                     true => Found::Records,
                     false => Found::Nothing,
                 })
@@ -140,7 +169,7 @@ impl Raft {
 
     /// A replica that does not know the high watermark gets it at once (KIP-1166).
     fn may_wait(&self, request: &FetchRequest) -> bool {
-        let known = self.reported_high_watermark();
+        let known = self.committed_in_epoch();
         let is_outdated = known.is_some_and(|offset| offset.0 > request.high_watermark);
         request.max_wait_ms > 0 && !is_outdated
     }
@@ -152,16 +181,13 @@ impl Raft {
         if key.id < NodeId(0) || key.id == self.config.node.id || self.is_unconfirmed(key) {
             return;
         }
-        let (offset, leader_end) = (Offset(request.fetch_offset), self.log.end);
+        let (offset, leader_end) = (Offset(request.fetch_offset), self.log.end());
         let voter = self.voters.find(key).map(|node| node.key);
-        let Role::Leader(leader) = &mut self.role else {
-            return;
-        };
-        let progress = &mut leader.progress;
+        let progress = &mut self.state.progress;
         match voter {
             Some(voter) => {
                 progress.voter_fetched(step.now, voter, offset, leader_end);
-                leader.contact.fetched(voter.id, step.now.instant);
+                self.state.contact.fetched(voter.id, step.now.instant);
                 self.advance_high_watermark(step);
             }
             None => {
@@ -183,7 +209,7 @@ impl Raft {
                     ticket,
                     response,
                     from: Offset(request.fetch_offset),
-                    until: self.log.end,
+                    until: self.log.end(),
                     max_bytes: bytes_max(request.max_bytes),
                 });
             }
@@ -194,52 +220,16 @@ impl Raft {
         step.reply(ticket, Response::Fetch(response));
     }
 
-    /// Completes the response of [`Output::ServeFetch`] with the records that the driver read from
-    /// `from` on. Without records the replica fetches again.
-    pub fn fetch_with(
-        &self,
-        mut response: FetchResponse,
-        from: Offset,
-        records: Bytes,
-    ) -> Response {
-        if records.is_empty() && from < self.log_start() {
-            // The records were deleted meanwhile.
-            response.log_start = self.log_start();
-            response.snapshot = self.newest_snapshot();
-        }
-        response.records = records;
-        Response::Fetch(response)
-    }
-
-    /// Replaces the response of [`Output::ServeFetch`] if this node no longer leads: its records
-    /// may be truncated and replaced before the driver reads them. It keeps its epoch, because a
-    /// newer one may not be durable yet.
-    pub fn fetch_cancelled(mut response: FetchResponse) -> Response {
-        response.error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
-        response.hint = LeaderHint {
-            epoch: response.hint.epoch,
-            ..LeaderHint::default()
-        };
-        response.high_watermark = -1;
-        Response::Fetch(response)
-    }
-
     /// The log end or the high watermark has changed.
     pub(in crate::raft) fn complete_waiting_fetches(&mut self, step: &mut Step) {
-        let Role::Leader(leader) = &mut self.role else {
-            return;
-        };
-        let waiters = leader.waiters.take_all();
+        let waiters = self.state.waiters.take_all();
         self.complete_fetches(waiters, step);
     }
 
     /// The log has new records. Observers get them with the commit, before which they cannot use
     /// them: that halves their responses.
     pub(super) fn complete_fetches_of_voters(&mut self, step: &mut Step) {
-        let Role::Leader(leader) = &mut self.role else {
-            return;
-        };
-        let waiters = leader.waiters.take_of(&self.voters.ids());
+        let waiters = self.state.waiters.take_of(&self.voters.ids());
         self.complete_fetches(waiters, step);
     }
 
@@ -250,65 +240,48 @@ impl Raft {
         }
     }
 
-    /// This node no longer leads.
-    pub(super) fn reject_fetch(&self, waiter: Waiter, step: &mut Step) {
-        let error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
-        self.respond_to_fetch(waiter, Err(error), step);
-    }
-
-    /// The high watermark for other nodes. A new leader does not report it before it has committed
-    /// a record of its own epoch: others may know a higher one, and Kafka's nodes stop if it
-    /// decreases (KIP-595).
-    fn reported_high_watermark(&self) -> Option<Offset> {
-        match &self.role {
-            Role::Leader(leader) if !leader.announced => None,
-            _ => self.high_watermark,
+    pub(super) fn expire_waiting_fetches(&mut self, step: &mut Step) {
+        for waiter in self.state.waiters.take_due(step.now.instant) {
+            self.respond_to_fetch(waiter, Ok(Found::Nothing), step);
         }
     }
 
-    pub(in crate::raft) fn fetch_response(
-        &self,
-        waiter: &Waiter,
-        error: RaftError,
-    ) -> FetchResponse {
+    /// This node no longer leads.
+    fn reject_fetch(&self, waiter: Waiter, step: &mut Step) {
+        self.respond_to_fetch(waiter, Err(RaftError::NOT_LEADER), step);
+    }
+
+    fn fetch_response(&self, waiter: &Waiter, error: RaftError) -> FetchResponse {
         let high_watermark = match error {
-            RaftError::None => self.reported_high_watermark(),
+            RaftError::None => self.committed_in_epoch(),
             RaftError::Top(_) | RaftError::Partition(_) => None,
         };
         FetchResponse {
-            error,
-            hint: self.hint(&waiter.listener),
             high_watermark: high_watermark.map_or(-1, |offset| offset.0),
-            log_start: self.log.start,
-            diverging: None,
-            snapshot: None,
-            records: Bytes::new(),
             leader: self.note_for(&waiter.request),
+            ..FetchResponse::empty(error, self.hint(&waiter.listener), self.log.start())
         }
     }
 
     /// Brokers get exactly Kafka's response. A fetch without an id may be that of a voter.
     fn note_for(&self, request: &FetchRequest) -> LeaderNote {
         let is_voter = self.voters.find(request.replica).is_some();
-        if !self.is_leader() || !(is_voter || request.replica.id == NodeId::NONE) {
+        if self.has_resigned() || !(is_voter || request.replica.id == NodeId::NONE) {
             return LeaderNote::default();
         }
         let last = Epoch(request.last_fetched_epoch);
         LeaderNote {
             stays: self.wants_to_stay(),
-            birth: self.log.births.get(&last).copied(),
+            birth: self.log.birth(last),
         }
     }
 
     /// Whether this node leads `epoch`, the leader epoch of a request.
     pub(in crate::raft) fn check_leads(&self, epoch: i32) -> Result<(), RaftError> {
-        let code = match epoch.cmp(&self.epoch.0) {
-            Ordering::Less => ErrorCode::FencedLeaderEpoch,
-            Ordering::Greater => ErrorCode::UnknownLeaderEpoch,
-            Ordering::Equal if self.is_leader() => return Ok(()),
-            Ordering::Equal => ErrorCode::NotLeaderOrFollower,
-        };
-        Err(RaftError::Partition(code))
+        match epoch == self.epoch.0 && !self.has_resigned() {
+            true => Ok(()),
+            false => Err(RaftError::not_leading(epoch, self.epoch)),
+        }
     }
 
     /// The driver reads the bytes and checks the position.
@@ -320,6 +293,7 @@ impl Raft {
         step: &mut Step,
     ) {
         let result = self
+            .config
             .check_cluster(request.cluster_id.as_deref())
             .and_then(|()| self.check_leads(request.current_leader_epoch))
             .and_then(|()| match self.log.has_snapshot(request.id) {
@@ -338,9 +312,8 @@ impl Raft {
         self.note_fetch(request.replica, step.now.instant);
         if let Some(voter) = self.voters.find(request.replica)
             && !self.is_unconfirmed(request.replica)
-            && let Role::Leader(leader) = &mut self.role
         {
-            leader.contact.fetched(voter.key.id, step.now.instant);
+            self.state.contact.fetched(voter.key.id, step.now.instant);
         }
         step.external.push(Output::ServeSnapshot {
             ticket,
@@ -348,32 +321,6 @@ impl Raft {
             position: request.position,
             max_bytes: bytes_max(request.max_bytes),
         });
-    }
-
-    /// KIP-595, KIP-836, KIP-853.
-    pub(in crate::raft) fn describe_quorum(
-        &self,
-        listener: &str,
-        step: &Step,
-    ) -> DescribeQuorumResponse {
-        let hint = self.hint(listener);
-        let high_watermark = self.reported_high_watermark();
-        let high_watermark = high_watermark.map_or(-1, |offset| offset.0);
-        let Some((voters, observers)) = self.replicas(step.now) else {
-            let error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
-            return DescribeQuorumResponse::failed(error, Some(NOT_LEADER.to_owned()), hint);
-        };
-        let nodes = self.voters.nodes().to_vec();
-        DescribeQuorumResponse {
-            error: RaftError::None,
-            message: None,
-            hint,
-            high_watermark,
-            voters,
-            observers,
-            nodes,
-            own: None,
-        }
     }
 }
 

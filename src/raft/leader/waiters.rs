@@ -13,14 +13,14 @@ use crate::types::{Instant, NodeId, Ticket};
 const WAITERS_MAX: usize = 10_000;
 
 #[derive(Clone, Debug)]
-pub(in crate::raft) struct Waiter {
-    pub(in crate::raft) ticket: Ticket,
-    pub(in crate::raft) listener: Arc<str>,
+pub(super) struct Waiter {
+    pub(super) ticket: Ticket,
+    pub(super) listener: Arc<str>,
     pub(super) request: FetchRequest,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Waiters(BTreeMap<(Instant, Ticket), Waiter>);
+pub(super) struct Waiters(BTreeMap<(Instant, Ticket), Waiter>);
 
 impl Waiters {
     /// Returns the fetch if too many are waiting.
@@ -32,14 +32,14 @@ impl Waiters {
         Ok(())
     }
 
-    pub(in crate::raft) fn deadline(&self) -> Instant {
+    pub(super) fn deadline(&self) -> Instant {
         self.0
             .first_key_value()
             .map_or(Instant::NEVER, |((deadline, _), _)| *deadline)
     }
 
     /// Removes the fetches whose deadline has passed, in the order of their deadlines.
-    pub(in crate::raft) fn take_due(&mut self, now: Instant) -> Vec<Waiter> {
+    pub(super) fn take_due(&mut self, now: Instant) -> Vec<Waiter> {
         let later = self.0.split_off(&(now.plus_ms(1), Ticket(0)));
         std::mem::replace(&mut self.0, later)
             .into_values()

@@ -4,11 +4,11 @@ use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// Epoch and first offset, both strictly ascending.
 #[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Epochs(Vec<(Epoch, Offset)>);
+pub(super) struct Epochs(Vec<(Epoch, Offset)>);
 
 impl Epochs {
     /// Entries that do not ascend are dropped.
-    pub(in crate::raft) fn new(entries: Vec<(Epoch, Offset)>) -> Self {
+    pub(super) fn new(entries: Vec<(Epoch, Offset)>) -> Self {
         let mut epochs = Self::default();
         for (epoch, start) in entries {
             epochs.begin(epoch, start);
@@ -17,7 +17,7 @@ impl Epochs {
     }
 
     /// The next record, at `start`, is the first of `epoch`. Replaces epochs without records.
-    pub(in crate::raft) fn begin(&mut self, epoch: Epoch, start: Offset) {
+    pub(super) fn begin(&mut self, epoch: Epoch, start: Offset) {
         if self.latest().is_some_and(|latest| epoch <= latest) {
             return;
         }
@@ -46,7 +46,7 @@ impl Epochs {
     }
 
     /// Epoch of the record at `offset`.
-    pub(in crate::raft) fn at(&self, offset: Offset) -> Option<Epoch> {
+    pub(super) fn at(&self, offset: Offset) -> Option<Epoch> {
         let above = self.0.partition_point(|(_, start)| *start <= offset);
         above.checked_sub(1).map(|at| self.0[at].0)
     }

@@ -1,13 +1,14 @@
-//! The log without its records: ends, epochs and snapshots (KIP-595, KIP-630).
+//! The log without its records: ends, epochs, snapshots and open writes (KIP-595, KIP-630).
 
-pub(super) mod epochs;
+mod changes;
+mod epochs;
 mod snapshots;
 pub(super) mod writes;
 
 use std::collections::BTreeMap;
 
 use self::epochs::Epochs;
-use super::messages::ControlRecord;
+use self::writes::Writes;
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 /// How the log of a replica that fetches compares to this log.
@@ -24,26 +25,28 @@ pub(super) enum Comparison {
 #[derive(Clone, Debug)]
 pub(super) struct Log {
     /// Offset of the first record.
-    pub(super) start: Offset,
+    start: Offset,
     /// End of the durable records, exclusive. Only a completed write moves it forward.
-    pub(super) durable_end: Offset,
+    durable_end: Offset,
     /// End of the appended records, exclusive.
-    pub(super) end: Offset,
-    pub(super) epochs: Epochs,
+    end: Offset,
+    epochs: Epochs,
     /// The time of the first record of each epoch, if this process has seen it in the log. Two
     /// histories can have equal epochs, offsets and leaders, but not these times.
-    pub(super) births: BTreeMap<Epoch, Timestamp>,
+    births: BTreeMap<Epoch, Timestamp>,
     /// Complete snapshots, ascending, without the bootstrap snapshot.
     snapshots: Vec<OffsetAndEpoch>,
+    /// Records below it are committed. Unknown after a start, until a leader reports it.
+    high_watermark: Option<Offset>,
+    /// The high watermark on disk at the start.
+    stored_high_watermark: Option<Offset>,
+    /// See [`super::OwnView::stamp`].
+    stamp: i64,
+    writes: Writes,
 }
 
 impl Log {
-    pub(super) fn new(
-        start: Offset,
-        end: Offset,
-        epochs: Epochs,
-        mut snapshots: Vec<OffsetAndEpoch>,
-    ) -> Self {
+    fn new(start: Offset, end: Offset, epochs: Epochs, mut snapshots: Vec<OffsetAndEpoch>) -> Self {
         snapshots.retain(|id| *id != OffsetAndEpoch::BOOTSTRAP && id.offset >= start);
         snapshots.sort_unstable();
         snapshots.dedup();
@@ -54,14 +57,63 @@ impl Log {
             epochs,
             births: BTreeMap::new(),
             snapshots,
+            high_watermark: None,
+            stored_high_watermark: None,
+            stamp: 0,
+            writes: Writes::default(),
         }
     }
 
-    /// The log has this record in a batch of `epoch` and `time`.
-    pub(super) fn note_control(&mut self, epoch: Epoch, time: Timestamp, record: &ControlRecord) {
-        if matches!(record, ControlRecord::LeaderChange { .. }) {
-            self.births.insert(epoch, time);
-        }
+    pub(super) const fn start(&self) -> Offset {
+        self.start
+    }
+
+    pub(super) const fn durable_end(&self) -> Offset {
+        self.durable_end
+    }
+
+    pub(super) const fn end(&self) -> Offset {
+        self.end
+    }
+
+    pub(super) const fn high_watermark(&self) -> Option<Offset> {
+        self.high_watermark
+    }
+
+    pub(super) const fn stamp(&self) -> i64 {
+        self.stamp
+    }
+
+    pub(super) const fn writes(&self) -> &Writes {
+        &self.writes
+    }
+
+    pub(super) fn is_durable(&self) -> bool {
+        self.writes.is_log_durable() && self.durable_end == self.end
+    }
+
+    /// The highest commit offset that this process or an earlier one has known.
+    pub(super) fn known_commit(&self) -> Option<Offset> {
+        self.high_watermark
+            .max(self.stored_high_watermark)
+            .max(self.snapshot_end())
+    }
+
+    /// All records below it are known to be committed and must not be truncated.
+    pub(super) fn committed_floor(&self) -> Offset {
+        self.known_commit().unwrap_or(Offset::ZERO).max(self.start)
+    }
+
+    /// Epoch of the record at `offset`; of the newest snapshot if the log starts later.
+    pub(super) fn epoch_of(&self, offset: Offset) -> Epoch {
+        self.epochs
+            .at(offset)
+            .unwrap_or_else(|| self.snapshot_epoch())
+    }
+
+    /// The time of the first record of `epoch`.
+    pub(super) fn birth(&self, epoch: Epoch) -> Option<Timestamp> {
+        self.births.get(&epoch).copied()
     }
 
     /// Epoch of the last record, or of the newest snapshot if the log is empty.
@@ -89,7 +141,7 @@ impl Log {
     }
 
     /// Epoch of the newest snapshot; 0 without one.
-    pub(super) fn snapshot_epoch(&self) -> Epoch {
+    fn snapshot_epoch(&self) -> Epoch {
         self.newest_snapshot()
             .map(|id| id.epoch)
             .unwrap_or_default()
@@ -110,7 +162,7 @@ impl Log {
     }
 
     /// Adds a durable snapshot. Returns false if it is not newer than all others.
-    pub(super) fn add_snapshot(&mut self, id: OffsetAndEpoch) -> bool {
+    fn add_snapshot(&mut self, id: OffsetAndEpoch) -> bool {
         let is_newer = self.is_newer_than_snapshots(id);
         if is_newer {
             self.snapshots.push(id);
@@ -120,7 +172,7 @@ impl Log {
 
     /// Moves the log start to the end of the snapshot `id` and removes older snapshots. Returns
     /// false, without a change, if there is no such snapshot or nothing to delete.
-    pub(super) fn move_start(&mut self, id: OffsetAndEpoch) -> bool {
+    fn move_start(&mut self, id: OffsetAndEpoch) -> bool {
         let deletes = id.offset > self.start || self.snapshots.first().is_some_and(|it| *it < id);
         if !self.has_snapshot(id) || !deletes {
             return false;
@@ -141,7 +193,7 @@ impl Log {
 
     /// Whether the snapshot `id` is newer than all others, and the log either ends before it or has
     /// the same last record.
-    pub(super) fn is_consistent_with(&self, id: OffsetAndEpoch) -> bool {
+    fn is_consistent_with(&self, id: OffsetAndEpoch) -> bool {
         let has_last = id.offset <= self.end && self.epochs.at(id.offset.prev()) == Some(id.epoch);
         self.is_newer_than_snapshots(id)
             && id.offset > self.start
@@ -149,22 +201,13 @@ impl Log {
     }
 
     /// Replaces the log with an empty one that starts at the end of the durable snapshot `id`.
-    pub(super) fn restart(&mut self, id: OffsetAndEpoch) {
+    fn restart(&mut self, id: OffsetAndEpoch) {
         self.start = id.offset;
         self.end = id.offset;
         self.durable_end = id.offset;
         self.epochs = Epochs::new(vec![(id.epoch, id.offset)]);
         self.snapshots = vec![id];
         self.births.clear();
-    }
-
-    /// Truncates the log to `end`, exclusive, which is not below the newest snapshot.
-    pub(super) fn truncate(&mut self, end: Offset) {
-        self.end = end;
-        self.durable_end = self.durable_end.min(end);
-        self.epochs.truncate(end);
-        let last = self.last_epoch();
-        self.births.retain(|epoch, _| *epoch <= last);
     }
 
     /// Where to truncate this log when the leader reports `theirs` as the end of the last common

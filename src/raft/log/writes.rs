@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 use crate::raft::output::QuorumState;
 use crate::types::{Instant, Offset, Token};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::raft) struct Writes {
     last_token: u64,
     /// The election state on disk.
-    pub(in crate::raft) saved: Option<QuorumState>,
+    saved: Option<QuorumState>,
     /// The election state that is being written. Whatever could change it again waits.
     saving: Option<(Token, QuorumState, Instant)>,
     /// Appends, each with the log end after it and its time.
@@ -19,7 +19,7 @@ pub(in crate::raft) struct Writes {
     /// The last completion, or the start of a write on an idle disk.
     progressed_at: Instant,
     /// How long the disk needed for its last write.
-    pub(in crate::raft) last_ms: u64,
+    last_ms: u64,
 }
 
 /// A write that became durable.
@@ -34,38 +34,53 @@ pub(in crate::raft) enum Completed {
 }
 
 impl Writes {
+    pub(super) fn new(saved: Option<QuorumState>) -> Self {
+        Self {
+            saved,
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::raft) const fn saved(&self) -> Option<&QuorumState> {
+        self.saved.as_ref()
+    }
+
+    pub(in crate::raft) const fn last_ms(&self) -> u64 {
+        self.last_ms
+    }
+
     fn token(&mut self, now: Instant) -> Token {
         self.progressed_at = self.waiting_since().unwrap_or(now);
         self.last_token += 1;
         Token(self.last_token)
     }
 
-    pub(in crate::raft) fn save(&mut self, state: QuorumState, now: Instant) -> Token {
+    pub(super) fn save(&mut self, state: QuorumState, now: Instant) -> Token {
         let token = self.token(now);
         self.saving = Some((token, state, now));
         token
     }
 
-    pub(in crate::raft) fn append(&mut self, end: Offset, now: Instant) -> Token {
+    pub(super) fn append(&mut self, end: Offset, now: Instant) -> Token {
         let token = self.token(now);
         self.appends.push_back((token, end, now));
         token
     }
 
-    pub(in crate::raft) fn cut(&mut self, now: Instant) -> Token {
+    pub(super) fn cut(&mut self, now: Instant) -> Token {
         let token = self.token(now);
         self.cuts.push_back(token);
         token
     }
 
     /// The log now ends at `end`, or restarts there: open appends reach no further.
-    pub(in crate::raft) fn truncate(&mut self, end: Offset) {
+    pub(super) fn truncate(&mut self, end: Offset) {
         for (_, append_end, _) in &mut self.appends {
             *append_end = (*append_end).min(end);
         }
     }
 
-    pub(in crate::raft) fn complete(&mut self, token: Token, now: Instant) -> Completed {
+    pub(super) fn complete(&mut self, token: Token, now: Instant) -> Completed {
         self.last_ms = now.since(self.progressed_at);
         self.progressed_at = now;
         if let Some((_, state, began)) = self.saving.take_if(|it| it.0 == token) {

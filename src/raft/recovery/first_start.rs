@@ -2,9 +2,10 @@
 
 use super::loss::Loss;
 use crate::raft::calls::Call;
-use crate::raft::machine::{Raft, Step};
+use crate::raft::machine::Raft;
 use crate::raft::messages::{CallFault, Request, VoteRequest, VoteResponse};
 use crate::raft::output::PeerName;
+use crate::raft::step::Step;
 use crate::raft::transition::Transition;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, ReplicaKey};
 
@@ -16,7 +17,7 @@ impl Raft {
         if self.voters.find(own).is_none() {
             return;
         }
-        if self.leader().is_some() || found.found_records || self.log.end > Offset::ZERO {
+        if self.leader().is_some() || found.found_records || self.log.end() > Offset::ZERO {
             return self.set_loss(Some(Loss::VoteAndRecords), step);
         }
         let empty: Vec<NodeId> = found.empty.iter().copied().chain([own.id]).collect();
@@ -43,7 +44,7 @@ impl Raft {
         let is_voter = self.voters.find(self.config.node).is_some();
         (is_voter && self.loss() == Some(Loss::Empty)).then(|| {
             Request::Vote(VoteRequest {
-                cluster_id: self.cluster_id(),
+                cluster_id: self.config.request_cluster_id(),
                 voter: Some(voter),
                 candidate: self.config.node,
                 epoch: self.epoch,

@@ -11,10 +11,11 @@
 
 use crate::raft::calls::{Call, CallKind, Probe};
 use crate::raft::follower::rejection::Rejection;
-use crate::raft::machine::{Raft, Step};
+use crate::raft::machine::Raft;
 use crate::raft::messages::{FetchResponse, OwnView, PeerResponse, Request, Response, VoteRequest};
 use crate::raft::output::{Output, PeerName};
 use crate::raft::roles::Role;
+use crate::raft::step::Step;
 use crate::raft::transition::Transition;
 use crate::types::split::{Choice, Split};
 use crate::types::{Epoch, NodeId, Offset};
@@ -48,10 +49,6 @@ impl Raft {
         }
     }
 
-    fn is_voter_with(&self, other: NodeId) -> bool {
-        self.voters.find(self.config.node).is_some() && self.voters.ids().contains(&other)
-    }
-
     /// A controller of this cluster names the leader of an epoch. If a node that is no voter is
     /// involved, only this process stops. A voter that leads will announce itself, so hearsay of
     /// one is only rejected.
@@ -68,7 +65,10 @@ impl Raft {
             return;
         };
         let leaders = [known, leader];
-        if !leaders.iter().all(|id| self.is_voter_with(*id)) {
+        if !leaders
+            .iter()
+            .all(|id| self.voters.has_both(self.config.node, *id))
+        {
             step.local.push(Output::TwoLeaders { epoch, leaders });
         } else if is_of_voter {
             self.prove_split(leaders, "both have led this epoch", step);
@@ -79,10 +79,9 @@ impl Raft {
     pub(in crate::raft) fn check_history(&self, response: &FetchResponse) -> Result<(), Rejection> {
         let births = self
             .log
-            .births
-            .get(&self.log.last_epoch())
+            .birth(self.log.last_epoch())
             .zip(response.leader.birth);
-        if births.is_some_and(|(own, theirs)| *own != theirs) {
+        if births.is_some_and(|(own, theirs)| own != theirs) {
             return Err(Rejection::LostCommitted(
                 "its log has other records in the last epoch of this log",
             ));
@@ -113,17 +112,19 @@ impl Raft {
         if let (Rejection::LostCommitted(_), Some(leader)) = (why, self.leader())
             && is_mutual
             && is_current
+            && self.voters.has_both(self.config.node, leader)
+            && self
+                .recovery
+                .is_new_split(self.log.last_epoch(), self.epoch)
         {
-            self.prove_loss(leader, self.log.last_epoch(), step);
+            self.prove_loss(leader, step);
         }
     }
 
-    /// Of this node and `other`, the leader lacks commits of the one whose log ends in `last`.
-    pub(super) fn prove_loss(&mut self, other: NodeId, last: Epoch, step: &mut Step) {
-        if self.is_voter_with(other) && self.epoch < last.least_jump() && self.split().is_none() {
-            let proof = "the leader lacks committed records of the other";
-            self.prove_split([self.config.node.id, other], proof, step);
-        }
+    /// Of this voter and the voter `other`, the leader lacks commits of the follower.
+    pub(in crate::raft) fn prove_loss(&mut self, other: NodeId, step: &mut Step) {
+        let proof = "the leader lacks committed records of the other";
+        self.prove_split([self.config.node.id, other], proof, step);
     }
 
     fn prove_split(&mut self, mut sides: [NodeId; 2], proof: &str, step: &mut Step) {
@@ -210,10 +211,10 @@ impl Raft {
 
     /// The only requests of a frozen node. With epoch 0 they change nothing on Java's voters.
     pub(in crate::raft) fn request_marks(&mut self, step: &mut Step) {
-        for (node, peer) in self.other_voters() {
+        for (node, peer) in self.voters.peers(&self.config) {
             if self.calls.is_free(peer.name, step.now.instant) && !self.is_stopping() {
                 let request = Request::Survey(VoteRequest {
-                    cluster_id: self.cluster_id(),
+                    cluster_id: self.config.request_cluster_id(),
                     voter: Some(node.key),
                     candidate: VoteRequest::NO_CANDIDATE,
                     epoch: Epoch(0),

@@ -33,14 +33,15 @@ mod rounds;
 pub(super) mod state;
 pub(super) mod survey;
 
-use self::loss::Loss;
+use self::loss::{Loss, ProvenLoss};
 use self::survey::{Obstacle, Survey};
 use super::election::vote::VoteState;
-use super::machine::{Raft, Step};
+use super::leader::state::Leader;
+use super::machine::Raft;
 use super::messages::{UNKNOWN_DIRECTORY, VoterNode};
-use super::roles::Role;
+use super::step::Step;
 use super::transition::Transition;
-use crate::types::{Instant, NodeId, Offset, ReplicaKey};
+use crate::types::{Instant, NodeId, ReplicaKey};
 
 /// The time between two log lines about the progress.
 const REPORT_MS: u64 = 5_000;
@@ -59,12 +60,12 @@ impl Raft {
     /// Whether this node leads without proof that its log has all committed records. Its state
     /// machine must then skip the numbers that the lost records can have used.
     pub fn leads_unproven(&self) -> bool {
-        matches!(&self.role, Role::Leader(leader) if leader.is_unproven)
+        self.leadership().is_some_and(Leader::is_unproven)
     }
 
-    /// Whether this node leads without proof, and has committed no record of its gap yet.
-    pub(super) fn owes_gap(&self) -> bool {
-        self.leads_unproven() && !self.has_new_commit()
+    /// What a replica has proven to this leader.
+    pub fn proven_loss(&self) -> Option<ProvenLoss> {
+        self.leadership()?.proven_loss()
     }
 
     /// The voters in this node's answer to a survey. The former ones count while its log ends at a
@@ -190,25 +191,16 @@ impl Raft {
         epoch.has_next()
     }
 
-    /// The log end that the leader of the current epoch reported to this process.
-    pub(super) fn leader_end(&self) -> Option<Offset> {
-        let (epoch, end) = self.recovery.leader_end?;
-        (epoch == self.epoch).then_some(end)
-    }
-
-    /// Whether a record is committed that the leader appended after this process started, and this
-    /// node has it.
+    /// A follower must also have the record on disk.
     fn has_new_commit(&self) -> bool {
-        let is_committed = |end| self.high_watermark > Some(end);
-        (self.is_log_durable() || self.is_leader())
-            && self.log.last_epoch() == self.epoch
-            && self.leader_end().is_some_and(is_committed)
+        (self.log.is_durable() || self.is_leader())
+            && self.recovery.has_new_commit(&self.log, self.epoch)
     }
 
     fn end_recovery(&mut self, step: &mut Step) {
         tracing::info!(
             epoch = self.epoch.0,
-            log_end = self.log.end.0,
+            log_end = self.log.end().0,
             "Recovery complete: the quorum has committed a new record, and this node has it"
         );
         self.recovery.unchecked_end = None;
@@ -227,9 +219,13 @@ impl Raft {
             return;
         }
         self.recovery.reported = Some(now);
-        let end = self.log.end;
+        let end = self.log.end();
         if self.has_live_leader(now) {
-            match self.leader_end().filter(|target| end < *target) {
+            match self
+                .recovery
+                .leader_end_in(self.epoch)
+                .filter(|target| end < *target)
+            {
                 Some(target) => {
                     tracing::info!("Recovering: fetched up to offset {end} of {target}")
                 }

@@ -3,12 +3,13 @@
 
 use super::loss::Loss;
 use crate::raft::calls::{Call, CallKind, Probe};
-use crate::raft::machine::{Raft, Step};
+use crate::raft::machine::Raft;
 use crate::raft::messages::{
     CallFault, DescribeQuorumRequest, DescribeQuorumResponse, FetchRequest, PeerResponse,
     RaftError, Request, Response, VoteRequest,
 };
 use crate::raft::output::{Peer, PeerName};
+use crate::raft::step::Step;
 use crate::types::{Instant, NodeId};
 
 /// Probes without a result are repeated after this time.
@@ -47,7 +48,7 @@ impl Raft {
         if let (Some(leader), Some((probe, request))) = (self.leader_peer(), self.leader_probe()) {
             self.send_probe(leader, probe, request, step);
         }
-        for (node, peer) in self.other_voters() {
+        for (node, peer) in self.voters.peers(&self.config) {
             if let Some(request) = self.empty_probe(node.key) {
                 self.send_probe(peer, Probe::Empty, request, step);
             }
@@ -75,7 +76,7 @@ impl Raft {
             return Some((Probe::Acknowledged, request));
         }
         let request = Request::Fetch(FetchRequest {
-            cluster_id: self.cluster_id(),
+            cluster_id: self.config.request_cluster_id(),
             replica: self.config.node,
             current_leader_epoch: self.epoch.0,
             fetch_offset: i64::MAX,
@@ -85,7 +86,7 @@ impl Raft {
             max_bytes: 1,
             is_reluctant: false,
         });
-        let is_needed = self.leader_end().is_none();
+        let is_needed = self.recovery.leader_end_in(self.epoch).is_none();
         is_needed.then_some((Probe::LeaderEnd, request))
     }
 

@@ -4,20 +4,13 @@
 //! earlier one, and the leader must have them. Brokers send their commit offset since KIP-1166.
 
 use super::loss::ProvenLoss;
-use crate::raft::machine::{Raft, Step};
+use crate::raft::leader::AsLeader;
+use crate::raft::leader::state::Resignation;
 use crate::raft::messages::{FetchRequest, RaftError};
-use crate::raft::roles::Role;
+use crate::raft::step::Step;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset};
 
-impl Raft {
-    /// What a replica has proven to this leader.
-    pub fn proven_loss(&self) -> Option<ProvenLoss> {
-        match &self.role {
-            Role::Leader(leader) => leader.proven_loss,
-            _ => None,
-        }
-    }
-
+impl AsLeader<'_> {
     /// The log of the replica that sent `request` equals this one up to `shared_end` at most.
     /// The error: the replica is a voter, so this node has stopped leading (`histories.rs`).
     pub(in crate::raft) fn check_for_loss(
@@ -32,22 +25,23 @@ impl Raft {
         if !is_known || replica < NodeId(0) || committed <= shared_end {
             return Ok(());
         }
-        if request.cluster_id.is_some() && self.is_confirmed(request.replica) {
-            self.prove_loss(replica, Epoch(request.last_fetched_epoch), step);
-        }
-        if self.is_frozen() {
+        if request.cluster_id.is_some()
+            && self.is_confirmed(request.replica)
+            && self.voters.has_both(self.config.node, replica)
+            && self
+                .recovery
+                .is_new_split(Epoch(request.last_fetched_epoch), self.epoch)
+        {
+            self.resign_with(Resignation::TwoHistories(replica), step);
             return Err(RaftError::Top(ErrorCode::BrokerNotAvailable));
         }
-        if let Role::Leader(leader) = &mut self.role
-            && leader.proven_loss.is_none_or(|it| it.committed < committed)
-        {
-            let loss = ProvenLoss {
-                replica,
-                committed,
-                shared_end,
-            };
+        let loss = ProvenLoss {
+            replica,
+            committed,
+            shared_end,
+        };
+        if self.state.note_loss(loss) {
             tracing::error!("{loss}");
-            leader.proven_loss = Some(loss);
         }
         Ok(())
     }

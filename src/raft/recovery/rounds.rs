@@ -13,9 +13,10 @@ use super::probes::ROUND_MS;
 use super::state::{OpenRound, Rounds};
 use super::survey::{Answer, Obstacle, Round, Survey};
 use crate::raft::calls::{Call, Probe};
-use crate::raft::machine::{Raft, Step};
+use crate::raft::machine::Raft;
 use crate::raft::messages::{CallFault, Request, VoteRequest, VoteResponse};
 use crate::raft::output::{Peer, PeerName};
+use crate::raft::step::Step;
 use crate::types::{ErrorCode, Instant, ReplicaKey};
 
 /// An option gives up controllers that have not answered for this time.
@@ -81,7 +82,7 @@ impl Raft {
         let silent = waiting.iter().map(|(peer, _)| (peer.name, address(peer)));
         round.silent.extend(silent);
         let is_alone = round == Round::default();
-        let own = self.own_view(self.peer_listener(), step);
+        let own = self.own_view(self.config.peer_listener(), step);
         round.answers.push(own.into());
         round.answers.sort_by_key(|it| (it.key, it.stamp, it.log));
         round.answers.dedup();
@@ -131,7 +132,7 @@ impl Raft {
 
     /// Each address once. A voter may have two: in the own voter set, and in a newer one.
     fn survey_targets(&self) -> Vec<(Peer, Option<ReplicaKey>)> {
-        let voters = self.other_voters().into_iter();
+        let voters = self.voters.peers(&self.config).into_iter();
         let mut all: Vec<_> = voters.map(|(node, peer)| (peer, Some(node.key))).collect();
         let last = self.recovery.rounds.last.iter();
         let mut answers: Vec<&Answer> = last.flat_map(|it| &it.answers).collect();
@@ -157,7 +158,7 @@ impl Raft {
                     .map(|name| (Peer { name, host, port }, Some(key))),
             );
         }
-        for peer in self.bootstrap_peers() {
+        for peer in self.config.bootstrap_peers() {
             if !is_asked(&all, &peer.host, peer.port) {
                 all.push((peer, None));
             }
@@ -173,7 +174,7 @@ impl Raft {
         let (probe, (last_epoch, last_offset)) = (Probe::Survey(rounds.number), open.offered);
         for (peer, voter) in open.waiting.clone() {
             let request = Request::Survey(VoteRequest {
-                cluster_id: self.cluster_id(),
+                cluster_id: self.config.request_cluster_id(),
                 voter,
                 candidate: VoteRequest::NO_CANDIDATE,
                 epoch: self.epoch,
@@ -197,7 +198,7 @@ impl Raft {
             self.accept_response(call, response.error, &response.hint, step);
         }
         let counts = response.own.iter().all(|it| self.shares_choice(it));
-        let (own, rounds) = (self.recovery.stamp, &mut self.recovery.rounds);
+        let (own, rounds) = (self.log.stamp(), &mut self.recovery.rounds);
         match response.error.code() {
             // The request is repeated in the new epoch.
             ErrorCode::FencedLeaderEpoch => return,

@@ -6,10 +6,11 @@ use super::clocks::Clocks;
 use super::loss::{Loss, Position, RecoveryOptions};
 use super::survey::{Obstacle, Round, Survey};
 use crate::raft::calls::Probe;
+use crate::raft::log::Log;
 use crate::raft::messages::{VoteRequest, VoterNode};
 use crate::raft::output::{Peer, PeerName};
 use crate::types::split::Split;
-use crate::types::{Instant, NodeId, Offset, ReplicaKey};
+use crate::types::{Epoch, Instant, NodeId, Offset, ReplicaKey};
 
 /// The loss, and the evidence that this process has collected.
 #[derive(Debug, Default)]
@@ -26,8 +27,6 @@ pub(in crate::raft) struct Recovery {
     pub(super) obstacle: Option<Obstacle>,
     /// Whether the own log reached the bar at the last check.
     pub(super) reached_bar: bool,
-    /// See [`crate::raft::OwnView::stamp`].
-    pub(in crate::raft) stamp: i64,
     pub(super) rounds: Rounds,
     pub(in crate::raft) clocks: Clocks,
     pub(super) first_start: FirstStart,
@@ -98,6 +97,25 @@ impl Recovery {
     /// Whether this node's epoch is at least every epoch that it has led.
     pub(in crate::raft) fn knows_epoch(&self) -> bool {
         self.loss == Some(Loss::Vote) || self.bar().is_some()
+    }
+
+    /// The log end that the leader of `epoch` reported to this process.
+    pub(super) fn leader_end_in(&self, epoch: Epoch) -> Option<Offset> {
+        let (reported_in, end) = self.leader_end?;
+        (reported_in == epoch).then_some(end)
+    }
+
+    /// Whether `log` has a committed record that the leader of `epoch` appended after this process
+    /// started.
+    pub(in crate::raft) fn has_new_commit(&self, log: &Log, epoch: Epoch) -> bool {
+        let is_committed = |end| log.high_watermark() > Some(end);
+        log.last_epoch() == epoch && self.leader_end_in(epoch).is_some_and(is_committed)
+    }
+
+    /// The leader of `epoch` lacks commits of a voter whose log ends in `last`. Returns whether
+    /// that is neither an accepted loss nor a known split.
+    pub(super) fn is_new_split(&self, last: Epoch, epoch: Epoch) -> bool {
+        epoch < last.least_jump() && self.split.is_none()
     }
 
     /// The time since the last response of a leader, or since the start.

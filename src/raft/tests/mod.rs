@@ -67,11 +67,15 @@ impl Rig {
         }
     }
 
-    pub(super) fn handle(&mut self, input: Input) -> Vec<Output> {
-        let now = Now {
+    fn step(&self) -> step::Step {
+        step::Step::new(Now {
             instant: Instant(self.now),
             wall: Timestamp(1_000_000 + self.now as i64),
-        };
+        })
+    }
+
+    pub(super) fn handle(&mut self, input: Input) -> Vec<Output> {
+        let now = self.step().now;
         let mut outputs = Vec::new();
         self.raft.handle(now, input, &mut outputs);
         // Not of interest in these tests.

@@ -72,7 +72,13 @@ fn follower_freezes_only_if_the_leader_has_it_as_a_voter() {
 fn records_that_fit_are_refused_if_the_epoch_began_at_another_time() {
     for (birth, is_frozen, end) in [(Some(7), false, 40), (None, false, 40), (Some(8), true, 30)] {
         let mut node = follower::Node::start(30, &[(1, 0)]);
-        node.rig.raft.log.births.insert(Epoch(1), Timestamp(7));
+        let first = ControlRecord::LeaderChange {
+            leader: NodeId(2),
+            voters: Vec::new(),
+            granting: Vec::new(),
+        };
+        let log = &mut node.rig.raft.log;
+        log.note_control(Epoch(1), Timestamp(7), &first);
         let mut answer = follower::records(40, &[(30, 40, 1)]).response();
         if let PeerResponse::Fetch { response, .. } = &mut answer {
             response.leader.birth = birth.map(Timestamp);

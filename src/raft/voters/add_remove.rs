@@ -5,17 +5,18 @@
 //! messages and the order of the checks are those of Kafka. Two further checks reject a change that
 //! would end the quorum: a new voter that is no controller, and a removal without a majority.
 
+use super::change::{ChangeKind, ChangeStage, PendingChange, VoterChange};
 use super::endpoints::{are_small, endpoints_text, key_text, keys_text, moved_text, normalize};
 use crate::raft::calls::{Call, CallKind};
+use crate::raft::config::RaftConfig;
+use crate::raft::leader::AsLeader;
 use crate::raft::leader::serve::NOT_LEADER;
-use crate::raft::machine::{Raft, Step};
 use crate::raft::messages::{
-    AddVoterRequest, CallFault, ChangeVoterResponse, ControlRecord, PeerRequest, PeerResponse,
-    RemoveVoterRequest, Response, VoterNode,
+    AddVoterRequest, CallFault, ChangeVoterResponse, ControlRecord, LeaderHint, PeerRequest,
+    PeerResponse, RemoveVoterRequest, Response, VoterNode,
 };
 use crate::raft::output::PeerName;
-use crate::raft::roles::{ChangeKind, ChangeStage, PendingChange, Role, VoterChange};
-use crate::raft::transition::Transition;
+use crate::raft::step::Step;
 use crate::types::ids::base64url;
 use crate::types::shell::replace_voter_commands;
 use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey, Ticket};
@@ -32,7 +33,7 @@ fn invalid(text: impl Into<String>) -> ChangeError {
 }
 
 impl ChangeKind {
-    fn response(self, (error, message): ChangeError) -> Response {
+    pub(in crate::raft) fn response(self, (error, message): ChangeError) -> Response {
         let response = ChangeVoterResponse { error, message };
         match self {
             Self::Add => Response::AddVoter(response),
@@ -49,7 +50,22 @@ impl ChangeKind {
     }
 }
 
-impl Raft {
+impl VoterChange {
+    /// This node no longer leads.
+    pub(in crate::raft) fn abandon(self, hint: impl Fn(&str) -> LeaderHint, step: &mut Step) {
+        for waiting in self.moves.into_values().filter_map(|it| it.waiting) {
+            waiting.respond(ErrorCode::NotLeaderOrFollower, &hint, step);
+        }
+        if let Some(pending) = self.pending
+            && let Some(ticket) = pending.ticket
+        {
+            let error = (ErrorCode::NotLeaderOrFollower, Some(NOT_LEADER.to_owned()));
+            step.reply(ticket, pending.kind.response(error));
+        }
+    }
+}
+
+impl AsLeader<'_> {
     pub(in crate::raft) fn add_voter(
         &mut self,
         ticket: Ticket,
@@ -73,7 +89,7 @@ impl Raft {
         let (voter, now) = (add.voter, step.now.instant);
         let endpoints = normalize(add.endpoints);
         let Some(peer) = self.peer_at(voter.id, &endpoints) else {
-            let listener = self.peer_listener();
+            let listener = self.config.peer_listener();
             return Err(invalid(format!(
                 "Add voter request didn't include the endpoint ({}) for the default listener \
                  ListenerName({listener})",
@@ -116,28 +132,27 @@ impl Raft {
         stage: ChangeStage,
         now: Instant,
     ) {
-        if let Role::Leader(leader) = &mut self.role {
-            leader.change.pending = Some(PendingChange {
-                ticket: Some(ticket),
-                kind,
-                deadline: now.plus_ms(self.config.request_timeout_ms),
-                stage,
-            });
-        }
+        self.state.change.pending = Some(PendingChange {
+            ticket: Some(ticket),
+            kind,
+            deadline: now.plus_ms(self.config.request_timeout_ms),
+            stage,
+        });
     }
 
     /// The new voter responded to ApiVersions, or failed to.
-    pub(super) fn versions_received(
+    pub(in crate::raft) fn versions_received(
         &mut self,
         call: Call,
         outcome: Result<PeerResponse, CallFault>,
         step: &mut Step,
     ) {
-        let Role::Leader(leader) = &self.role else {
-            return;
-        };
-        let Some(ChangeStage::CheckingVersions { voter, .. }) =
-            leader.change.pending.as_ref().map(|pending| &pending.stage)
+        let Some(ChangeStage::CheckingVersions { voter, .. }) = self
+            .state
+            .change
+            .pending
+            .as_ref()
+            .map(|pending| &pending.stage)
         else {
             return;
         };
@@ -187,19 +202,16 @@ impl Raft {
                 key_text(voter)
             )));
         };
-        let Role::Leader(leader) = &mut self.role else {
-            return Err((ErrorCode::NotLeaderOrFollower, None));
-        };
-        if !leader.progress.is_caught_up(voter, step.now.instant) {
+        if !self.state.progress().is_caught_up(voter, step.now.instant) {
             return Err(timed_out(format!(
                 "Aborted add voter operation for {} since it is lagging behind",
                 key_text(voter)
             )));
         }
-        let Some(pending) = leader.change.pending.as_mut() else {
+        let Some(pending) = self.state.change.pending.as_mut() else {
             return Ok(());
         };
-        let appended = ChangeStage::Appended(self.log.end);
+        let appended = ChangeStage::Appended(self.log.end());
         let ChangeStage::CheckingVersions {
             endpoints,
             ack_when_committed,
@@ -234,7 +246,7 @@ impl Raft {
         let now = step.now.instant;
         match self.voters_without(&remove, now) {
             Ok(nodes) => {
-                let stage = ChangeStage::Appended(self.log.end);
+                let stage = ChangeStage::Appended(self.log.end());
                 self.set_pending_change(ticket, ChangeKind::Remove, stage, now);
                 self.append_voters(nodes, step);
             }
@@ -272,11 +284,8 @@ impl Raft {
         removed: ReplicaKey,
         now: Instant,
     ) -> Result<(), ChangeError> {
-        let Role::Leader(leader) = &self.role else {
-            return Err((ErrorCode::NotLeaderOrFollower, None));
-        };
         let is_silent = |node: &&VoterNode| {
-            let age_ms = leader.progress.fetch_age_ms(node.key, now);
+            let age_ms = self.state.progress().fetch_age_ms(node.key, now);
             let fetches = age_ms.is_some_and(|ms| ms < self.config.fetch_timeout_ms * 3 / 2);
             !fetches && !node.key.names(self.config.node)
         };
@@ -298,18 +307,7 @@ impl Raft {
         voter: ReplicaKey,
         kind: ChangeKind,
     ) -> Result<(), ChangeError> {
-        if let Some(id) = cluster_id
-            && id != self.config.cluster_id
-        {
-            let text = format!(
-                "The given id \"{id}\" doesn't match the cluster id \"{}\"",
-                self.config.cluster_id
-            );
-            return Err((ErrorCode::InconsistentClusterId, Some(text)));
-        }
-        if !self.is_leader() {
-            return Err((ErrorCode::NotLeaderOrFollower, None));
-        }
+        check_cluster_of_change(self.config, cluster_id)?;
         if voter.id < NodeId(0) || voter.directory.is_nil() {
             return Err(invalid(format!(
                 "{} voter request didn't include a valid voter",
@@ -321,10 +319,7 @@ impl Raft {
 
     /// Checks that the last change is committed by this leader.
     fn check_no_change_pending(&self, now: Instant, kind: ChangeKind) -> Result<(), ChangeError> {
-        let Role::Leader(leader) = &self.role else {
-            return Err((ErrorCode::NotLeaderOrFollower, None));
-        };
-        if leader.change.is_pending(now) {
+        if self.state.change.is_pending(now) {
             return Err(timed_out(
                 "Request timed out waiting for leader to handle previous voter change request",
             ));
@@ -360,7 +355,7 @@ impl Raft {
         tracing::info!(
             voters = keys_text(&nodes),
             moved = moved_text(self.voters.nodes(), &nodes),
-            offset = self.log.end.0,
+            offset = self.log.end().0,
             "The voters change"
         );
         self.append_control(vec![ControlRecord::Voters(nodes)], step);
@@ -369,61 +364,13 @@ impl Raft {
         self.advance_high_watermark(step);
     }
 
-    /// Called in every step, so that code that changes the log need not care about the voters.
-    pub(in crate::raft) fn check_voters_changed(&mut self, step: &mut Step) {
-        if self.voters.take_changed() {
-            self.membership_changed(step);
-        }
-    }
-
-    /// This node, or others, may have become voters or stopped to be voters.
-    pub(in crate::raft) fn membership_changed(&mut self, step: &mut Step) {
-        let own = self.config.node;
-        let now = step.now.instant;
-        self.quorum_changed = true;
-        if let Role::Leader(leader) = &mut self.role {
-            leader.progress.update_voters(self.voters.nodes(), own);
-            let others = self.voters.others(own.id).map(|node| node.key.id);
-            let is_voter = self.voters.find(own).is_some();
-            return leader.contact.set_voters(others, is_voter, now);
-        }
-        if !self.is_eligible() {
-            match &mut self.role {
-                Role::Follower(role) => role.deadline = Instant::NEVER,
-                Role::Unattached(role) => role.deadline = Instant::NEVER,
-                Role::Prospective(_) | Role::Candidate(_) => {
-                    let to = Transition::Unattached {
-                        epoch: self.epoch,
-                        leader: self.role.leader(own.id),
-                    };
-                    self.transition(step, to, "no longer a voter");
-                }
-                Role::Leader(_) | Role::Resigned(_) => {}
-            }
-            return;
-        }
-        let fetch_deadline = self.fetch_deadline(now);
-        match &mut self.role {
-            Role::Follower(role) if role.deadline == Instant::NEVER => {
-                role.deadline = fetch_deadline;
-            }
-            Role::Unattached(role) if role.deadline == Instant::NEVER => {
-                let deadline = self.election_deadline(now);
-                if let Role::Unattached(role) = &mut self.role {
-                    role.deadline = deadline;
-                }
-            }
-            _ => {}
-        }
-    }
-
     /// The high watermark rose: completes the pending change. A leader that is not in the committed
     /// voter set resigns, but not before the log shows its gap to the next leader.
     pub(in crate::raft) fn check_change_committed(&mut self, step: &mut Step) {
-        let (Role::Leader(leader), Some(committed)) = (&self.role, self.high_watermark) else {
+        let Some(committed) = self.log.high_watermark() else {
             return;
         };
-        if let Some(pending) = &leader.change.pending
+        if let Some(pending) = &self.state.change.pending
             && let ChangeStage::Appended(offset) = pending.stage
             && offset < committed
         {
@@ -436,16 +383,13 @@ impl Raft {
     }
 
     pub(in crate::raft) fn check_change_timeout(&mut self, step: &mut Step) {
-        if let Role::Leader(leader) = &self.role
-            && leader.change.deadline() <= step.now.instant
-        {
+        if self.state.change.deadline() <= step.now.instant {
             self.end_change(timed_out("The request timed out."), step);
         }
     }
 
     fn end_change(&mut self, result: ChangeError, step: &mut Step) {
-        if let Role::Leader(leader) = &mut self.role
-            && let Some(pending) = leader.change.pending.take()
+        if let Some(pending) = self.state.change.pending.take()
             && let Some(ticket) = pending.ticket
         {
             step.reply(ticket, pending.kind.response(result));
@@ -456,9 +400,8 @@ impl Raft {
     pub(in crate::raft) fn log_wiped_voter(&mut self, observer: ReplicaKey) {
         let mut voters = self.voters.nodes().iter();
         if let Some(voter) = voters.find(|node| node.key.id == observer.id)
-            && let Role::Leader(leader) = &mut self.role
             && let Some((_, host, port)) = self.config.endpoints.first()
-            && leader.change.wiped.insert(observer.id)
+            && self.state.change.wiped.insert(observer.id)
         {
             let [remove, add] = replace_voter_commands(&format!("{host}:{port}"), None, voter.key);
             tracing::warn!(
@@ -471,19 +414,20 @@ impl Raft {
             );
         }
     }
+}
 
-    /// This node no longer leads.
-    pub(in crate::raft) fn abandon_change(&self, change: VoterChange, step: &mut Step) {
-        for waiting in change.moves.into_values().filter_map(|it| it.waiting) {
-            self.respond_to_update(Some(waiting), Err(ErrorCode::NotLeaderOrFollower), step);
-        }
-        if let Some(pending) = change.pending
-            && let Some(ticket) = pending.ticket
-        {
-            let error = (ErrorCode::NotLeaderOrFollower, Some(NOT_LEADER.to_owned()));
-            step.reply(ticket, pending.kind.response(error));
-        }
-    }
+pub(in crate::raft) fn check_cluster_of_change(
+    config: &RaftConfig,
+    cluster_id: Option<&str>,
+) -> Result<(), ChangeError> {
+    let Some(id) = cluster_id.filter(|id| *id != config.cluster_id) else {
+        return Ok(());
+    };
+    let text = format!(
+        "The given id \"{id}\" doesn't match the cluster id \"{}\"",
+        config.cluster_id
+    );
+    Err((ErrorCode::InconsistentClusterId, Some(text)))
 }
 
 /// The name after "for" is missing in Kafka, too.

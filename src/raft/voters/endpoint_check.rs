@@ -4,17 +4,18 @@
 //! when no candidate reaches it. The leader therefore records a new endpoint only after it has
 //! responded to ApiVersions (KAFKA-20661). The voter repeats its request until then.
 
+use super::change::{Move, WaitingUpdate};
 use super::endpoints::{is_local, urls};
 use crate::raft::calls::CallKind;
-use crate::raft::machine::{Raft, Step};
+use crate::raft::leader::AsLeader;
 use crate::raft::messages::{CallFault, Endpoint, PeerRequest, PeerResponse, VoterNode};
 use crate::raft::output::{Output, Peer, PeerName};
-use crate::raft::roles::{Move, Role, WaitingUpdate};
+use crate::raft::step::Step;
 use crate::types::{ErrorCode, NodeId};
 
 const TIMED_OUT: Result<(), ErrorCode> = Err(ErrorCode::RequestTimedOut);
 
-impl Raft {
+impl AsLeader<'_> {
     /// Sends ApiVersions to the endpoint in `node`; [`Self::move_checked`] continues.
     pub(super) fn check_move(
         &mut self,
@@ -27,10 +28,15 @@ impl Raft {
         let is_unusable = self.is_only_local(&node);
         let peer = self.peer_at(id, &node.endpoints);
         let peer = peer.filter(|_| self.calls.is_free(name, step.now.instant));
-        let (Some(peer), Role::Leader(leader)) = (peer, &mut self.role) else {
+        let Some(peer) = peer else {
             return self.respond_to_update(waiting, TIMED_OUT, step);
         };
-        let earlier = leader.change.moves.get(&id).filter(|it| it.node == node);
+        let earlier = self
+            .state
+            .change
+            .moves
+            .get(&id)
+            .filter(|it| it.node == node);
         let failures = earlier.map_or(0, |it| it.failures);
         let new = Move {
             node,
@@ -38,7 +44,7 @@ impl Raft {
             waiting: waiting.take_if(|_| failures == 0),
             failures,
         };
-        leader.change.moves.insert(id, new);
+        self.state.change.moves.insert(id, new);
         self.respond_to_update(waiting, TIMED_OUT, step);
         if is_unusable {
             return self.move_failed(id, "is valid only on the voter's own machine", step);
@@ -61,7 +67,7 @@ impl Raft {
     }
 
     /// The new endpoint responded to ApiVersions, or failed to.
-    pub(super) fn move_checked(
+    pub(in crate::raft) fn move_checked(
         &mut self,
         id: NodeId,
         outcome: &Result<PeerResponse, CallFault>,
@@ -70,7 +76,7 @@ impl Raft {
         let why = match outcome {
             Ok(PeerResponse::Versions { .. }) => {
                 step.local.push(Output::Hangup(PeerName::Moved(id)));
-                if let Some(checked) = self.take_move(id) {
+                if let Some(checked) = self.state.change.moves.remove(&id) {
                     let result = self.apply_update(checked.node, step);
                     self.respond_to_update(checked.waiting, result, step);
                 }
@@ -84,10 +90,7 @@ impl Raft {
     }
 
     fn move_failed(&mut self, id: NodeId, why: &str, step: &mut Step) {
-        let Role::Leader(leader) = &mut self.role else {
-            return;
-        };
-        let Some(failed) = leader.change.moves.get_mut(&id) else {
+        let Some(failed) = self.state.change.moves.get_mut(&id) else {
             return;
         };
         failed.failures += 1;
@@ -106,23 +109,18 @@ impl Raft {
 
     /// The voter is back at its old endpoint.
     pub(super) fn cancel_move(&mut self, id: NodeId, step: &mut Step) {
-        let waiting = self.take_move(id).and_then(|it| it.waiting);
+        let waiting = self
+            .state
+            .change
+            .moves
+            .remove(&id)
+            .and_then(|it| it.waiting);
         self.respond_to_update(waiting, TIMED_OUT, step);
-    }
-
-    fn take_move(&mut self, id: NodeId) -> Option<Move> {
-        match &mut self.role {
-            Role::Leader(leader) => leader.change.moves.remove(&id),
-            _ => None,
-        }
     }
 
     /// Responds to requests whose check takes long. The check continues.
     pub(in crate::raft) fn expire_waiting_updates(&mut self, step: &mut Step) {
-        let Role::Leader(leader) = &mut self.role else {
-            return;
-        };
-        let moves = leader.change.moves.values_mut();
+        let moves = self.state.change.moves.values_mut();
         let expired = moves.map(|it| it.waiting.take_if(|it| it.deadline <= step.now.instant));
         for waiting in expired.collect::<Vec<_>>() {
             self.respond_to_update(waiting, TIMED_OUT, step);

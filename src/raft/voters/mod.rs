@@ -2,15 +2,18 @@
 //!
 //! A record counts from the moment it is in the log, committed or not.
 
-mod add_remove;
+pub(super) mod add_remove;
+mod addresses;
+pub(super) mod change;
 mod endpoint_check;
 pub(super) mod endpoints;
 mod own_entry;
-mod update;
+pub(super) mod update;
 
-use crate::types::{NodeId, Offset, ReplicaKey};
+use std::collections::BTreeSet;
 
 use super::messages::{ControlRecord, VoterNode};
+use crate::types::{NodeId, Offset, ReplicaKey};
 
 /// The origin of the voter set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +39,8 @@ pub(super) struct Voters {
     versions: Vec<(Offset, u16)>,
     /// Set until the next [`Self::take_changed`].
     changed: bool,
+    /// Static voters whose id two processes have used.
+    shared_ids: BTreeSet<NodeId>,
 }
 
 impl Voters {
@@ -46,6 +51,7 @@ impl Voters {
             sets: Vec::new(),
             versions: Vec::new(),
             changed: false,
+            shared_ids: BTreeSet::new(),
         };
         for (offset, record) in control {
             voters.apply(offset, record);
@@ -164,6 +170,20 @@ impl Voters {
             .iter()
             .find(|node| node.key.id == id)
             .map_or(&[], |node| &node.endpoints)
+    }
+
+    /// Whether `own` and a node with the id `other` are voters.
+    pub(super) fn has_both(&self, own: ReplicaKey, other: NodeId) -> bool {
+        self.find(own).is_some() && self.ids().contains(&other)
+    }
+
+    /// Two processes use the id of this static voter.
+    pub(super) fn note_shared(&mut self, id: NodeId) {
+        self.shared_ids.insert(id);
+    }
+
+    pub(super) fn is_shared(&self, id: NodeId) -> bool {
+        self.shared_ids.contains(&id)
     }
 
     /// Whether `granted` contains a majority of the voters.

@@ -8,15 +8,16 @@
 
 use std::sync::Arc;
 
+use super::Voters;
+use super::change::{VoterChange, WaitingUpdate};
 use super::endpoints::{are_small, duplicate_warning, keys_text, normalize};
-use crate::raft::machine::{Raft, Step};
-use crate::raft::messages::{
-    ControlRecord, RaftError, Response, UpdateVoterRequest, UpdateVoterResponse, VoterNode,
-};
-use crate::raft::roles::{Role, WaitingUpdate};
+use crate::raft::config::RaftConfig;
+use crate::raft::leader::AsLeader;
+use crate::raft::messages::{ControlRecord, RaftError, UpdateVoterRequest, VoterNode};
+use crate::raft::step::Step;
 use crate::types::{ErrorCode, Instant, NodeId, Ticket};
 
-impl Raft {
+impl AsLeader<'_> {
     /// Responds before the commit, but after the check of a new endpoint (`moves.rs`).
     pub(in crate::raft) fn update_voter(
         &mut self,
@@ -34,6 +35,7 @@ impl Raft {
             deadline: now.plus_ms(self.config.fetch_timeout_ms / 4),
         });
         let checked = self
+            .config
             .check_cluster(update.cluster_id.as_deref())
             .and_then(|()| self.check_leads(update.current_leader_epoch))
             .map_err(RaftError::code)
@@ -69,11 +71,8 @@ impl Raft {
         step: &mut Step,
     ) {
         if let Some(waiting) = waiting {
-            let response = UpdateVoterResponse {
-                error: result.err().unwrap_or(ErrorCode::None),
-                hint: self.hint(&waiting.listener),
-            };
-            step.reply(waiting.ticket, Response::UpdateVoter(response));
+            let error = result.err().unwrap_or(ErrorCode::None);
+            waiting.respond(error, |listener| self.hint(listener), step);
         }
     }
 
@@ -85,10 +84,7 @@ impl Raft {
             .ok_or(ErrorCode::RequestTimedOut)?;
         let changed_at = self.voters.changed_at();
         let is_settled = level == 0 || changed_at.is_some_and(|at| at < committed);
-        let Role::Leader(leader) = &self.role else {
-            return Err(ErrorCode::NotLeaderOrFollower);
-        };
-        if !is_settled || leader.change.is_pending(now) {
+        if !is_settled || self.state.change.is_pending(now) {
             return Err(ErrorCode::RequestTimedOut);
         }
         let (min, max) = node.kraft_versions;
@@ -96,7 +92,7 @@ impl Raft {
             return Err(ErrorCode::InvalidRequest);
         }
         let entry = self.voters.find(node.key).ok_or(ErrorCode::VoterNotFound)?;
-        let updated = leader.change.updates.get(&node.key.id);
+        let updated = self.state.change.updates.get(&node.key.id);
         Ok(updated.filter(|_| level == 0).unwrap_or(entry))
     }
 
@@ -107,26 +103,21 @@ impl Raft {
     ) -> Result<(), ErrorCode> {
         let id = node.key.id;
         let old = self.check_update(&node, step.now.instant)?.clone();
-        let Role::Leader(leader) = &mut self.role else {
-            return Err(ErrorCode::NotLeaderOrFollower);
-        };
-        let previous = &mut leader.change.previous_endpoints;
+        let previous = &mut self.state.change.previous_endpoints;
         if let Some(warning) = duplicate_warning(previous, &old, &node) {
             tracing::warn!("{warning}");
         }
         if self.voters.kraft_version() == 0 {
             let voter = keys_text(std::slice::from_ref(&node));
             tracing::info!(voter, "A voter sent UpdateRaftVoter");
-            leader.change.updates.insert(id, node);
+            self.state.change.updates.insert(id, node);
         } else {
             let mut nodes = self.voters.nodes().to_vec();
             nodes.retain(|other| other.key.id != id);
             nodes.push(node);
             self.append_voters(nodes, step);
         }
-        if let Role::Leader(leader) = &mut self.role {
-            leader.contact.fetched(id, step.now.instant);
-        }
+        self.state.note_contact(id, step.now.instant);
         Ok(())
     }
 
@@ -147,62 +138,9 @@ impl Raft {
         }
     }
 
-    /// The voters with their updates at kraft.version 0.
-    fn updated_voters(&self) -> Vec<VoterNode> {
-        let Role::Leader(leader) = &self.role else {
-            return Vec::new();
-        };
-        let updated = |node: &VoterNode| match node.key.id == self.config.node.id {
-            true => self.own_entry(),
-            false => leader
-                .change
-                .updates
-                .get(&node.key.id)
-                .unwrap_or(node)
-                .clone(),
-        };
-        self.voters.nodes().iter().map(updated).collect()
-    }
-
-    /// Whether this leader can finalize kraft.version `level` now.
-    ///
-    /// # Errors
-    /// A message for the client.
-    pub fn check_kraft_version(&self, level: u16) -> Result<(), String> {
-        let now = self.kraft_version();
-        if level == now {
-            return Ok(());
-        }
-        if level < now {
-            return Err(format!(
-                "Invalid upgrade of kraft.version from version KRAFT_VERSION_{now} to \
-                 KRAFT_VERSION_{level} because the new version is a downgrade"
-            ));
-        }
-        let is_ready = |node: &VoterNode| {
-            let (min, max) = node.kraft_versions;
-            (min..=max).contains(&level) && !node.key.directory.is_nil()
-        };
-        let voters = self.updated_voters();
-        if voters.is_empty() || !voters.iter().all(is_ready) {
-            return Err(format!(
-                "Invalid upgrade of kraft.version to KRAFT_VERSION_{level} because not all of the \
-                 voters support it"
-            ));
-        }
-        Ok(())
-    }
-
-    /// See [`crate::raft::Input::UpgradeKraftVersion`].
+    /// Finalizes a higher kraft.version that has passed [`check_upgrade`].
     pub(in crate::raft) fn upgrade_kraft_version(&mut self, level: u16, step: &mut Step) {
-        if level == self.kraft_version() {
-            return;
-        }
-        if let Err(reason) = self.check_kraft_version(level) {
-            tracing::error!(level, reason, "Did not upgrade kraft.version");
-            return;
-        }
-        let voters = self.updated_voters();
+        let voters = self.state.change.updated_voters(self.voters, self.config);
         tracing::info!(
             level,
             voters = keys_text(&voters),
@@ -215,4 +153,47 @@ impl Raft {
         self.append_control(records, step);
         self.complete_waiting_fetches(step);
     }
+}
+
+impl VoterChange {
+    /// The voters with their updates at kraft.version 0.
+    pub(in crate::raft) fn updated_voters(
+        &self,
+        voters: &Voters,
+        config: &RaftConfig,
+    ) -> Vec<VoterNode> {
+        let updated = |node: &VoterNode| match node.key.id == config.node.id {
+            true => config.own_entry(),
+            false => self.updates.get(&node.key.id).unwrap_or(node).clone(),
+        };
+        voters.nodes().iter().map(updated).collect()
+    }
+}
+
+/// Whether these voters can go from kraft.version `now` to `level`.
+pub(in crate::raft) fn check_upgrade(
+    now: u16,
+    level: u16,
+    voters: &[VoterNode],
+) -> Result<(), String> {
+    if level == now {
+        return Ok(());
+    }
+    if level < now {
+        return Err(format!(
+            "Invalid upgrade of kraft.version from version KRAFT_VERSION_{now} to \
+             KRAFT_VERSION_{level} because the new version is a downgrade"
+        ));
+    }
+    let is_ready = |node: &VoterNode| {
+        let (min, max) = node.kraft_versions;
+        (min..=max).contains(&level) && !node.key.directory.is_nil()
+    };
+    if voters.is_empty() || !voters.iter().all(is_ready) {
+        return Err(format!(
+            "Invalid upgrade of kraft.version to KRAFT_VERSION_{level} because not all of the \
+             voters support it"
+        ));
+    }
+    Ok(())
 }

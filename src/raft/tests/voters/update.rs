@@ -110,7 +110,8 @@ impl Rig {
     /// Voter 2 fetches nothing, and its address confirms its directory id.
     fn confirm_voter_2(&mut self) {
         let now = Instant(self.now);
-        self.raft.note_fetch(key(2), now);
+        self.raft
+            .lead(&mut self.step(), |it, _| it.note_fetch(key(2), now));
         self.raft.calls.clear();
         let [Output::Send { call, .. }] = self.drive(Input::WakeUp)[..] else {
             panic!("the leader sends BeginQuorumEpoch");
@@ -130,7 +131,7 @@ fn new_leader_reports_no_high_watermark_before_its_own() {
         epochs: vec![(Epoch(1), Offset(0))],
         ..Boot::default()
     });
-    rig.raft.high_watermark = Some(Offset(8));
+    rig.raft.log.commit(Offset(8), &mut rig.step());
     let epoch = rig.raft.epoch();
     let reported = |rig: &mut Rig, offset: i64, last_fetched_epoch: i32| {
         let fetch = Request::Fetch(FetchRequest {

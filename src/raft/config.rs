@@ -1,0 +1,116 @@
+//! The settings of a node, and what follows from them alone.
+
+use super::messages::{Endpoint, LeaderHint, RaftError, VoterNode};
+use super::output::{Peer, PeerName};
+use crate::types::{Epoch, ErrorCode, ReplicaKey};
+
+/// Settings of a node.
+#[derive(Clone, Debug)]
+pub struct RaftConfig {
+    /// This node: its id and the id of its metadata log directory.
+    pub node: ReplicaKey,
+    pub cluster_id: String,
+    /// One endpoint for each controller listener; none for an observer without listeners.
+    pub endpoints: Vec<Endpoint>,
+    /// `controller.quorum.election.timeout.ms`
+    pub election_timeout_ms: u64,
+    /// `controller.quorum.fetch.timeout.ms`
+    pub fetch_timeout_ms: u64,
+    /// `controller.quorum.election.backoff.max.ms`
+    pub election_backoff_ms_max: u64,
+    /// `controller.quorum.voters`, with nil directories. Used until there is a voter record.
+    pub static_voters: Vec<VoterNode>,
+    /// `controller.quorum.bootstrap.servers`
+    pub bootstrap: Vec<(String, u16)>,
+    /// `controller.quorum.request.timeout.ms`
+    pub request_timeout_ms: u64,
+    /// `controller.quorum.retry.backoff.ms`
+    pub retry_backoff_ms: u64,
+    /// `controller.quorum.fetch.max.bytes`
+    pub fetch_bytes_max: u32,
+    /// `controller.quorum.fetch.snapshot.max.bytes`
+    pub snapshot_bytes_max: u32,
+    /// `controller.quorum.auto.join.enable`
+    pub auto_join: bool,
+    /// Supported range of kraft.version, both inclusive.
+    pub kraft_versions: (u16, u16),
+    /// Seed of the random timeouts.
+    pub seed: u64,
+}
+
+impl RaftConfig {
+    pub(super) fn request_cluster_id(&self) -> Option<String> {
+        Some(self.cluster_id.clone())
+    }
+
+    /// The listener for requests between controllers: the first controller listener.
+    pub(super) fn peer_listener(&self) -> &str {
+        let first = self.endpoints.first();
+        first.map_or("", |(name, _, _)| name)
+    }
+
+    pub(super) fn check_cluster(&self, cluster_id: Option<&str>) -> Result<(), RaftError> {
+        match cluster_id {
+            Some(id) if id != self.cluster_id => {
+                Err(RaftError::Top(ErrorCode::InconsistentClusterId))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether this node has no listener, so that it can never become a voter.
+    pub(super) const fn only_observes(&self) -> bool {
+        self.endpoints.is_empty()
+    }
+
+    /// The bootstrap servers other than this node.
+    pub(super) fn bootstrap_peers(&self) -> Vec<Peer> {
+        let own = &self.endpoints;
+        let servers = self.bootstrap.iter().enumerate();
+        servers
+            .filter(|(_, (host, port))| !own.iter().any(|(_, h, p)| h == host && p == port))
+            .map(|(at, (host, port))| Peer {
+                name: PeerName::Bootstrap(at),
+                host: host.clone(),
+                port: *port,
+            })
+            .collect()
+    }
+
+    /// The time that the transfer of one response should take at most.
+    pub(super) fn part_target_ms(&self) -> u64 {
+        self.fetch_timeout_ms.min(self.request_timeout_ms) / 2
+    }
+
+    /// The correct entry of this node in the voter set.
+    pub(super) fn own_entry(&self) -> VoterNode {
+        VoterNode {
+            key: self.node,
+            endpoints: self.endpoints.clone(),
+            kraft_versions: self.kraft_versions,
+        }
+    }
+
+    /// Whether this node's entry in the voter set is correct. The order of the endpoints does not
+    /// matter.
+    pub(super) fn is_entry_current(&self, entry: &VoterNode) -> bool {
+        let endpoints = &self.endpoints;
+        entry.key == self.node
+            && entry.kraft_versions == self.kraft_versions
+            && (entry.endpoints == *endpoints || sorted(&entry.endpoints) == sorted(endpoints))
+    }
+
+    /// Names this node as the leader of `epoch`.
+    pub(super) fn hint_as_leader(&self, epoch: Epoch, listener: &str) -> LeaderHint {
+        LeaderHint::new(Some(self.node.id), epoch, &self.endpoints, listener)
+    }
+}
+
+fn sorted(endpoints: &[Endpoint]) -> Vec<Endpoint> {
+    let each = endpoints.iter();
+    let mut sorted: Vec<Endpoint> = each
+        .map(|(name, host, port)| (name.to_uppercase(), host.clone(), *port))
+        .collect();
+    sorted.sort_unstable();
+    sorted
+}
