@@ -88,6 +88,14 @@ const LIMITS: &[Limit] = &[
         fix: "keep the field private, and add a method",
         sample: "    pub(super) a: u8,",
     },
+    Limit {
+        paths: &["raft/", "node/"],
+        structs: &["OwnView", "Status", "Published"],
+        pattern: r"\brole: .*\b(String|str)\b",
+        max: 0,
+        fix: "use `raft::RoleName`",
+        sample: "    pub role: &'static str,",
+    },
 ];
 
 impl Limit {

@@ -34,11 +34,11 @@ pub(super) fn live(reader: Option<&Reader>) -> Response {
 /// `/readyz`. `reader` is `None` while the node starts, and `starting` is the reason then.
 pub(super) fn ready(reader: Option<&Reader>, starting: String) -> Response {
     let (state, reason) = match reader {
-        None => ("starting", Some(starting)),
+        None => ("starting".to_owned(), Some(starting)),
         Some(Reader { live, .. }) => {
             let ((status, now), end) = (live.status_now(), Provenance::of(&live.published()));
             (
-                status.role,
+                status.role.to_string(),
                 health::why_not_ready(&status, applied(end), now),
             )
         }
@@ -67,7 +67,7 @@ pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Resul
         "clusterId": status.cluster_id,
         "nodeId": status.node_id.0,
         "started": iso_time(status.started),
-        "state": status.role,
+        "state": status.role.as_str(),
         "ready": facts.why_not_ready().is_none(),
         "complete": status.incomplete.is_none(),
         "provenance": Leaf::Provenance(provenance).json(false),
@@ -89,7 +89,7 @@ pub(super) fn quorum(status: &Status) -> Value {
         "clusterId": status.cluster_id,
         "nodeId": status.node_id.0,
         "time": iso_time(status.at),
-        "state": status.role,
+        "state": status.role.as_str(),
         "epoch": status.epoch.0,
         "leaderId": status.leader.map(|it| it.0),
         "since": iso_time(status.leader_since),

@@ -24,6 +24,7 @@ use crate::advice::stop::Reply;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::observe::json;
 use crate::observe::past::{parse_after, parse_at};
+use crate::raft::RoleName;
 use crate::types::{Offset, quote};
 
 /// The search for similar names takes time for each byte of a selector.
@@ -103,7 +104,7 @@ impl Service {
         let reader = self.reader.load_full();
         let reader = reader
             .as_ref()
-            .filter(|it| !it.live.status().role.is_empty());
+            .filter(|it| it.live.status().role != RoleName::Unreported);
         let level = match request.uri.path() {
             "/livez" => return Ok(api::live(reader.map(Arc::as_ref))),
             "/readyz" => return Ok(api::ready(reader.map(Arc::as_ref), self.why_starting())),

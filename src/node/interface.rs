@@ -10,7 +10,7 @@ use crate::controller::{self, Settings};
 use crate::disk::{Command, Completion, StoredSnapshot};
 use crate::image::Image;
 use crate::image::replayer::Incomplete;
-use crate::raft::{self, CallFault, ControlRecord, Peer, PeerName, PeerRequest, Raft};
+use crate::raft::{self, CallFault, ControlRecord, Peer, PeerName, PeerRequest, Raft, RoleName};
 use crate::records::VersionedRecord;
 use crate::types::{
     ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket, Timestamp,
@@ -185,8 +185,7 @@ pub struct Published {
     /// End of the decision that last changed the finalized features, exclusive. Brokers and clients
     /// use the offset before it as the epoch of the features.
     pub features_end: Offset,
-    /// See [`Raft::role_name`].
-    pub role: &'static str,
+    pub role: RoleName,
     pub leader: Option<NodeId>,
     /// Host and port of the leader's controller listener, if another node leads.
     pub leader_endpoint: Option<(String, u16)>,
@@ -218,7 +217,7 @@ impl Published {
             replaced_end: Offset::ZERO,
             log_start: Offset::ZERO,
             features_end: Offset::ZERO,
-            role: "unattached",
+            role: RoleName::Unattached,
             leader: None,
             leader_endpoint: None,
             epoch: Epoch(0),

@@ -190,7 +190,7 @@ impl Raft {
                 first = first.0,
                 end = end.0,
                 log_end = self.log.end().0,
-                role = self.role.name(),
+                role = self.role.name().as_str(),
                 "Dropped a proposal"
             );
             return;

@@ -147,7 +147,9 @@ impl Raft {
         self.fetching.end_download(id);
         match self.accepts_snapshot(id) {
             true => self.log.load_snapshot(loaded, &mut self.voters, step),
-            false => tracing::warn!(%id, role = self.role.name(), "Ignored a loaded snapshot"),
+            false => {
+                tracing::warn!(%id, role = self.role.name().as_str(), "Ignored a loaded snapshot")
+            }
         }
     }
 

@@ -8,16 +8,16 @@ use super::leader::state::Leader;
 use super::machine::Raft;
 use super::messages::{Endpoint, FetchResponse, ReplicaState, Response, VoterNode};
 use super::output::Peer;
+use super::role_name::RoleName;
 use super::roles::Role;
 use super::voters::update::check_upgrade;
 use crate::types::{Epoch, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey};
 
 impl Raft {
-    /// The role in metrics and logs: `leader`, `candidate`, `follower`, `observer`, `unattached`,
-    /// `unattached-voted`, `prospective`, `prospective-voted`, `resigned`.
-    pub fn role_name(&self) -> &'static str {
+    /// The role in metrics and logs.
+    pub fn role_name(&self) -> RoleName {
         match &self.role {
-            Role::Follower(_) if self.voters.find(self.config.node).is_none() => "observer",
+            Role::Follower(_) if self.voters.find(self.config.node).is_none() => RoleName::Observer,
             role => role.name(),
         }
     }

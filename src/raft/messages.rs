@@ -5,6 +5,7 @@
 use bytes::Bytes;
 
 use super::recovery::loss::Mark;
+use super::role_name::RoleName;
 use crate::types::BrokerNote;
 use crate::types::split::Split;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
@@ -374,7 +375,7 @@ pub struct DescribeQuorumResponse {
 pub struct OwnView {
     pub cluster_id: String,
     pub key: ReplicaKey,
-    pub role: String,
+    pub role: RoleName,
     /// It lost data, and its recovery has not ended.
     pub is_recovering: bool,
     pub mark: Mark,

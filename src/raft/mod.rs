@@ -67,6 +67,7 @@ mod not_leader;
 mod output;
 mod own_view;
 mod recovery;
+mod role_name;
 mod roles;
 mod shutdown;
 mod slow_disk;
@@ -91,6 +92,7 @@ pub use output::{Output, Peer, PeerName, QuorumState, Write};
 pub use recovery::loss::ProvenLoss;
 pub use recovery::loss::{Loss, Mark, RecoveryOptions};
 pub use recovery::survey::Survey;
+pub use role_name::RoleName;
 
 #[cfg(test)]
 pub(crate) mod tests;

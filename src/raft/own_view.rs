@@ -70,7 +70,7 @@ impl Raft {
         OwnView {
             cluster_id: self.config.cluster_id.clone(),
             key: self.config.node,
-            role: self.role_name().to_owned(),
+            role: self.role_name(),
             is_recovering: self.loss().is_some_and(|loss| loss != Loss::Empty),
             mark: self.loss().into(),
             is_unproven: self.recovery.is_unproven(),

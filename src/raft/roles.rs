@@ -4,6 +4,7 @@ use super::election::vote::{VoteState, Votes};
 use super::election::watch::Watch;
 use super::leader::state::Leader;
 use super::messages::Endpoint;
+use super::role_name::RoleName;
 use crate::types::{CallId, Instant, NodeId, ReplicaKey};
 
 /// The role in the current epoch.
@@ -228,16 +229,16 @@ impl Prospective {
 
 impl Role {
     /// The name in metrics and logs.
-    pub(super) fn name(&self) -> &'static str {
+    pub(super) fn name(&self) -> RoleName {
         match self {
-            Self::Unattached(Unattached { voted: None, .. }) => "unattached",
-            Self::Unattached(_) => "unattached-voted",
-            Self::Prospective(Prospective { voted: None, .. }) => "prospective",
-            Self::Prospective(_) => "prospective-voted",
-            Self::Candidate(_) => "candidate",
-            Self::Follower(_) => "follower",
-            Self::Leader(_) => "leader",
-            Self::Resigned(_) => "resigned",
+            Self::Unattached(Unattached { voted: None, .. }) => RoleName::Unattached,
+            Self::Unattached(_) => RoleName::UnattachedVoted,
+            Self::Prospective(Prospective { voted: None, .. }) => RoleName::Prospective,
+            Self::Prospective(_) => RoleName::ProspectiveVoted,
+            Self::Candidate(_) => RoleName::Candidate,
+            Self::Follower(_) => RoleName::Follower,
+            Self::Leader(_) => RoleName::Leader,
+            Self::Resigned(_) => RoleName::Resigned,
         }
     }
 

@@ -66,7 +66,7 @@ impl Raft {
         let was_prospective = matches!(previous, Role::Prospective(_));
         self.elections.is_repeated =
             self.repeats_search(was_prospective, from_epoch) || tried_fast && epoch == from_epoch;
-        self.log_role((from, from_epoch), why);
+        self.log_role((from.as_str(), from_epoch), why);
         if let Role::Leader(leader) = previous {
             self.leave_leadership(*leader, step);
         }
@@ -151,7 +151,8 @@ impl Raft {
     }
 
     fn log_role(&self, (from, from_epoch): (&str, Epoch), why: &str) {
-        let (node, to) = (self.config.node.id, self.role.name());
+        let name = self.role.name();
+        let (node, to) = (self.config.node.id, name.as_str());
         let (epoch, leader) = (self.epoch, self.role.leader(node).map(|id| id.0));
         if self.elections.is_repeated && !matches!(self.role, Role::Leader(_)) {
             tracing::debug!(%node, from, to, %from_epoch, %epoch, leader, why, "Role changed");

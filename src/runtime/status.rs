@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arc_swap::{ArcSwap, ArcSwapOption};
 
 use crate::node::{Connection, Node, Reachability, Replica, Status};
-use crate::raft::{DescribeQuorumResponse, PeerName};
+use crate::raft::{DescribeQuorumResponse, PeerName, RoleName};
 use crate::server::{PeerStatus, Peers};
 use crate::types::{Epoch, Instant, NodeId, Now, Timestamp};
 
@@ -32,7 +32,7 @@ pub(super) struct Reporter {
     pub(super) next: Instant,
     pub(super) probed: Arc<Probed>,
     /// Role, epoch, leader, and whether the node is active and current.
-    last: (&'static str, Epoch, Option<NodeId>, bool, bool),
+    last: (RoleName, Epoch, Option<NodeId>, bool, bool),
     failing_since: BTreeMap<PeerName, Instant>,
 }
 
@@ -47,7 +47,7 @@ impl Reporter {
     /// A new status, if one is due.
     pub(super) fn take(&mut self, now: Now, node: &mut Node, peers: &Peers) -> Option<Status> {
         let (it, leader) = (node.published(), node.responding_leader(now));
-        let state = (it.role, it.epoch, leader, it.active, it.is_current);
+        let state = (it.role.clone(), it.epoch, leader, it.active, it.is_current);
         if now.instant < self.next && state == self.last {
             return None;
         }

@@ -1,6 +1,7 @@
 //! If only the connections of one follower are unreliable, and all voters support the pre-vote,
 //! epoch and leader do not change.
 
+use kraftd::raft::RoleName;
 use kraftd::types::Epoch;
 
 /// Epoch and leader that must not change; `None` while there are other faults.
@@ -19,7 +20,7 @@ impl Law {
     }
 
     /// Called after each call of a node.
-    pub(crate) fn is(&self, node: usize, epoch: Epoch, role: &str) {
+    pub(crate) fn is(&self, node: usize, epoch: Epoch, role: &RoleName) {
         let Some((expected, leader)) = self.expected else {
             return;
         };
@@ -28,7 +29,7 @@ impl Law {
             "{node} went from epoch {expected} to {epoch}"
         );
         law!(
-            node != leader || role == "leader",
+            node != leader || *role == RoleName::Leader,
             "{node} has a majority, but is {role}"
         );
     }

@@ -2,6 +2,7 @@
 
 use kraftd::image::ConfigResource;
 use kraftd::keys::LEADERSHIP;
+use kraftd::raft::RoleName;
 
 use super::{Event, World};
 use crate::clients::admin;
@@ -77,7 +78,7 @@ impl World {
         let candidate = |it: &Self| {
             let stands = |at: &usize| {
                 let raft = it.hosts[*at].raft();
-                raft.is_some_and(|it| it.role_name() == "candidate")
+                raft.is_some_and(|it| it.role_name() == RoleName::Candidate)
             };
             (0..it.hosts.len()).find(stands)
         };

@@ -1,6 +1,7 @@
 //! The laws about commits, published images and snapshots.
 
 use kraftd::node::{Loaded, Published};
+use kraftd::raft::RoleName;
 use kraftd::records::Record;
 use kraftd::types::{Offset, OffsetAndEpoch};
 
@@ -78,7 +79,8 @@ impl World {
         let (offset, epoch) = (published.end, published.last_epoch);
         let what = "a published image";
         // The comparison is slow, and a wrong image stays wrong.
-        let is_steady = published.is_current && matches!(published.role, "leader" | "follower");
+        let is_steady =
+            published.is_current && matches!(published.role, RoleName::Leader | RoleName::Follower);
         if !is_steady || offset.0 % 3 == 0 {
             self.laws.images.holds(what, offset, &published.image);
         }

@@ -1,6 +1,6 @@
 //! Scripts that bring many requests to the laws about decisions in a short time.
 
-use kraftd::raft::Raft;
+use kraftd::raft::{Raft, RoleName};
 
 use super::event::Client;
 use super::link::Caller;
@@ -54,13 +54,13 @@ impl World {
         self.start_again(voter);
         // Before it has a record of this epoch, which no candidate can have.
         self.reach("the leader", |it| {
-            let is_follower = |it: &Raft| it.role_name() == "follower" && it.epoch() > old;
+            let is_follower = |it: &Raft| it.role_name() == RoleName::Follower && it.epoch() > old;
             it.hosts[voter].raft().is_some_and(is_follower)
         });
         self.isolate(voter);
         self.reach("an unused vote", |it| {
             let raft = it.hosts[voter].raft();
-            raft.is_some_and(|it| it.role_name() == "prospective" && it.leader().is_some())
+            raft.is_some_and(|it| it.role_name() == RoleName::Prospective && it.leader().is_some())
         });
         let epoch = self.hosts[voter].raft().expect("a running node").epoch();
         self.raft_request(Caller::Absent, voter, reader::vote_for_longer_log(epoch));

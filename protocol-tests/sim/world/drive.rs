@@ -121,7 +121,7 @@ impl World {
                 epoch.0 as u64,
                 raft.log_end().0 as u64,
                 commit.map_or(u64::MAX, |commit| commit.0 as u64),
-                role.len() as u64,
+                role.as_str().len() as u64,
                 disk.durable.end().0 as u64,
             ],
         );
@@ -139,7 +139,7 @@ impl World {
                 *self.counts.entry("leader without proof").or_default() += 1;
             }
         }
-        self.laws.stable.is(at, epoch, role);
+        self.laws.stable.is(at, epoch, &role);
         self.laws.commit.has(at, commit);
         let (ends, stored) = (
             (raft.log_start(), raft.log_end()),

@@ -5,7 +5,7 @@
 //! makes it forget.
 
 use kraftd::node::PeerAnswer;
-use kraftd::raft::{CallFault, PeerName, Response};
+use kraftd::raft::{CallFault, PeerName, Response, RoleName};
 use kraftd::types::{Offset, ReplicaKey};
 
 use super::damage::Damage;
@@ -139,7 +139,7 @@ impl World {
         // What it still commits with old votes and acknowledgements is given up with it.
         for at in given_up.iter().copied() {
             let role = self.hosts[at].raft().map(|raft| raft.role_name());
-            if matches!(role, Some("leader" | "candidate")) {
+            if matches!(role, Some(RoleName::Leader | RoleName::Candidate)) {
                 self.kill(at);
             }
         }

@@ -1,7 +1,7 @@
 //! The counterexamples of Raft's paper and of Ongaro's thesis. Each script asserts that it reaches
 //! the state in which a weaker rule would fail; the laws do the rest.
 
-use kraftd::raft::{PeerRequest, Raft, Request};
+use kraftd::raft::{PeerRequest, Raft, Request, RoleName};
 use kraftd::types::{Instant, Now, OffsetAndEpoch, Timestamp};
 
 use super::{Event, World};
@@ -256,7 +256,10 @@ impl World {
         self.laws.stable.begin(self.raft_of(a).epoch(), a);
         law!(self.try_change(a, d) == 3, "the voter is not removed");
         self.reach("an election", |it| {
-            it.raft_of(d).role_name().starts_with("prospective")
+            matches!(
+                it.raft_of(d).role_name(),
+                RoleName::Prospective | RoleName::ProspectiveVoted
+            )
         });
         self.wait(6_000);
         law!(self.hosts[d].is_voter(), "{d} has learned of its removal");

@@ -97,7 +97,8 @@ impl World {
                 let state = host.disk.state.as_ref()?;
                 let winner = state.voted?.id.0 as usize - 1;
                 let raft = world.hosts[winner].raft()?;
-                let is_open = raft.epoch() == state.epoch && raft.role_name() == "candidate";
+                let is_open =
+                    raft.epoch() == state.epoch && raft.role_name() == RoleName::Candidate;
                 (is_open && winner != voter).then_some((winner, voter))
             })
         };

@@ -9,6 +9,7 @@ use crate::advice::quorum::Member;
 use crate::advice::remedy::Bootstrap;
 use crate::observe::iso_time;
 use crate::observe::text::one_line;
+use crate::raft::RoleName;
 use crate::runtime::observer::Observer;
 use crate::tools::quorum::members::{Controller, Quorum};
 use crate::tools::quorum::view::View;
@@ -74,6 +75,7 @@ pub(super) fn json(
 
 fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
     let (view, progress) = (member.view, member.progress);
+    let role = quorum.role(member);
     let unreachable = Some("unreachable").filter(|_| !quorum.is_outside);
     let voters = view.map(|it| &it.voters).filter(|it| !it.is_empty());
     json!({
@@ -82,7 +84,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
         "directoryId": member.directory().map(base64url),
         "isVoter": (!quorum.voters.is_empty()).then_some(member.voter.is_some()),
         "error": member.error,
-        "role": view.map_or(unreachable, |_| quorum.role(member)),
+        "role": view.map_or(unreachable, |_| role.as_ref().map(RoleName::as_str)),
         "implementation": view.and_then(View::implementation),
         "epoch": view.and_then(View::epoch),
         "leaderId": view.and_then(View::leader).map(|id| id.0),

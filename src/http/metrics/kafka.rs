@@ -7,6 +7,7 @@ use crate::http::facts::Facts;
 use crate::image::Broker;
 use crate::image::BrokerPhase;
 use crate::node::{Counters, Status};
+use crate::raft::RoleName;
 use crate::server::metrics::METRICS;
 use crate::types::Timestamp;
 use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
@@ -19,14 +20,14 @@ pub(super) fn write(out: &mut Text, facts: &Facts) {
     // Strimzi's spelling.
     out.prefix = "kafka_server_raftmetrics_";
     out.metric("current_state", ROLE)
-        .by("current_state", [(status.role, 1)]);
+        .by("current_state", [(&status.role, 1)]);
     raft(out, status);
     // The spelling of the JMX exporter's example, and of charts that follow it.
     out.prefix = "kafka_server_raft_metrics_";
     out.metric("current_state", ROLE)
-        .by("state", [(status.role, 1)]);
+        .by("state", [(&status.role, 1)]);
     // Koperator's probes take the first name with this beginning, or all whose second word is 1.
-    let state = format!("current_state_{}", status.role.replace('-', "_"));
+    let state = format!("current_state_{}", status.role.as_str().replace('-', "_"));
     out.metric(&state, "1; the name has the role in the quorum")
         .set(1);
     // The first label is that of the JMX exporter, the second that of Strimzi's reporter.
@@ -47,7 +48,7 @@ fn idle_ratio(counters: &Counters) -> f64 {
 
 fn raft(out: &mut Text, status: &Status) {
     let counters = &status.counters;
-    let is_own = matches!(status.role, "leader" | "candidate");
+    let is_own = matches!(status.role, RoleName::Leader | RoleName::Candidate);
     let vote = if is_own {
         Some(status.node_id)
     } else {

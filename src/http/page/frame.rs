@@ -111,7 +111,7 @@ fn header(page: &Page<'_>) -> Markup {
                 (logo())
                 span.mono.dim.wider title="Cluster id" { (status.cluster_id) }
                 span.dim {
-                    "seen by node " (status.node_id.0) ", " (status.role)
+                    "seen by node " (status.node_id.0) ", " (status.role.as_str())
                     @if let Some(id) = leader {
                         " · "
                         a href={ "?view=quorum#voter-" (id.0) } data-host=[other_host(id)] {

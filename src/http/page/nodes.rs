@@ -99,9 +99,10 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
             fault.state.label(),
         ),
         None if is_leader => state(Healthy, html! { b { "leader" } }),
-        None if id == status.node_id => {
-            state(status.leader.map_or(Degraded, |_| Healthy), status.role)
-        }
+        None if id == status.node_id => state(
+            status.leader.map_or(Degraded, |_| Healthy),
+            status.role.as_str(),
+        ),
         None if replica.last_fetch.is_none() => html! { span.state { (kind) } },
         None if kind == "voter" => state(Healthy, "follower"),
         None => state(Healthy, broker.map_or(kind, |_| "broker")),

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use self::counters::Counters;
 use crate::disk::StoredSnapshot;
 use crate::image::replayer::Incomplete;
-use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState};
+use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState, RoleName};
 use crate::types::split::Split;
 use crate::types::{BrokerNote, Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
@@ -29,8 +29,7 @@ pub struct Status {
     pub cluster_id: String,
     /// Whether this is `kraftd observe`, and not a controller.
     pub only_observes: bool,
-    /// See [`crate::raft::Raft::role_name`].
-    pub role: &'static str,
+    pub role: RoleName,
     /// Whether this node is the active controller.
     pub is_active: bool,
     pub is_stopping: bool,

@@ -18,7 +18,7 @@ impl Bench {
         let mut effects = Vec::new();
         self.node.drive(now, Input::Resign, &mut effects);
         self.take(effects);
-        assert_eq!(self.node.raft().role_name(), "resigned");
+        assert_eq!(self.node.raft().role_name(), RoleName::Resigned);
     }
 }
 
@@ -31,7 +31,7 @@ fn invalid_periodic_work_ends_only_the_leadership() {
     let end = bench.node.next_offset();
     bench.run_periodic_work(vec![topic_record(true), topic_record(false)]);
     assert!(!bench.published.active);
-    assert_eq!(bench.node.raft().role_name(), "resigned");
+    assert_eq!(bench.node.raft().role_name(), RoleName::Resigned);
     assert_eq!(bench.node.raft().log_end(), end);
     for ticket in all {
         let error = bench.reply(ticket).as_ref().unwrap_err();
@@ -76,7 +76,7 @@ fn repeated_invalid_periodic_work_is_skipped() {
     bench.pass(5_000);
     assert!(bench.published.active && bench.published.epoch > term);
     bench.run_periodic_work(invalid());
-    assert_eq!(bench.node.raft().role_name(), "resigned");
+    assert_eq!(bench.node.raft().role_name(), RoleName::Resigned);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn periodic_work_that_fails_for_lost_leadership_does_not_count_as_invalid() {
     bench.pass(5_000);
     assert!(bench.published.active);
     bench.run_periodic_work(vec![topic_record(false)]);
-    assert_eq!(bench.node.raft().role_name(), "resigned");
+    assert_eq!(bench.node.raft().role_name(), RoleName::Resigned);
 }
 
 #[test]

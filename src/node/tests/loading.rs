@@ -42,7 +42,7 @@ impl Bench {
         });
         self.raft_request(Ticket(600 + epoch as u64), request);
         self.settle();
-        assert_eq!(self.node.raft().role_name(), "observer");
+        assert_eq!(self.node.raft().role_name(), RoleName::Observer);
     }
 
     /// Executes an output of raft.

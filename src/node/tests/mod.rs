@@ -35,7 +35,7 @@ use crate::disk::{Command, Completion, SnapshotOrder, StoredSnapshot};
 use crate::image::Image;
 use crate::raft::{
     self, Boot, FetchRequest, FetchResponse, FetchSnapshotResponse, Input, Output, Peer,
-    PeerRequest, QuorumState, Raft, RaftConfig, Request as RaftRequest, VoterNode,
+    PeerRequest, QuorumState, Raft, RaftConfig, Request as RaftRequest, RoleName, VoterNode,
 };
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{FeatureLevelRecord, Record, VersionedRecord};

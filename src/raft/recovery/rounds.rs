@@ -16,6 +16,7 @@ use crate::raft::calls::{Call, Probe};
 use crate::raft::machine::Raft;
 use crate::raft::messages::{CallFault, Request, VoteRequest, VoteResponse};
 use crate::raft::output::{Peer, PeerName};
+use crate::raft::role_name::RoleName;
 use crate::raft::step::Step;
 use crate::types::{ErrorCode, Instant, ReplicaKey};
 
@@ -217,7 +218,7 @@ impl Raft {
         match response.own {
             // A bootstrap server is another name of this node.
             Some(view) if (view.key, view.stamp) == (self.config.node, own) => {}
-            Some(view) if view.role != "leader" && counts => {
+            Some(view) if view.role != RoleName::Leader && counts => {
                 let now = step.now.instant;
                 self.recovery.clocks.note(view.key.id, view.wall, now);
                 open.round.answers.push((*view).into());

@@ -417,10 +417,10 @@ fn random_peers_cause_no_panic_or_violation() {
         let mut peers = RandomPeers::new(seed);
         for _ in 0..150 {
             peers.step();
-            seen.insert(peers.rig.raft.role_name());
+            seen.insert(peers.rig.raft.role_name().to_string());
         }
         if peers.disk_was_full {
-            seen.insert("without space");
+            seen.insert("without space".to_owned());
         }
     }
     let states = [

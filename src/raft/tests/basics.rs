@@ -104,7 +104,7 @@ fn forged_leader_is_rejected() {
     }
     // A plausible false leader is followed until the fetch timeout.
     rig.drive(request(2, begin_quorum_epoch(9, 3)));
-    assert_eq!(rig.raft.role_name(), "follower");
+    assert_eq!(rig.raft.role_name(), RoleName::Follower);
     rig.now = rig.raft.next_wakeup().0;
     assert_eq!(rig.now, 2_000);
     rig.drive(Input::WakeUp);
@@ -127,7 +127,7 @@ fn elections_continue_after_the_greatest_accepted_epoch() {
     rig.drive(request(3, vote(7, Epoch::END.0 - 1)));
     assert_eq!(rig.raft.active_epoch(), Some(led));
     rig.drive(request(4, vote(7, led.0 + 3)));
-    assert_eq!(rig.raft.role_name(), "unattached-voted");
+    assert_eq!(rig.raft.role_name(), RoleName::UnattachedVoted);
 
     let quorum_state = Some(QuorumState {
         epoch: led,

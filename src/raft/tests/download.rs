@@ -348,7 +348,7 @@ fn part_size_and_timeouts_follow_the_speed_of_the_link() {
         (64, 0),
     ] {
         transfer(&mut node, kib << 10, ms);
-        assert_eq!(node.rig.raft.role_name(), "follower");
+        assert_eq!(node.rig.raft.role_name(), RoleName::Follower);
     }
 }
 
@@ -378,5 +378,5 @@ fn slow_fetch_response_starts_an_election_only_when_it_stalls() {
     assert!(node.sent.is_empty() && !node.grants_pre_vote());
     node.rig.now += 2_000;
     node.input(Input::WakeUp);
-    assert_eq!(node.rig.raft.role_name(), "prospective");
+    assert_eq!(node.rig.raft.role_name(), RoleName::Prospective);
 }

@@ -38,7 +38,7 @@ impl Node {
         self.rig.drive(request(9, Request::EndQuorumEpoch(end)));
     }
 
-    pub(super) fn role(&self) -> &'static str {
+    pub(super) fn role(&self) -> RoleName {
         self.rig.raft.role_name()
     }
 }
@@ -59,7 +59,7 @@ fn fast_election() -> (Node, CallId, CallId) {
 fn restarted_leader_is_replaced_at_once() {
     let (mut node, to_leader, _) = fast_election();
     node.vote(to_leader, true);
-    assert_eq!(node.role(), "candidate");
+    assert_eq!(node.role(), RoleName::Candidate);
     let epochs: Vec<Epoch> = node
         .disk
         .iter()
@@ -75,9 +75,9 @@ fn restarted_leader_is_replaced_at_once() {
 fn resigned_leader_counts_as_failed() {
     let (mut node, _, to_other) = fast_election();
     node.vote(to_other, true);
-    assert_eq!(node.role(), "prospective");
+    assert_eq!(node.role(), RoleName::Prospective);
     node.end_quorum_epoch();
-    assert_eq!(node.role(), "candidate");
+    assert_eq!(node.role(), RoleName::Candidate);
 }
 
 /// The response and EndQuorumEpoch use different connections.
@@ -92,7 +92,7 @@ fn response_sent_before_resignation_changes_neither_timeout_nor_log() {
         assert_eq!(node.rig.raft.log_end().0, 30);
         assert_eq!(node.deadline(), Instant(100));
         node.input(Input::WakeUp);
-        assert_eq!(node.role(), "prospective");
+        assert_eq!(node.role(), RoleName::Prospective);
     }
 }
 
@@ -102,7 +102,7 @@ fn no_fast_election_with_a_voter_without_pre_vote() {
     let (mut node, ..) = fast_election();
     node.rig.now = 200;
     node.input(Input::WakeUp);
-    assert_eq!(node.role(), "follower", "no response");
+    assert_eq!(node.role(), RoleName::Follower, "no response");
     let again = node.rig.raft.next_wakeup();
     assert!(again < Instant(2_000), "{again:?}");
     node.input(Input::PeerFound {
@@ -112,7 +112,7 @@ fn no_fast_election_with_a_voter_without_pre_vote() {
     node.sent.clear();
     node.rig.now = again.0;
     node.input(Input::WakeUp);
-    assert_eq!(node.role(), "follower");
+    assert_eq!(node.role(), RoleName::Follower);
     assert!(node.pre_votes().is_empty());
 }
 

@@ -320,7 +320,7 @@ fn invalid_truncation_is_rejected() {
         });
         assert!(node.disk.is_empty(), "{diverging:?}");
         assert_eq!(node.rejected(), 1);
-        assert_eq!(node.rig.raft.role_name(), "follower");
+        assert_eq!(node.rig.raft.role_name(), RoleName::Follower);
         assert_eq!(node.deadline(), Instant(2_000), "no response");
         // Another voter gets a fetch during the backoff, then the leader again.
         let (_, to, _) = node.fetch();

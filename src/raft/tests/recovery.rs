@@ -79,7 +79,7 @@ impl Voter {
             return request;
         }
         let own = OwnView {
-            role: "leader".into(),
+            role: RoleName::Leader,
             hint: hint(5, Some(2)),
             ..view(2, Mark::None, 12)
         };

@@ -40,7 +40,7 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
         topics: None,
         cluster_id: "cluster".into(),
         key: key(id),
-        role: "unattached".into(),
+        role: RoleName::Unattached,
         is_recovering: mark != Mark::None,
         mark,
         is_unproven: false,
@@ -233,7 +233,7 @@ fn later_survey_lowers_the_bar() {
 #[test]
 fn sound_majority_or_a_leader_prevents_a_jump_despite_the_options() {
     let mut leader = view(3, Mark::None, 12);
-    leader.role = "leader".into();
+    leader.role = RoleName::Leader;
     for others in [
         [kraftd(2, Mark::None, 12), kraftd(3, Mark::None, 12)],
         [kraftd(2, Mark::Copy, 12), Other::Kraftd(leader)],

@@ -33,7 +33,7 @@ fn late_response_ends_search_and_is_accepted() {
     let [(first, NodeId(3))] = node.pre_votes()[..] else {
         panic!("only the other follower is asked");
     };
-    assert_eq!(node.role(), "follower");
+    assert_eq!(node.role(), RoleName::Follower);
     assert!(node.grants_pre_vote());
     node.vote(first, false);
     assert!(node.sent.is_empty());
@@ -46,7 +46,7 @@ fn late_response_ends_search_and_is_accepted() {
     assert_eq!(node.rig.raft.log_end(), Offset(35));
     assert_eq!(node.deadline(), Instant(retry_at + 2_000));
     node.vote(second, true);
-    assert_eq!(node.role(), "follower");
+    assert_eq!(node.role(), RoleName::Follower);
     assert!(!node.grants_pre_vote());
     // The next response may be as late.
     node.sync();
@@ -59,7 +59,7 @@ fn election_begins_if_other_follower_misses_leader_too() {
     wake(&mut node, 500);
     let calls = node.pre_votes();
     node.vote(calls[0].0, true);
-    assert_eq!(node.role(), "candidate");
+    assert_eq!(node.role(), RoleName::Candidate);
 }
 
 /// The response may wait in the socket of a process that was paused.
@@ -97,7 +97,7 @@ fn node_with_timeout(fetch_timeout_ms: u64) -> Node {
 /// Lets time pass until the node misses its leader. Returns that time.
 fn wait_for_search(node: &mut Node) -> u64 {
     while !matches!(&node.rig.raft.role, Role::Follower(it) if it.watch.is_leader_silent()) {
-        assert_eq!(node.role(), "follower");
+        assert_eq!(node.role(), RoleName::Follower);
         wake(node, node.rig.raft.next_wakeup().0);
     }
     node.rig.now

@@ -36,13 +36,17 @@ impl Node {
 
 #[test]
 fn follower_keeps_its_leader_while_it_writes_unless_its_disk_hangs() {
-    for (write_s, role) in [(1, "follower"), (29, "follower"), (31, "prospective")] {
+    for (write_s, role) in [
+        (1, RoleName::Follower),
+        (29, RoleName::Follower),
+        (31, RoleName::Prospective),
+    ] {
         let mut node = Node::start(30, &[(1, 0)]);
         assert!(!node.is_replicating());
         node.fetched(records(30, &[(30, 35, 5)]));
         (0..write_s).for_each(|_| node.wait(1_000));
         assert_eq!(node.role(), role);
-        assert_eq!(node.is_replicating(), role == "follower");
+        assert_eq!(node.is_replicating(), role == RoleName::Follower);
     }
 }
 
@@ -245,7 +249,7 @@ fn candidate_waits_for_slow_voters_unless_one_rejects_it() {
             };
             node.answer(call, PeerResponse::Response(Response::Vote(response)));
         }
-        while node.role() == "candidate" {
+        while node.role() == RoleName::Candidate {
             node.wait(100);
         }
         assert!(seconds.contains(&((node.rig.now - 2_000) / 1_000)));

@@ -18,6 +18,7 @@ use super::{Observer, PAUSE, PRINT_TIMEOUT};
 use crate::net::kubernetes;
 use crate::node::{Published, SourceState, Status};
 use crate::observe::live::Live;
+use crate::raft::RoleName;
 use crate::runtime::clock::Clock;
 use crate::runtime::monitor::Monitor;
 use crate::runtime::parts;
@@ -97,7 +98,7 @@ impl Publisher {
     fn publish(&mut self, now: Now, error: Option<String>) {
         let (status, old) = (&mut self.status, self.live.published());
         let new = Arc::new(Published {
-            role: status.role,
+            role: status.role.clone(),
             is_current: status.is_current,
             ..self.mirror.published()
         });
@@ -183,7 +184,7 @@ impl Observer {
             node_id,
             cluster_id,
             only_observes: true,
-            role: "observer",
+            role: RoleName::Observer,
             ..Status::default()
         };
         let mut until = Some(Mirror::ALL);

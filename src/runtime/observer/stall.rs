@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::node::Status;
-use crate::raft::{DownloadProgress, PeerName};
+use crate::raft::{DownloadProgress, PeerName, RoleName};
 use crate::server::PeerStatus;
 use crate::types::Offset;
 
@@ -30,7 +30,8 @@ impl Stall {
     pub(super) fn check(&mut self, status: &Status, peers: &[PeerStatus]) -> Option<String> {
         let progress = (status.log_end, status.download);
         // The core thread publishes the first status.
-        let is_busy = status.role.is_empty() || status.download == Some(DownloadProgress::Loading);
+        let is_busy = status.role == RoleName::Unreported
+            || status.download == Some(DownloadProgress::Loading);
         let since = self.progress.filter(|it| it.0 == progress && !is_busy);
         let since = since.map_or(status.uptime_ms, |it| it.1);
         self.progress = Some((progress, since)).filter(|_| !is_busy);

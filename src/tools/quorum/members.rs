@@ -7,7 +7,7 @@ use super::view::{View, address_of};
 use crate::advice::quorum::Member;
 use crate::config::HostPort;
 use crate::node::Replica;
-use crate::raft::{DescribeQuorumResponse, ReplicaState, VoterView};
+use crate::raft::{DescribeQuorumResponse, ReplicaState, RoleName, VoterView};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{NodeId, Offset, Timestamp, Uuid};
 
@@ -156,15 +156,15 @@ impl<'a> Quorum<'a> {
     }
 
     /// The role of a member that responded. Java reports none, so its leader has to show it.
-    pub(crate) fn role(&self, member: &Controller<'a>) -> Option<&'a str> {
+    pub(crate) fn role(&self, member: &Controller<'a>) -> Option<RoleName> {
         let view = member.view?;
         Some(match (&view.own, view.hint.as_ref()?.leader) {
-            (Some(own), _) => &own.role,
-            _ if view.replication.is_some() => "leader",
-            (_, None) => "unattached",
-            (_, Some(id)) if id == member.id => "resigned",
-            _ if member.voter.is_none() && !self.voters.is_empty() => "observer",
-            _ => "follower",
+            (Some(own), _) => own.role.clone(),
+            _ if view.replication.is_some() => RoleName::Leader,
+            (_, None) => RoleName::Unattached,
+            (_, Some(id)) if id == member.id => RoleName::Resigned,
+            _ if member.voter.is_none() && !self.voters.is_empty() => RoleName::Observer,
+            _ => RoleName::Follower,
         })
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::raft::{LeaderHint, LeaderNote, Mark, OwnView, VoterView};
+use crate::raft::{LeaderHint, LeaderNote, Mark, OwnView, RoleName, VoterView};
 use crate::records::rpc;
 use crate::records::wire::{Format, Reader, Wire as _};
 use crate::types::split::Split;
@@ -105,7 +105,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
     let message = rpc::OwnView {
         cluster_id: view.cluster_id.clone(),
         node: node(view.key.id, view.key.directory, &None, None),
-        role: view.role.clone(),
+        role: view.role.to_string(),
         is_recovering: view.is_recovering,
         epoch: view.hint.epoch.0,
         leader: node(leader, Uuid::nil(), &view.hint.endpoint, None),
@@ -167,7 +167,7 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
         topics: split.and_then(|it| it.topics.try_into().ok()),
         cluster_id: message.cluster_id,
         key: node(message.node).key,
-        role: message.role,
+        role: RoleName::parse(&message.role),
         is_recovering: message.is_recovering,
         hint: LeaderHint {
             leader: Some(leader.key.id).filter(|id| id.0 >= 0),

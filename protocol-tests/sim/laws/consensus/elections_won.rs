@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 
 use kraftd::disk::Command;
-use kraftd::raft::{CallFault, PeerName, RaftError, Request, Response};
+use kraftd::raft::{CallFault, PeerName, RaftError, Request, Response, RoleName};
 use kraftd::records::control::{ControlRecord, LeaderChangeVoter};
 use kraftd::types::{Epoch, NodeId};
 
@@ -174,7 +174,7 @@ impl Law for Elections {
     fn settled(&mut self, node: &mut Node<'_>) {
         let epoch = node.facts.saved.epoch;
         law!(
-            node.raft.role_name() != "candidate"
+            node.raft.role_name() != RoleName::Candidate
                 || !node.is_ready()
                 || !has_majority(node, &self.votes, epoch),
             "node {} has a majority in {epoch}, but does not lead",

@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::disk::Command;
-use kraftd::raft::{CallFault, RaftError, Request, Response};
+use kraftd::raft::{CallFault, RaftError, Request, Response, RoleName};
 use kraftd::types::{Epoch, ErrorCode, NodeId, ReplicaKey, Ticket};
 
 use super::{Law, Node, Sent, hint_of, is_other_cluster, names};
@@ -92,7 +92,7 @@ impl Law for Epochs {
         let is_awaited = match &sent.1 {
             Request::BeginQuorumEpoch(it) => it.epoch == epoch && node.raft.is_leader(),
             Request::Vote(it) => {
-                it.epoch == epoch && !it.pre_vote && node.raft.role_name() == "candidate"
+                it.epoch == epoch && !it.pre_vote && node.raft.role_name() == RoleName::Candidate
             }
             _ => false,
         };

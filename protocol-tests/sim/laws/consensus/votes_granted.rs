@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use kraftd::disk::{Command, Completion};
 use kraftd::node::Event;
-use kraftd::raft::{CallFault, PeerName, RaftError, Request, Response, VoteRequest};
+use kraftd::raft::{CallFault, PeerName, RaftError, Request, Response, RoleName, VoteRequest};
 use kraftd::types::{Epoch, ErrorCode, NodeId, Offset, Ticket};
 
 use super::{Law, Node, Sent, is_other_cluster, names};
@@ -70,7 +70,8 @@ impl Votes {
         }
         let is_current = vote.epoch == raft.epoch();
         let has_log = (vote.last_epoch, vote.last_offset) >= own_log;
-        let follows = is_current && matches!(raft.role_name(), "follower" | "observer");
+        let follows =
+            is_current && matches!(raft.role_name(), RoleName::Follower | RoleName::Observer);
         let is_served = self.served.is_some_and(|(epoch, at)| {
             epoch == vote.epoch && node.now - at < RECENT_MS && self.ended != Some(epoch)
         });
@@ -196,7 +197,12 @@ impl Law for Votes {
 
     fn settled(&mut self, node: &mut Node<'_>) {
         self.has_response = false;
-        if self.served.is_some() && !matches!(node.raft.role_name(), "follower" | "observer") {
+        if self.served.is_some()
+            && !matches!(
+                node.raft.role_name(),
+                RoleName::Follower | RoleName::Observer
+            )
+        {
             self.served = None;
         }
     }

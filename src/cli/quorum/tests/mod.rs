@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::raft::{
-    DescribeQuorumResponse, LeaderHint, OwnView, RaftError, ReplicaState, VoterView,
+    DescribeQuorumResponse, LeaderHint, OwnView, RaftError, ReplicaState, RoleName, VoterView,
 };
 use crate::tools::quorum::survey::Answer;
 use crate::tools::quorum::view::{View, address_of};
@@ -240,7 +240,7 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
         last_epoch: Epoch(0),
         cluster_id: "c".to_owned(),
         key: key(1, 7),
-        role: "follower".to_owned(),
+        role: RoleName::Follower,
         is_recovering: true,
         hint: LeaderHint::default(),
         high_watermark: -1,

@@ -269,7 +269,7 @@ fn change_fails_until_the_epoch_has_a_committed_record() {
         let token = *token;
         outputs = rig.handle(Input::Written(token));
     }
-    assert_eq!(rig.raft.role_name(), "leader");
+    assert_eq!(rig.raft.role_name(), RoleName::Leader);
     let text = "Request timed out waiting for leader to establish HWM and fence previous voter \
                 changes";
     let expected = Some((TIMED_OUT, Some(text.to_owned())));
@@ -450,7 +450,7 @@ fn removed_leader_is_an_observer_and_fails_the_last_fetch() {
     });
     let expected = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
     assert_eq!(error, Some(expected));
-    assert_eq!(rig.raft.role_name(), "resigned");
+    assert_eq!(rig.raft.role_name(), RoleName::Resigned);
 }
 
 #[test]

@@ -75,7 +75,7 @@ impl Rig {
         let mut rig = Self::new(&[1, 2], boot);
         rig.drive(Input::WakeUp);
         let mut rounds = 0;
-        while rig.raft.role_name() != "leader" {
+        while rig.raft.role_name() != RoleName::Leader {
             rounds += 1;
             assert!(rounds < 10, "{}", rig.raft.role_name());
             rig.now = rig.raft.next_wakeup().0.max(rig.now);

@@ -18,6 +18,7 @@ use super::super::core::{Answer, Busy, Published};
 use super::*;
 use crate::image::Image;
 use crate::keys::loggers::Loggers;
+use crate::raft::RoleName;
 use crate::records::Record;
 use crate::records::metadata::{ControllerEndpoint, FeatureLevelRecord, RegisterControllerRecord};
 use crate::types::{Epoch, NodeId, Offset, SecurityProtocol};
@@ -56,7 +57,7 @@ pub(in crate::server) fn published(image: Image) -> Published {
         image,
         end: Offset(12),
         features_end: Offset(12),
-        role: "leader",
+        role: RoleName::Leader,
         leader: Some(NodeId(1)),
         leader_endpoint: None,
         epoch: Epoch(1),
