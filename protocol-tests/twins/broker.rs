@@ -11,6 +11,7 @@ use kraftd::controller::brokers::crashes::Sign;
 use kraftd::controller::{Reply, Request};
 use kraftd::image::Image;
 use kraftd::records::rpc::BrokerHeartbeatRequest;
+use kraftd::types::log_end::{LogEnd, LogEnds, LogQuery, QueryFailure};
 use kraftd::types::{NodeId, PortState, Uuid};
 
 use crate::controller::Controller;
@@ -22,6 +23,8 @@ const BACKOFF_TICKS: u32 = 5;
 
 /// A bit for each message.
 pub(crate) type Messages = u32;
+/// For each partition, the leader epoch of each message.
+pub(crate) type Epochs = [[i32; Messages::BITS as usize]; 3];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Process {
@@ -50,6 +53,8 @@ pub(crate) struct Broker {
     pub unassigned: Vec<i32>,
     /// The controller has failed over since the last report of them.
     pub is_report_forgotten: bool,
+    expired: [Messages; 3],
+    is_mute: bool,
     backoff: u32,
     has_stopped_cleanly: bool,
     lives: u64,
@@ -77,6 +82,28 @@ impl Broker {
             Process::Starting | Process::Down => PortState::Refuses,
             _ => PortState::Accepts,
         }
+    }
+
+    /// `None` if the broker accepts the query and never answers.
+    pub(crate) fn log_ends(&self, query: &LogQuery, epochs: &Epochs) -> Option<LogEnds> {
+        if self.port() == PortState::Refuses {
+            return Some(Err(QueryFailure::Failed(String::new())));
+        }
+        let ends = query
+            .partitions
+            .iter()
+            .map(|it| it.index.0 as usize)
+            .map(|at| {
+                let (log, expired) = (self.logs[at], self.expired[at]);
+                Ok(LogEnd {
+                    start: (log & expired).count_ones().into(),
+                    end: log.count_ones().into(),
+                    last_epoch: (log & !expired)
+                        .checked_ilog2()
+                        .map(|last| epochs[at][last as usize]),
+                })
+            });
+        (self.serves() && !self.is_mute).then(|| Ok(ends.collect()))
     }
 
     pub(crate) fn follow_plan(&mut self, controller: &mut Controller<'_>) {
@@ -108,6 +135,8 @@ impl Broker {
                 self.disks += 1;
             }
             Action::StartOnCopiedDisk => self.disks += 1,
+            Action::StartAfterRetention => self.expired = self.logs,
+            Action::StartMute => self.is_mute = true,
             _ => {}
         }
         self.flushed = self.logs;

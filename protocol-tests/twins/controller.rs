@@ -8,12 +8,17 @@ use kraftd::controller::{
     self, Context, Reply, Request, Settings, SoftState, View, periodic, works,
 };
 use kraftd::image::Image;
-use kraftd::keys::{CRASH_DETECTION, TRUSTED_DISKS};
+use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, TRUSTED_DISKS};
 use kraftd::records::{Record, VersionedRecord};
+use kraftd::types::log_end::{LogAnswer, LogEnds, LogQuery};
 use kraftd::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, Timestamp};
 
 /// With these lines, `make diff-java` shows that kraftd decides as Java's controller does.
-pub(crate) const AS_JAVA: [(&str, &str); 2] = [(CRASH_DETECTION, "false"), (TRUSTED_DISKS, "*")];
+pub(crate) const AS_JAVA: [(&str, &str); 3] = [
+    (COMPARE_MS, "0"),
+    (CRASH_DETECTION, "false"),
+    (TRUSTED_DISKS, "*"),
+];
 
 pub(crate) fn settings(lines: &[(&str, &str)]) -> Settings {
     let lines = lines
@@ -75,6 +80,7 @@ impl<'a> Controller<'a> {
             next_offset: Offset(self.end),
             kraft_version: 0,
             voters: &[],
+            doubts: None,
         };
         rule(&view, &mut self.soft)
     }
@@ -119,14 +125,25 @@ impl<'a> Controller<'a> {
         }
     }
 
-    /// Lets time pass, and answers each knock with the state of that broker's port.
-    pub(crate) fn wait(&mut self, ms: u64, port: impl Fn(i32) -> PortState) {
+    /// Lets time pass, and answers knocks and queries.
+    pub(crate) fn wait(
+        &mut self,
+        ms: u64,
+        port: impl Fn(i32) -> PortState,
+        mut ends: impl FnMut(&LogQuery) -> Option<LogEnds>,
+    ) {
         let end = self.now.instant.plus_ms(ms);
         loop {
             while let Some(mut knock) = self.soft.crashes.ports.knocks.pop() {
                 let state = port(knock.broker.0);
                 knock.address = Some(Ipv4Addr::LOCALHOST.into());
                 self.observe(Sign::Knocked(knock, state));
+            }
+            for query in self.soft.comparisons.take_queries() {
+                if let Some(ends) = ends(&query) {
+                    let answer = LogAnswer { query, ends };
+                    self.rule(|view, soft| soft.comparisons.answered(view, &answer));
+                }
             }
             let due = periodic::next_due(&self.soft);
             let instant = due.clamp(self.now.instant, end);

@@ -24,15 +24,27 @@ pub(crate) enum Harm {
 pub(crate) enum Exception {
     HeldDisk,
     EarlierFencing,
+    Comparison,
+    InterruptedComparison,
+    EarlierLoss,
 }
 
 impl Exception {
-    pub(crate) const ALL: [Self; 2] = [Self::HeldDisk, Self::EarlierFencing];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::EarlierLoss,
+        Self::Comparison,
+        Self::InterruptedComparison,
+        Self::HeldDisk,
+        Self::EarlierFencing,
+    ];
 
     pub(crate) const fn row(self) -> &'static str {
         match self {
             Self::HeldDisk => "| a replica that could lead returns on a new disk",
             Self::EarlierFencing => "| a second failure follows a crash",
+            Self::Comparison => "| an election is doubtful, and a replica does not answer",
+            Self::InterruptedComparison => "| another broker fails during that wait",
+            Self::EarlierLoss => "| an earlier election has already dropped messages",
         }
     }
 }
@@ -60,6 +72,25 @@ impl Fate {
         } else {
             (other.has_leader && self.outage > other.outage + TOLERATED_TICKS)
                 .then_some(Harm::LaterLeader)
+        }
+    }
+
+    /// The exception that explains the harm without another play.
+    fn exception(&self, java: &Self) -> Option<Exception> {
+        let without_waits = Self {
+            outage: self.outage - self.compared,
+            ..*self
+        };
+        if self.is_due_to_hold(java) {
+            Some(Exception::HeldDisk)
+        } else if without_waits.harm(java).is_none() {
+            Some(Exception::Comparison)
+        } else if self.lost(java) != 0 && self.lost(java) & !java.dropped == 0 {
+            Some(Exception::EarlierLoss)
+        } else {
+            let has_other_leader = self.compared > 0 && self.leaders != java.leaders;
+            let has_failed_later = has_other_leader && self.harm(java) == Some(Harm::LaterLeader);
+            (self.is_interrupted || has_failed_later).then_some(Exception::InterruptedComparison)
         }
     }
 
@@ -94,11 +125,12 @@ impl Judge {
         let pairs = ours.partitions.iter().zip(&java.partitions).enumerate();
         let of_partitions = pairs.map(|(at, (ours, java))| match ours.harm(java) {
             None => java.harm(ours).map_or(Verdict::Equal, Verdict::Better),
-            Some(harm) if ours.is_due_to_hold(java) => Verdict::Excepted(harm, Exception::HeldDisk),
-            Some(harm) if self.is_due_to_timing(stage, steps, at, ours) => {
-                Verdict::Excepted(harm, Exception::EarlierFencing)
+            Some(harm) => {
+                let sooner = || self.is_due_to_timing(stage, steps, at, ours);
+                let exception = ours.exception(java);
+                let exception = exception.or_else(|| sooner().then_some(Exception::EarlierFencing));
+                exception.map_or(Verdict::Worse(harm), |it| Verdict::Excepted(harm, it))
             }
-            Some(harm) => Verdict::Worse(harm),
         });
         let of_brokers = [
             (ours.running_brokers < java.running_brokers).then_some(Harm::StoppedBroker),
@@ -120,7 +152,7 @@ impl Judge {
             .filter(|it| has_crash && it & !chances == 0)
             .any(|noticed| {
                 let sooner = stage.play_sooner(&self.java, steps, noticed).partitions[at];
-                ours.harm(&sooner).is_none() || ours.is_due_to_hold(&sooner)
+                ours.harm(&sooner).is_none() || ours.exception(&sooner).is_some()
             })
     }
 }

@@ -7,7 +7,7 @@ use kraftd::records::{ConfigRecord, FeatureLevelRecord, PartitionRecord, Record,
 use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd::types::{NodeId, Uuid};
 
-use crate::broker::{Broker, Messages, Process, TOPIC};
+use crate::broker::{Broker, Epochs, Messages, Process, TOPIC};
 use crate::controller::Controller;
 use crate::scene::{Action, Step, Variant};
 
@@ -15,6 +15,8 @@ use crate::scene::{Action, Step, Variant};
 const SESSION_TICKS: usize = 6;
 /// For half a session, a dead leader cannot be distinguished from one that fills a new disk.
 const UNNOTICED_TICKS: usize = 2;
+/// A comparison of 5 s spans at most so many heartbeat intervals.
+pub(crate) const COMPARE_TICKS: usize = 3;
 /// The first message is flushed everywhere, the second nowhere.
 const FIRST_MESSAGES: (Messages, Messages) = (0b01, 0b11);
 
@@ -24,6 +26,8 @@ pub(crate) struct Fate {
     pub acknowledged: Messages,
     /// Those of the leader; without a leader, those on any disk.
     pub kept: Messages,
+    /// Acknowledged messages that some leader has lacked.
+    pub dropped: Messages,
     pub has_leader: bool,
     /// The heartbeat intervals without a leader that runs.
     pub outage: usize,
@@ -32,6 +36,12 @@ pub(crate) struct Fate {
     /// A replica was held, although no other one had kept its disk or the topic allows unclean
     /// elections. A new controller may wait for the next report.
     pub is_held_in_vain: bool,
+    /// The heartbeat intervals in which a comparison may have waited.
+    pub compared: usize,
+    /// A broker has failed during a comparison, or before the other replicas had followed.
+    pub is_interrupted: bool,
+    /// Each leader that has run, the last one in the lowest digit.
+    pub leaders: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -128,10 +138,16 @@ impl Stage {
             fates: Default::default(),
             disks: Default::default(),
             unled: [0; 3],
+            epochs: Epochs::default(),
+            queried: [None; 3],
+            ticks: 0,
         };
         play.tick();
-        play.write(FIRST_MESSAGES.1);
+        play.write(FIRST_MESSAGES.1, 0);
         for (at, step) in steps.iter().enumerate() {
+            if matches!(step.action, Action::Stop | Action::Crash | Action::Silence) {
+                play.note_failure();
+            }
             match step.action {
                 Action::Failover => play.fail_over(),
                 action => play.brokers[step.broker as usize - 1]
@@ -147,7 +163,7 @@ impl Stage {
             }
             let is_long = steps.get(at + 1).is_none_or(|it| it.is_late);
             (0..if is_long { SESSION_TICKS } else { 1 }).for_each(|_| play.tick());
-            play.write(4 << at);
+            play.write(0b100 << (3 * at), 0b11000 << (3 * at));
         }
         for broker in &mut play.brokers {
             broker.planned.push_back(Action::Start);
@@ -174,6 +190,10 @@ struct Play<'a> {
     disks: [[Uuid; 3]; 3],
     /// For each partition, the heartbeat intervals since a leader ran.
     unled: [usize; 3],
+    epochs: Epochs,
+    /// The interval of the last query about each partition, until a leader has filled the others.
+    queried: [Option<usize>; 3],
+    ticks: usize,
 }
 
 impl Play<'_> {
@@ -204,9 +224,19 @@ impl Play<'_> {
                 .iter_mut()
                 .for_each(|it| act(it, &mut self.controller));
             let half_ms = self.controller.settings.heartbeat_interval_ms / 2;
-            self.controller
-                .wait(half_ms, |id| self.brokers[id as usize - 1].port());
+            let (brokers, image) = (&self.brokers, self.controller.image.clone());
+            let port = |id| brokers[id as usize - 1].port();
+            self.controller.wait(half_ms, port, |query| {
+                for it in &query.partitions {
+                    let (.., old) = image.partition(TOPIC, it.index).expect("it exists");
+                    if old.leader() < 0 || old.leader_epoch() != it.leader_epoch {
+                        self.queried[it.index.0 as usize] = Some(self.ticks);
+                    }
+                }
+                brokers[query.broker.0 as usize - 1].log_ends(query, &self.epochs)
+            });
         }
+        self.ticks += 1;
         let image = self.controller.image.clone();
         for (_, index, partition) in image.partitions() {
             self.replicate(index.0, partition);
@@ -214,11 +244,25 @@ impl Play<'_> {
         }
     }
 
+    fn note_failure(&mut self) {
+        for at in 0..3 {
+            let is_recovering = self.queried[at].is_some() && self.fates[at].has_leader;
+            self.fates[at].is_interrupted |= self.is_comparing(at) || is_recovering;
+        }
+    }
+
+    /// Whether a comparison can still wait.
+    fn is_comparing(&self, at: usize) -> bool {
+        self.queried[at].is_some_and(|tick| self.ticks <= tick + COMPARE_TICKS)
+    }
+
     fn tick_changes_nothing(&mut self) -> bool {
         let end = self.controller.end;
         self.tick();
         let rests = |it: &Broker| matches!(it.process, Process::Running | Process::Silent);
-        end == self.controller.end && self.brokers.iter().all(rests)
+        end == self.controller.end
+            && self.brokers.iter().all(rests)
+            && !(0..3).any(|at| self.is_comparing(at))
     }
 
     /// The followers take the leader's log, and the leader adds them to the ISR.
@@ -260,10 +304,18 @@ impl Play<'_> {
         let replicas = || partition.replicas().iter().map(|id| self.broker(*id));
         fate.has_leader = leader.is_some();
         fate.outage += usize::from(leader.is_none());
+        fate.compared += usize::from(partition.leader() < 0 && self.is_comparing(at));
+        if let Some(new) = leader
+            .map(|it| it.id as u64)
+            .filter(|id| *id != fate.leaders % 10)
+        {
+            fate.leaders = 10 * fate.leaders + new;
+        }
         fate.kept = leader.map_or_else(
             || replicas().fold(0, |all, it| all | it.logs[at]),
             |it| it.logs[at],
         );
+        fate.dropped |= leader.map_or(0, |it| fate.acknowledged & !it.logs[at]);
         let unled = if fate.has_leader {
             0
         } else {
@@ -285,18 +337,25 @@ impl Play<'_> {
             }
         }
         (self.fates[at], self.unled[at]) = (fate, unled);
+        self.queried[at].take_if(|_| fate.has_leader && !partition.recovering());
     }
 
-    /// With `acks=all`.
-    fn write(&mut self, messages: Messages) {
+    /// Writes `messages` with `acks=all`. If that fails, the leader alone gets a longer `tail`.
+    fn write(&mut self, messages: Messages, tail: Messages) {
         for (_, index, partition) in self.controller.image.partitions() {
             let (at, isr) = (index.0 as usize, partition.isr());
             let have_it =
                 isr.len() >= self.variant.min_isr && isr.iter().all(|id| self.broker(*id).serves());
-            if have_it && self.leader(partition).is_some() {
+            let Some(leader) = self.leader(partition).map(|it| it.id as usize - 1) else {
+                continue;
+            };
+            self.epochs[at][messages.trailing_zeros() as usize..].fill(partition.leader_epoch());
+            if have_it {
                 isr.iter()
                     .for_each(|id| self.brokers[*id as usize - 1].logs[at] |= messages);
                 self.fates[at].acknowledged |= messages;
+            } else {
+                self.brokers[leader].logs[at] |= tail;
             }
         }
     }

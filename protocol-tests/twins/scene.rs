@@ -14,6 +14,10 @@ pub(crate) enum Action {
     StartOnEmptyDisk,
     /// With all files, in a directory with a new id.
     StartOnCopiedDisk,
+    /// Retention has deleted all messages, and so the last epoch. Only `traps` has this action.
+    StartAfterRetention,
+    /// The broker works, but answers no query. Only `traps` has this action.
+    StartMute,
     /// Of the controller.
     Failover,
 }

@@ -2,6 +2,7 @@
 
 use super::brokers::{heartbeat, producer_ids, register_broker, register_controller, unregister};
 use super::configs::{self, quotas};
+use super::copies::gate::gated;
 use super::partitions::{alter_partition, assign_dirs, elect_leaders, reassign};
 use super::security::{acls, scram, tokens};
 use super::topics::{create_partitions, create_topics, delete_topics};
@@ -20,12 +21,28 @@ pub fn decide(
     context: &Context,
     request: Request,
 ) -> Result<Decision, ApiError> {
-    if matches!(
-        request,
-        Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_)
-    ) {
-        soft.demotion.due = view.now.instant;
+    match request {
+        Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) => {
+            soft.demotion.due = view.now.instant;
+        }
+        Request::CreateAcls(_) | Request::DeleteAcls(_) | Request::AlterUserScramCredentials(_) => {
+            soft.comparisons.test_again();
+        }
+        _ => {}
     }
+    gated(view, soft, Result::is_ok, |view, soft| {
+        dispatch(view, soft, version, context, request)
+    })
+}
+
+/// Without a gate in the view, doubtful elections take Java's choice at once.
+pub(super) fn dispatch(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    version: i16,
+    context: &Context,
+    request: Request,
+) -> Result<Decision, ApiError> {
     match request {
         Request::AllocateProducerIds(body) => producer_ids::decide(view, &body),
         Request::AlterPartition(body) => alter_partition::decide(view, version, body),

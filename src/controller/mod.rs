@@ -13,6 +13,7 @@ pub mod activation;
 pub mod audit;
 pub mod brokers;
 pub mod configs;
+pub mod copies;
 mod dispatch;
 pub mod features;
 pub mod levels;
@@ -62,6 +63,8 @@ pub struct SoftState {
     pub guard: brokers::guard::Guard,
     /// The signs of crashed brokers.
     pub crashes: brokers::crashes::Crashes,
+    /// Doubtful elections that wait for the log ends of their replicas.
+    pub comparisons: copies::Comparisons,
     new_disks: partitions::new_disks::NewDisks,
     demotion: partitions::demotion::Demotion,
     readiness: partitions::readiness::Readiness,
@@ -95,6 +98,7 @@ impl SoftState {
             handovers: brokers::handover::Handovers::new(image),
             guard: brokers::guard::Guard::default(),
             crashes: brokers::crashes::Crashes::default(),
+            comparisons: copies::Comparisons::new(image),
             new_disks: partitions::new_disks::NewDisks::default(),
             demotion: partitions::demotion::Demotion::default(),
             readiness: partitions::readiness::Readiness::default(),

@@ -1,6 +1,8 @@
 //! Periodic work of the active controller: fencing silent brokers, elections, NoOp records.
 
 use super::brokers::handover;
+use super::copies::gate::gated;
+use super::copies::wait::Judge;
 use super::levels::metadata_version;
 use super::security::tokens;
 pub use super::settings::noop_due;
@@ -17,7 +19,7 @@ pub fn next_due(soft: &SoftState) -> Instant {
     let elections = soft.preferred.due().min(soft.unclean.due());
     let elections = elections.min(soft.demotion.due).min(soft.readiness.due());
     let others = elections.min(soft.tokens.due).min(soft.crashes.due());
-    let others = others.min(soft.new_disks.due());
+    let others = others.min(soft.new_disks.due()).min(soft.comparisons.due());
     soft.noop_due.min(soft.fencing_due).min(others)
 }
 
@@ -25,6 +27,10 @@ pub fn next_due(soft: &SoftState) -> Instant {
 /// something is due, with other events in between. Unfinished requests are handled by
 /// [`super::works::step`].
 pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
+    gated(view, soft, |_| true, run_task)
+}
+
+fn run_task(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
     let now = view.now.instant;
     soft.crashes
         .run_timers(view, soft.noop_due.min(soft.fencing_due));
@@ -52,6 +58,15 @@ pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
     }
     if soft.new_disks.due() <= now {
         return soft.new_disks.step(view, &soft.brokers);
+    }
+    // A broker that is being fenced still looks active.
+    if soft.comparisons.due() <= now && !soft.handovers.pending() {
+        let judge = Judge::new(view, &soft.new_disks);
+        let records = soft.comparisons.step(&judge, soft.works.has_elections());
+        if soft.comparisons.due() > now {
+            soft.works.wake();
+        }
+        return records;
     }
     if soft.readiness.due() <= now && soft.readiness.check(view) {
         soft.preferred.start(now);

@@ -62,6 +62,8 @@ pub struct Settings {
     pub policies: policies::Policies,
     /// `kraftd.audit.records`.
     pub has_audit_records: bool,
+    /// `kraftd.election.compare.ms`, unless a dynamic value replaces it.
+    pub compare_ms: u64,
     /// Limit of partition changes in one step. No key sets it; the simulation lowers it, so that a
     /// small cluster needs several steps, too.
     pub slice: usize,
@@ -122,6 +124,7 @@ impl Settings {
             authorizer: None,
             policies: policies::Policies::default(),
             has_audit_records: file.is_true("kraftd.audit.records"),
+            compare_ms: file.number(keys::COMPARE_MS),
             slice: SLICE,
             static_configs,
         }

@@ -6,9 +6,10 @@ use kafka_protocol::messages::BrokerRegistrationRequest;
 use kafka_protocol::messages::elect_leaders_response::ReplicaElectionResult;
 
 use super::Request;
+use super::copies::doubts::Key;
 use super::partitions::leaders::ElectionType;
 use crate::image::ScanPosition;
-use crate::types::{BrokerEpoch, NodeId, Ticket, Uuid};
+use crate::types::{BrokerEpoch, Instant, NodeId, Ticket, Uuid};
 
 /// The remaining work of a request.
 #[derive(Clone, Debug)]
@@ -17,6 +18,7 @@ pub struct Work(pub(super) Kind);
 #[derive(Clone, Debug)]
 pub(super) enum Kind {
     Elect(Electing),
+    Compare(Results),
     Register(Box<Registering>),
     Unregister(Unregistering),
 }
@@ -24,6 +26,12 @@ pub(super) enum Kind {
 impl From<Electing> for Work {
     fn from(left: Electing) -> Self {
         Self(Kind::Elect(left))
+    }
+}
+
+impl From<Results> for Work {
+    fn from(left: Results) -> Self {
+        Self(Kind::Compare(left))
     }
 }
 
@@ -43,6 +51,8 @@ impl From<Unregistering> for Work {
 #[derive(Clone, Debug, Default)]
 pub struct WorkQueue {
     pub(super) queue: VecDeque<(Ticket, Work)>,
+    /// Elections that wait for a comparison, and need no turn meanwhile.
+    pub(super) parked: Vec<(Ticket, Work)>,
     /// The last turn went to a request and not to periodic work.
     had_turn: bool,
 }
@@ -57,6 +67,26 @@ impl WorkQueue {
         !self.queue.is_empty()
     }
 
+    fn elections(&self) -> impl Iterator<Item = &Results> {
+        self.queue
+            .iter()
+            .chain(&self.parked)
+            .filter_map(|(_, it)| match &it.0 {
+                Kind::Elect(it) => Some(&it.results),
+                Kind::Compare(it) => Some(it),
+                _ => None,
+            })
+    }
+
+    pub(super) fn has_elections(&self) -> bool {
+        self.elections().any(|it| !it.waiting.is_empty())
+    }
+
+    /// Gives the parked elections another turn.
+    pub(super) fn wake(&mut self) {
+        self.queue.extend(self.parked.drain(..));
+    }
+
     /// False if the request may need several steps and there are too many such requests already.
     /// Must be checked before its first step, which may write records.
     #[must_use]
@@ -65,8 +95,11 @@ impl WorkQueue {
         match request {
             Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => has_slot,
             Request::ElectLeaders(body) if body.topic_partitions.is_none() => {
-                let is_election = |(_, it): &&(Ticket, Work)| matches!(it.0, Kind::Elect(_));
-                has_slot && self.queue.iter().filter(is_election).count() < Self::ELECTIONS_MAX
+                has_slot && self.elections().filter(|it| it.is_of_all).count() < Self::ELECTIONS_MAX
+            }
+            // Half of the slots stay free for the brokers that such elections wait for.
+            Request::ElectLeaders(body) if body.election_type == 1 => {
+                self.elections().count() < Self::COUNT_MAX / 2
             }
             _ => true,
         }
@@ -91,6 +124,7 @@ impl WorkQueue {
 
     /// Removes and returns all requests.
     pub fn drain(&mut self) -> impl Iterator<Item = Ticket> {
+        self.wake();
         self.queue.drain(..).map(|(ticket, _)| ticket)
     }
 }
@@ -103,10 +137,20 @@ pub(in crate::controller) struct Electing {
     /// operation. Nothing is written until then.
     pub(super) count: Option<usize>,
     pub(super) position: ScanPosition,
-    /// The results by topic. As in Java, the response lists every topic, in no particular order.
-    pub(super) results: Vec<ReplicaElectionResult>,
+    pub(super) results: Results,
     /// The topic of the last result.
     pub(super) last_topic: Option<Uuid>,
+}
+
+/// The response to ElectLeaders, while it is not complete.
+#[derive(Clone, Debug)]
+pub(in crate::controller) struct Results {
+    /// For all partitions, the response lists every topic as in Java, in no particular order.
+    pub(super) topics: Vec<ReplicaElectionResult>,
+    pub(super) is_of_all: bool,
+    /// The partitions that wait for a comparison, and the latest end of that wait.
+    pub(super) waiting: Vec<Key>,
+    pub(super) deadline: Instant,
 }
 
 /// A registration that still has to remove the previous incarnation from in-sync sets. Each step

@@ -11,6 +11,7 @@ pub use super::unfinished::{Work, WorkQueue};
 
 use super::brokers::heartbeat::BrokerRollback;
 use super::brokers::{register_broker, unregister};
+use super::copies::gate::gated;
 use super::partitions::elect_leaders;
 use super::unfinished::Kind;
 use super::{Reply, SoftState, View};
@@ -35,8 +36,12 @@ pub struct Step {
 /// One broker leaves its in-sync sets at a time. Each stays unfenced until its last step, so with
 /// unclean elections two of them would elect each other for ever.
 pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
+    gated(view, soft, |_| true, next_step)
+}
+
+fn next_step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     let broker = match &soft.works.queue.front()?.1.0 {
-        Kind::Elect(_) => None,
+        Kind::Elect(_) | Kind::Compare(_) => None,
         Kind::Register(left) => Some(left.broker()),
         Kind::Unregister(left) => Some(left.broker()),
     };
@@ -45,7 +50,9 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     }
     let (ticket, work) = soft.works.queue.pop_front()?;
     let before = broker.map(|id| soft.broker_state(id));
+    let is_comparison = matches!(work.0, Kind::Compare(_));
     let decided = match work.0 {
+        Kind::Compare(left) => Ok(elect_leaders::compare(view, soft, left)),
         Kind::Elect(left) => elect_leaders::step(view, left),
         Kind::Register(left) => register_broker::step(view, soft, *left),
         Kind::Unregister(left) => unregister::step(view, soft, left),
@@ -55,6 +62,9 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
             Some(left) => {
                 match broker {
                     Some(_) => soft.works.queue.push_front((ticket, left)),
+                    None if is_comparison && decision.records.is_empty() => {
+                        soft.works.parked.push((ticket, left));
+                    }
                     None => soft.works.queue.push_back((ticket, left)),
                 }
                 (decision.records, None)

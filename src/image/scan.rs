@@ -60,6 +60,13 @@ impl Image {
         None
     }
 
+    /// One partition.
+    #[must_use]
+    pub fn partition(&self, topic: Uuid, index: PartitionId) -> Option<FoundPartition<'_>> {
+        let topic = self.topic_by_id(topic)?;
+        Some((topic, index, topic.partition(index)?))
+    }
+
     /// All partitions.
     pub fn partitions(&self) -> impl Iterator<Item = FoundPartition<'_>> {
         self.scan(None, |_| true)

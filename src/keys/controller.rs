@@ -15,6 +15,9 @@ pub const SHUTDOWN_GUARD: &str = "kraftd.shutdown.guard.ms";
 pub const LEADERSHIP: &str = "kraftd.leadership";
 pub const CRASH_DETECTION: &str = "kraftd.broker.crash.detection";
 pub const TRUSTED_DISKS: &str = "kraftd.trusted.disk.brokers";
+pub const COMPARE_MS: &str = "kraftd.election.compare.ms";
+pub const BROKER_CLIENT_CONFIG: &str = "kraftd.broker.client.config";
+pub const BROKER_CLIENT_LISTENER: &str = "kraftd.broker.client.listener";
 pub const DEMOTED: &str = "kraftd.demoted.brokers";
 pub const PROTECTED_TOPICS: &str = "kraftd.protected.topics";
 pub const PARTITIONS_MAX: &str = "kraftd.max.partitions";
@@ -185,6 +188,12 @@ pub(super) const KEYS: &[Key] = &[
         .about("Fence a broker at once when its connections close and its port refuses"),
     key(TRUSTED_DISKS, List, "").rule(Rule::BrokerIdsOrAll).cluster_wide()
         .about("Brokers whose replicas may lead from a new log directory; `*`: all, as in Kafka"),
+    key(COMPARE_MS, Int, "5000").range(0, 86_400_000).cluster_wide()
+        .about("Longest wait of a doubtful election for the replicas' log ends; 0: no queries"),
+    unset(BROKER_CLIENT_CONFIG, String).not_empty()
+        .about("A client's properties file, with which the controller logs in at brokers"),
+    unset(BROKER_CLIENT_LISTENER, String).not_empty()
+        .about("The brokers' listener for those queries; by default their first PLAINTEXT one"),
     key(DEMOTED, List, "").rule(Rule::BrokerIds).cluster_wide()
         .about("Brokers that lead only where no other replica can"),
     key(PROTECTED_TOPICS, List, "").rule(Rule::Patterns).cluster_wide()

@@ -156,6 +156,7 @@ impl Node {
             }
             Event::SnapshotLoaded(loaded) => self.snapshot_loaded(now, loaded, effects),
             Event::Broker(sign) => self.observe_broker(now, *sign, effects),
+            Event::LogEnds(answer) => self.log_ends_received(now, &answer),
             Event::SnapshotRequested => self.snapshot_requested(now, effects),
             Event::Shutdown => {
                 self.stopping = true;
@@ -171,6 +172,12 @@ impl Node {
             self.vitals.leader_seen(&self.raft, &mut self.counters, now);
         }
         self.watch_ports(now, effects);
+        if let Leading::Active { soft, .. } = &mut self.leading {
+            let queries = soft.comparisons.take_queries().into_iter();
+            effects.extend(queries.map(|it| Effect::Query(Box::new(it))));
+            soft.comparisons
+                .add_tally_to(&mut self.counters.comparisons);
+        }
         if !self.disk.is_writing() {
             self.propose(now, effects);
         }

@@ -12,6 +12,7 @@ use crate::image::Image;
 use crate::image::replayer::Incomplete;
 use crate::raft::{self, CallFault, ControlRecord, Peer, PeerName, PeerRequest, Raft, RoleName};
 use crate::records::VersionedRecord;
+use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{
     ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket, Timestamp,
 };
@@ -55,6 +56,8 @@ pub enum Event {
     SnapshotLoaded(Result<Box<Loaded>, String>),
     /// What the sockets show of a broker.
     Broker(Box<Sign>),
+    /// The result of [`Effect::Query`].
+    LogEnds(Box<LogAnswer>),
     /// The operator requests a snapshot.
     SnapshotRequested,
     /// The process is about to stop.
@@ -129,6 +132,8 @@ pub enum Effect {
     },
     /// Try the port of a broker; [`Event::Broker`] with the result follows.
     Knock(Box<Knock>),
+    /// Query a broker for the log ends of its replicas; [`Event::LogEnds`] follows.
+    Query(Box<LogQuery>),
     /// A request to this node timed out: close the connection.
     Hangup(PeerName),
     /// Keep connections to exactly these nodes open.

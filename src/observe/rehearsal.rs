@@ -93,6 +93,7 @@ pub fn json(report: &Report) -> Value {
         "notCompared": counts.decisions_not_compared,
         "decisions": counts.decisions,
         "partitionChanges": counts.changes,
+        "uncleanElections": counts.unclean,
         "unexplained": Value::from_iter(report.unexplained.iter().map(|it| it.0)),
         "reasons": report.not_compared,
         "differences": Value::from_iter(differences),
@@ -163,6 +164,10 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     for (why, number) in &report.known {
         text.push(format!("  {}, known: {why}.", count(*number, "difference")));
     }
+    text.extend((counts.unclean > 0).then(|| {
+        let elections = count(counts.unclean, "unclean election");
+        format!("  Before {elections}, kraftd compares the replicas and may elect a better one.")
+    }));
     for (why, number) in &report.not_compared {
         text.push(format!(
             "  {} cannot be compared: {why}.",

@@ -26,6 +26,20 @@ pub enum NoteKind {
     NewDisk = 4,
     /// Of no broker: `KEY=VALUE` in the file of the controller.
     Setting = 5,
+    /// The broker is Java's choice for partitions that wait for a comparison of their logs. The
+    /// sentence has the numbers of one partition.
+    Comparing = 6,
+    /// The same for partitions whose replica on the broker's new disk is kept from leading.
+    ComparedOnHold = 7,
+    /// The broker has no listener for the controller's queries. The sentence is the configured
+    /// name, if there is one.
+    NoListener = 8,
+    /// The broker has refused the controller's connection or login, for this reason.
+    QueryRejected = 9,
+    /// The controller's login lacks a right on this topic.
+    QueryDenied = 10,
+    /// The controller's queries keep failing, for this reason.
+    QueryFailed = 11,
 }
 
 impl NoteKind {
@@ -38,6 +52,12 @@ impl NoteKind {
             Self::Unwatched,
             Self::NewDisk,
             Self::Setting,
+            Self::Comparing,
+            Self::ComparedOnHold,
+            Self::NoListener,
+            Self::QueryRejected,
+            Self::QueryDenied,
+            Self::QueryFailed,
         ];
         all.into_iter().find(|it| *it as i8 == number)
     }

@@ -92,6 +92,9 @@ pub(in crate::controller) fn decide(
     }
     let broker = check_epoch(view, id, epoch)?;
     soft.brokers.renew(id, epoch, view.now.instant);
+    if broker.is_active() {
+        soft.comparisons.heard(view, broker);
+    }
     let registered = view.image.registered_at(id);
     let caught_up = registered.is_some_and(|it| request.current_metadata_offset >= it.0);
     let current = current_state(soft, broker);

@@ -1,6 +1,7 @@
 //! What the active controller reports of brokers, beyond the metadata.
 
 use crate::controller::configs::own;
+use crate::controller::copies::wait::Judge;
 use crate::controller::{SoftState, View};
 use crate::image::Broker;
 use crate::types::{BrokerNote, NodeId, NoteKind};
@@ -49,12 +50,19 @@ impl SoftState {
                 format!("{key}={}", String::from_iter(value.chars().take(CHARS_MAX))),
             ))
         });
+        let judge = Judge::new(view, &self.new_disks);
+        let comparisons = self.comparisons.notes(&judge);
+        let comparisons = comparisons.map(|it| BrokerNote {
+            sentence: it.sentence.chars().take(CHARS_MAX / 2).collect(),
+            ..it
+        });
         (holds.map(note(NoteKind::Delayed)))
             .chain(settings.map(note(NoteKind::Setting)))
             .chain(unreachable.map(note(NoteKind::Unwatched)))
             .chain(disks.map(note(NoteKind::NewDisk)))
             .chain(refusals.map(note(NoteKind::Refused)))
             .chain(absent.map(note(NoteKind::Absent)))
+            .chain(comparisons)
             .collect()
     }
 }

@@ -90,6 +90,7 @@ fn register(
     } else {
         let clean = registering.version >= 3
             && existing.is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
+        soft.comparisons.registered(view, id, clean);
         let from = registering.position;
         if let Some(old) = existing {
             let hold = Hold::new(view, &soft.brokers);

@@ -5,7 +5,9 @@ pub use super::places::{APART, PREFIX, is_apart, place};
 use super::topic::Layers;
 use crate::controller::{Settings, View};
 use crate::image::Image;
-use crate::keys::{BROKER_PARTITIONS_MAX, DEMOTED, LEADERSHIP, PARTITIONS_MAX, PROTECTED_TOPICS};
+use crate::keys::{
+    BROKER_PARTITIONS_MAX, COMPARE_MS, DEMOTED, LEADERSHIP, PARTITIONS_MAX, PROTECTED_TOPICS,
+};
 
 /// The keys whose purpose fails while a Java controller leads.
 pub const RULES: [&str; 4] = [
@@ -19,6 +21,12 @@ pub const RULES: [&str; 4] = [
 pub fn value<'a>(view: &View<'a>, key: &str) -> Option<&'a str> {
     let mut values = Layers::usable(view.image, view.settings).lookup(key);
     values.next().map(|(_, text)| text.trim())
+}
+
+/// The longest wait of a doubtful election; 0 turns the comparison off.
+pub fn compare_ms(view: &View<'_>) -> u64 {
+    let value = value(view, COMPARE_MS).and_then(|it| it.parse().ok());
+    value.unwrap_or(view.settings.compare_ms)
 }
 
 /// `kraftd.leadership` of the node with these settings, and a different value in its file.

@@ -6,14 +6,21 @@ use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicN
 use kafka_protocol::protocol::StrBytes;
 
 use super::leaders::{ElectionType, Elections};
+use crate::controller::copies::wait::Judge;
 use crate::controller::topics::topic_names;
-use crate::controller::unfinished::Electing;
+use crate::controller::unfinished::{Electing, Results};
 use crate::controller::{
-    Decision, RECORDS_PER_OPERATION_MAX, Reply, View, bounded, check_item_limit, text, too_large,
+    Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, bounded_items, check_item_limit,
+    text, too_large,
 };
 use crate::image::{FoundPartition, Partition, ScanPosition, TopicRef};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, PartitionId};
+
+/// Clients and forwarding brokers give up a request after 30 s, whatever its timeout.
+const WAIT_MS_MAX: u64 = 15_000;
+/// The result of a partition while it waits for a comparison.
+const WAITS: ErrorCode = ErrorCode::RequestTimedOut;
 
 /// Handles ElectLeaders v0 to v2. Version 0 has no election type, which is then 0 (preferred).
 ///
@@ -39,12 +46,19 @@ pub(in crate::controller) fn decide(
             ));
         }
     };
+    // The other half of the timeout is for the queue, the commit and the way back.
+    let wait_ms = u64::try_from(request.timeout_ms / 2).unwrap_or(0);
+    let mut results = Results {
+        topics: Vec::new(),
+        is_of_all: request.topic_partitions.is_none(),
+        waiting: Vec::new(),
+        deadline: view.now.instant.plus_ms(wait_ms.min(WAIT_MS_MAX)),
+    };
     let Some(topics) = request.topic_partitions else {
-        return step(view, Electing::new(view, kind));
+        return step(view, Electing::new(view, kind, results));
     };
     let elections = Elections::new(view, kind);
     let mut records = Vec::new();
-    let mut results = Vec::with_capacity(topics.len());
     for requested in topics {
         let topic = view.image.topic_by_name(&requested.topic).ok_or_else(|| {
             let name = topic_names::shown(&requested.topic);
@@ -54,7 +68,7 @@ pub(in crate::controller) fn decide(
         for index in requested.partitions {
             partitions.push(match find(&topic, index) {
                 Ok(partition) if kind.is_needed(partition.2) => {
-                    elect(&elections, kind, partition, &mut records)
+                    results.elect(&elections, partition, &mut records)
                 }
                 Ok(_) => result(
                     index,
@@ -63,12 +77,14 @@ pub(in crate::controller) fn decide(
                 ),
                 Err(message) => result(index, ErrorCode::UnknownTopicOrPartition, Some(message)),
             });
-            bounded(&records)?;
+            bounded_items(records.len() + results.waiting.len())?;
         }
         let result = ReplicaElectionResult::default().with_topic(requested.topic);
-        results.push(result.with_partition_result(partitions));
+        results
+            .topics
+            .push(result.with_partition_result(partitions));
     }
-    Ok(Decision::loose(records, reply(results)))
+    Ok(results.decision(records))
 }
 
 fn reply(results: Vec<ReplicaElectionResult>) -> Reply {
@@ -91,20 +107,70 @@ fn find<'a>(
     }
 }
 
-fn elect<'a>(
-    elections: &Elections<'a>,
-    kind: ElectionType,
-    partition: FoundPartition<'a>,
-    records: &mut Vec<VersionedRecord>,
-) -> PartitionResult {
-    let (_, id, _) = partition;
-    match elections.elect(partition) {
-        Some(record) => {
-            records.push(record);
+impl Results {
+    fn elect<'a>(
+        &mut self,
+        elections: &Elections<'a>,
+        partition: FoundPartition<'a>,
+        records: &mut Vec<VersionedRecord>,
+    ) -> PartitionResult {
+        let (topic, id, _) = partition;
+        let (record, key) = (elections.elect(partition), (topic.id(), id));
+        let has_changed = record.is_some();
+        records.extend(record);
+        let doubts = elections
+            .rules
+            .doubts
+            .filter(|_| elections.kind == ElectionType::Unclean);
+        if doubts.is_some_and(|it| it.request(key, self.deadline)) {
+            self.waiting.push(key);
+            result(id.0, WAITS, None)
+        } else if has_changed {
             result(id.0, ErrorCode::None, None)
+        } else {
+            not_available(elections.kind, id)
         }
-        None => not_available(kind, id),
     }
+
+    /// After all elections were tried.
+    fn decision(self, records: Vec<VersionedRecord>) -> Decision {
+        match self.waiting.is_empty() {
+            true => Decision::loose(records, reply(self.topics)),
+            false => Decision::unfinished(records, reply(Vec::new()), self),
+        }
+    }
+}
+
+/// Writes the elections whose comparison is over. The response follows the last one.
+pub(in crate::controller) fn compare(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    mut results: Results,
+) -> Decision {
+    let (judge, mut records) = (Judge::new(view, &soft.new_disks), Vec::new());
+    results.waiting.retain(|key| {
+        if records.len() < view.settings.slice && !soft.handovers.pending() {
+            records.extend(soft.comparisons.check(&judge, *key, true));
+        }
+        soft.comparisons.is_requested(*key)
+    });
+    if !records.is_empty() || !results.waiting.is_empty() {
+        return Decision::unfinished(records, reply(Vec::new()), results);
+    }
+    for listed in &mut results.topics {
+        let compared = listed.partition_result.iter_mut();
+        for it in compared.filter(|it| it.error_code == WAITS.code()) {
+            let (topic, id) = (
+                view.image.topic_by_name(&listed.topic),
+                PartitionId(it.partition_id),
+            );
+            *it = match topic.and_then(|it| it.partition(id)) {
+                Some(partition) if partition.leader() >= 0 => result(id.0, ErrorCode::None, None),
+                _ => not_available(ElectionType::Unclean, id),
+            };
+        }
+    }
+    results.decision(records)
 }
 
 fn not_available(kind: ElectionType, id: PartitionId) -> PartitionResult {
@@ -129,13 +195,13 @@ fn result(index: i32, code: ErrorCode, message: Option<StrBytes>) -> PartitionRe
 }
 
 impl Electing {
-    fn new(view: &View<'_>, kind: ElectionType) -> Self {
+    fn new(view: &View<'_>, kind: ElectionType, results: Results) -> Self {
         let may_be_too_many = kind.needed_count(view.image) > RECORDS_PER_OPERATION_MAX;
         Self {
             kind,
             count: may_be_too_many.then_some(0),
             position: ScanPosition::default(),
-            results: Vec::new(),
+            results,
             last_topic: None,
         }
     }
@@ -145,9 +211,9 @@ impl Electing {
             self.last_topic = Some(topic.id());
             let name = TopicName(text(topic.name()));
             let topic = ReplicaElectionResult::default().with_topic(name);
-            self.results.push(topic);
+            self.results.topics.push(topic);
         }
-        if let Some(topic) = self.results.last_mut() {
+        if let Some(topic) = self.results.topics.last_mut() {
             topic.partition_result.extend(result);
         }
     }
@@ -168,7 +234,8 @@ pub(in crate::controller) fn step(
 ) -> Result<Decision, ApiError> {
     let (kind, from) = (electing.kind, electing.position);
     let is_counting = electing.count.is_some();
-    let elections = Elections::new(view, kind);
+    let doubts = view.doubts.filter(|_| !is_counting);
+    let elections = Elections::new(&View { doubts, ..*view }, kind);
     let (mut tries, mut records) = (0, Vec::new());
     let is_wanted = |it: Partition<'_>| !is_counting || kind.is_needed(it);
     let next = view.image.walk(from, CHECKS_MAX, is_wanted, |partition| {
@@ -178,7 +245,7 @@ pub(in crate::controller) fn step(
                 return not_available(kind, id);
             }
             tries += 1;
-            elect(&elections, kind, partition, &mut records)
+            electing.results.elect(&elections, partition, &mut records)
         });
         if !is_counting {
             electing.add_result(topic, result);
@@ -193,7 +260,7 @@ pub(in crate::controller) fn step(
         records.clear();
         electing.count = next.map(|_| count);
     } else if next.is_none() {
-        return Ok(Decision::loose(records, reply(electing.results)));
+        return Ok(electing.results.decision(records));
     }
     electing.position = next.unwrap_or_default();
     Ok(Decision::unfinished(records, reply(Vec::new()), electing))

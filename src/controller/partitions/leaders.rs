@@ -159,9 +159,9 @@ impl ElectionType {
 
 /// Elects leaders of single partitions.
 pub(super) struct Elections<'a> {
-    rules: Rules<'a>,
+    pub(super) rules: Rules<'a>,
     configs: ElectionConfigs<'a>,
-    kind: ElectionType,
+    pub(super) kind: ElectionType,
 }
 
 impl<'a> Elections<'a> {
@@ -208,11 +208,11 @@ impl<'a> Elections<'a> {
 
 /// The configuration of a topic that affects its elections.
 #[derive(Clone, Copy)]
-pub(super) struct ElectionConfig {
+pub(in crate::controller) struct ElectionConfig {
     /// Unclean if the configuration allows it.
-    pub(super) election: Election,
+    pub election: Election,
     /// The effective min.insync.replicas.
-    pub(super) min_isr: usize,
+    pub min_isr: usize,
 }
 
 /// The election configurations of topics. The cluster-wide values are computed once.
@@ -239,7 +239,7 @@ impl<'a> ElectionConfigs<'a> {
         self.of_topic(topic).election == Election::Unclean
     }
 
-    pub(super) fn of_topic(&self, topic: TopicRef<'_>) -> ElectionConfig {
+    pub(in crate::controller) fn of_topic(&self, topic: TopicRef<'_>) -> ElectionConfig {
         let own = topic.config();
         let is_set = |key| own.is_some_and(|own| own.get(key).is_some());
         let value = |key| effective_value(self.image, self.settings, topic.name(), key);

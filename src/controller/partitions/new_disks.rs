@@ -23,7 +23,7 @@ use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own::{self, BrokerList};
 use crate::image::{Broker, FoundPartition, Image, Partition, ScanPosition};
 use crate::keys::TRUSTED_DISKS;
-use crate::records::{Record, VersionedRecord};
+use crate::records::VersionedRecord;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use crate::types::{BrokerEpoch, Instant, NodeId, PartitionId, Uuid};
 
@@ -114,6 +114,15 @@ impl<'a> Hold<'a> {
         })
     }
 
+    /// Starts a comparison if Java would elect this replica: it may be a complete copy.
+    fn compare(&self, found: FoundPartition<'a>, broker: &Broker) {
+        let may_lead = |id| id == broker.id.0 && broker.is_active();
+        let choice = self.change(found).may_lead(&may_lead).choice();
+        if let Some((doubts, choice)) = self.rules.doubts.zip(choice) {
+            doubts.defer(self.rules.image, found, choice);
+        }
+    }
+
     fn change(&self, found: FoundPartition<'a>) -> Change<'a> {
         Change::new(self.rules, found, self.configs.of_topic(found.0).min_isr)
     }
@@ -200,6 +209,21 @@ impl NewDisks {
         refusal
     }
 
+    /// The registered directory that the broker has reported for this replica.
+    pub(in crate::controller) fn reported(
+        &self,
+        image: &Image,
+        found: FoundPartition<'_>,
+        id: NodeId,
+    ) -> Option<Uuid> {
+        let directory = self.reports.get(&(found.0.id(), found.1, id))?.directory;
+        image
+            .broker(id)?
+            .directories
+            .contains(&directory)
+            .then_some(directory)
+    }
+
     /// A registration can end a hold, and the unfencing that follows must find the replicas online.
     pub(in crate::controller) fn check_now(&mut self) {
         (self.next, self.unchanged) = Default::default();
@@ -242,7 +266,10 @@ impl NewDisks {
                             .assignment_record()
                     };
                     let refusal = hold.refusal(found, broker, directory);
-                    waiting.extend((refusal == Some(Refusal::CouldErase)).then_some(broker.id));
+                    if refusal == Some(Refusal::CouldErase) {
+                        waiting.insert(broker.id);
+                        hold.compare(found, broker);
+                    }
                     // A dead broker would be elected, and then count as a replica with data.
                     let seems_dead = !broker.fenced && hold.absent.contains(&broker.id.0);
                     (refusal.is_none() && !seems_dead).then(write).flatten()
@@ -260,9 +287,7 @@ impl NewDisks {
                 other => {
                     done.push(key);
                     let leaderless = other.map(|it| it.0).filter(|it| it.2.leader() < 0);
-                    leaderless
-                        .and_then(|it| hold.change(it).record())
-                        .filter(elects)
+                    leaderless.and_then(|it| hold.change(it).election_record())
                 }
             };
             if let Some(record) = record {
@@ -290,10 +315,5 @@ impl NewDisks {
 
 /// `None` if the partition or the broker no longer exists.
 fn find(image: &Image, (topic, index, id): Key) -> Option<(FoundPartition<'_>, &Broker)> {
-    let topic = image.topic_by_id(topic)?;
-    Some(((topic, index, topic.partition(index)?), image.broker(id)?))
-}
-
-fn elects(change: &VersionedRecord) -> bool {
-    matches!(&change.record, Record::PartitionChange(it) if it.leader >= 0)
+    image.partition(topic, index).zip(image.broker(id))
 }

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::copies::doubts::{Choice, Claim, Doubts};
 use crate::controller::{View, levels};
 use crate::image::{Broker, FoundPartition, Image, Partition};
 use crate::keys::DEMOTED;
@@ -46,6 +47,8 @@ pub struct Rules<'a> {
     pub image: &'a Image,
     /// They come last in every election.
     pub demoted: BrokerList<'a>,
+    /// With this gate, a doubtful election waits for a comparison.
+    pub doubts: Option<&'a Doubts<'a>>,
 }
 
 impl<'a> Rules<'a> {
@@ -57,6 +60,7 @@ impl<'a> Rules<'a> {
             elr_enabled: levels::elr_enabled(image),
             image,
             demoted: BrokerList(own::stored(image, DEMOTED)),
+            doubts: None,
         }
     }
 
@@ -65,6 +69,7 @@ impl<'a> Rules<'a> {
     pub fn new(view: &View<'a>) -> Self {
         Self {
             demoted: BrokerList(own::value(view, DEMOTED)),
+            doubts: view.doubts.filter(|_| own::compare_ms(view) > 0),
             ..Self::of(view.image)
         }
     }
@@ -140,11 +145,6 @@ pub struct Change<'a> {
     recovery: i8,
 }
 
-struct Elected {
-    leader: i32,
-    unclean: bool,
-}
-
 impl<'a> Change<'a> {
     /// An empty change. `min_isr` is the effective min.insync.replicas, at most the replication
     /// factor.
@@ -173,6 +173,13 @@ impl<'a> Change<'a> {
     #[must_use]
     pub const fn may_lead(mut self, may_lead: &'a dyn Fn(i32) -> bool) -> Self {
         self.may_lead = Some(may_lead);
+        self
+    }
+
+    /// Elects without a comparison, even if the election is doubtful.
+    #[must_use]
+    pub const fn at_once(mut self) -> Self {
+        self.rules.doubts = None;
         self
     }
 
@@ -257,6 +264,13 @@ impl<'a> Change<'a> {
         self.finish(record)
     }
 
+    /// The record, if it gives the partition a leader.
+    #[must_use]
+    pub fn election_record(self) -> Option<VersionedRecord> {
+        self.record()
+            .filter(|it| matches!(&it.record, Record::PartitionChange(it) if it.leader >= 0))
+    }
+
     /// Like [`Self::record`], but with the new assignment alone: the record elects no leader and
     /// ends no reassignment, so another change can follow from the same state.
     #[must_use]
@@ -329,29 +343,40 @@ impl<'a> Change<'a> {
     }
 
     fn elect(&mut self, record: &mut PartitionChangeRecord) {
-        let elected = self.elected();
-        if elected.leader == self.old.leader() {
+        let choice = self.choice().filter(|it| !self.is_deferred(*it));
+        let leader = choice.map_or(NO_LEADER, |it| it.broker);
+        if leader == self.old.leader() {
             return;
         }
-        if self.elr.contains(&elected.leader) {
-            self.isr = Cow::Owned(vec![elected.leader]);
-            self.elr.to_mut().retain(|&id| id != elected.leader);
+        if self.elr.contains(&leader) {
+            self.isr = Cow::Owned(vec![leader]);
+            self.elr.to_mut().retain(|&id| id != leader);
         }
-        record.leader = elected.leader;
-        if elected.unclean {
+        record.leader = leader;
+        if choice.is_some_and(|it| it.claim != Claim::Member) {
             // It may lack records that the others have; they must copy from it.
-            record.isr = Some(vec![elected.leader]);
+            record.isr = Some(vec![leader]);
             if !self.old.recovering() {
                 record.leader_recovery_state = RECOVERING;
             }
         }
     }
 
-    fn elected(&self) -> Elected {
-        let clean = |leader| Elected {
-            leader,
-            unclean: false,
-        };
+    fn is_deferred(&self, choice: Choice) -> bool {
+        let (image, found) = (self.rules.image, self.partition);
+        let doubts = self
+            .rules
+            .doubts
+            .filter(|_| choice.broker != self.old.leader());
+        doubts.is_some_and(|it| {
+            it.is_doubtful(image, found, choice) && it.defer(image, found, choice)
+        })
+    }
+
+    /// The leader after this change, by Java's rules.
+    pub(super) fn choice(&self) -> Option<Choice> {
+        let chosen = |claim, broker| Some(Choice { broker, claim });
+        let clean = |broker| chosen(Claim::Member, broker);
         if self.election == Election::Preferred
             && let Some(preferred) = self.rules.first_of(&self.replicas, |_| true)
             && self.is_valid(preferred)
@@ -370,20 +395,13 @@ impl<'a> Change<'a> {
             return clean(other);
         }
         if let Some(leader) = self.last_known_leader() {
-            return Elected {
-                leader,
-                unclean: true,
-            };
+            return chosen(Claim::LastLeader, leader);
         }
-        if self.election == Election::Unclean
-            && let Some(any) = self.rules.first_of(&self.replicas, |id| self.is_online(id))
-        {
-            return Elected {
-                leader: any,
-                unclean: true,
-            };
-        }
-        clean(NO_LEADER)
+        let is_allowed = |id| self.election == Election::Unclean && self.is_online(id);
+        chosen(
+            Claim::First,
+            self.rules.first_of(&self.replicas, is_allowed)?,
+        )
     }
 
     fn is_valid(&self, broker: i32) -> bool {

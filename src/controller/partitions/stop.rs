@@ -111,6 +111,7 @@ impl Stop<'_> {
         let may_lead = |id| !is_down(id);
         let isr = old.isr().iter().copied().filter(|id| may_lead(*id));
         let change = Change::new(self.rules, found, self.min_isr.needed(old))
+            .at_once()
             .may_lead(&may_lead)
             .election(match self.allows_unclean {
                 true => Election::Unclean,

@@ -23,7 +23,8 @@ use self::logged::{Key, Written, change_of, key_of, partition_of};
 pub use self::report::{Counts, Difference, Report};
 use super::brokers::handover::Handovers;
 use super::brokers::sessions::Sessions;
-use super::{Context, Reply, Settings, SoftState, View, decide};
+use super::dispatch::dispatch;
+use super::{Context, Reply, Settings, SoftState, View};
 use crate::image::Image;
 use crate::image::replayer::{OnFault, Replayer};
 use crate::records::batch::Batch;
@@ -188,6 +189,7 @@ impl Rehearsal {
             next_offset,
             kraft_version: 0,
             voters: &[self.settings.node_id],
+            doubts: None,
         };
         // Sessions had ended when the other controller accepted the request.
         (self.soft.brokers, self.soft.handovers) = (Sessions::default(), Handovers::default());
@@ -195,7 +197,7 @@ impl Rehearsal {
             forwarded: true,
             ..Context::default()
         };
-        let decided = decide(&view, &mut self.soft, request.0, &context, request.1);
+        let decided = dispatch(&view, &mut self.soft, request.0, &context, request.1);
         let decision =
             decided.map_err(|error| report::refusal(error.code.code(), error.message))?;
         refusal_in(&decision.reply)

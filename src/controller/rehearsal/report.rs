@@ -7,7 +7,7 @@ use super::logged::{Key, change_of, key_of, partition_of};
 use crate::controller::levels::metadata_version;
 use crate::image::Image;
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
-use crate::types::{ErrorCode, NodeId, Offset, Timestamp};
+use crate::types::{ErrorCode, NodeId, Offset, PartitionId, Timestamp};
 
 /// So many differences of each kind keep their records.
 const KEPT_MAX: u64 = 100;
@@ -22,6 +22,9 @@ const OLD_ELR: &str = "Kafka 4.0 elects a last known leader that is fenced, and 
     replicas when a replica gets its directory";
 const NEW_DISK: &str = "kraftd keeps a replica on a new disk from leading while another one has \
     the data";
+const BEST_COPY: &str = "a kraftd controller compares the replicas before a doubtful election, so \
+    it elects later, and perhaps another one. In a log of Java's controllers, compare \
+    unclean.leader.election.enable in the files instead";
 
 /// Records, unless the name says decisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,6 +39,9 @@ pub struct Counts {
     pub unexplained: u64,
     /// The changes of partitions in the log that were compared.
     pub changes: u64,
+    /// The part of `changes` that are unclean elections among several replicas. The log does not
+    /// show which replica was the best.
+    pub unclean: u64,
 }
 
 /// A record that only one of the controllers wrote, or that they wrote differently.
@@ -172,6 +178,22 @@ fn has_old_elr(
     version.level() <= LEVEL_OF_4_0 && (elects || forgets)
 }
 
+fn is_unclean(image: &Image, it: &PartitionChangeRecord) -> bool {
+    let old = partition_of(image, key_of(it)).filter(|old| old.replicas().len() > 1);
+    old.is_some_and(|old| {
+        old.is_unclean_election(it.leader, old.recovering() || it.leader_recovery_state == 1)
+    })
+}
+
+/// Whether the log waits where the rehearsal elects a replica that may lack messages.
+fn waits(image: &Image, log: Option<&PartitionChangeRecord>, own: &PartitionChangeRecord) -> bool {
+    let found = image.partition(own.topic_id, PartitionId(own.partition_id));
+    let offline = found.filter(|it| it.2.leader() < 0 && it.2.replicas().len() > 1);
+    let returns =
+        offline.is_some_and(|it| it.2.isr() == [own.leader] || image.is_blank(it, own.leader));
+    log.is_none_or(|it| it.leader < 0) && (returns || is_unclean(image, own))
+}
+
 /// The value of a configuration may be a password.
 fn without_secrets(record: &VersionedRecord) -> VersionedRecord {
     let mut record = record.clone();
@@ -219,6 +241,8 @@ impl Report {
     ) {
         let (written, counts) = (log.and_then(change_of), &mut self.counts);
         counts.changes += u64::from(written.is_some());
+        let is_unclean = written.is_some_and(|it| is_unclean(image, it));
+        counts.unclean += u64::from(is_unclean);
         if own == Ok(log) {
             counts.equal += 1;
             return;
@@ -241,6 +265,12 @@ impl Report {
             }
             _ if written.is_some_and(|it| self.with_old_elr.contains(&key_of(it))) => Some(OLD_ELR),
             _ if written.is_some_and(|it| ends_replacement(image, it)) => Some(REASSIGNMENT_END),
+            (Cause::Elect | Cause::Unfence(_), _)
+                if is_unclean && decided.is_some_and(|it| waits(image, None, it)) =>
+            {
+                Some(BEST_COPY)
+            }
+            _ if decided.is_some_and(|it| waits(image, written, it)) => Some(BEST_COPY),
             _ => decided
                 .filter(|it| ends_earlier(image, written, it))
                 .map(|_| REASSIGNMENT_END),

@@ -230,6 +230,7 @@ impl World {
             next_offset: Offset(self.offset),
             kraft_version: self.kraft_version,
             voters: &self.voters,
+            doubts: None,
         };
         rule(&view, &mut self.soft)
     }
@@ -425,6 +426,8 @@ pub(super) use reply;
 pub(super) fn settings() -> Settings {
     Settings {
         cluster_id: "cluster".into(),
+        // No broker answers here; the tests of `copies` turn the comparison on.
+        compare_ms: 0,
         supported_features: features::supported_features(false)
             .into_iter()
             .map(|(name, min, max)| (name.to_owned(), (min, max)))

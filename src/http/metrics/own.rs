@@ -85,6 +85,26 @@ fn node(out: &mut Text, facts: &Facts) {
         "Brokers that this node fenced at once",
     )
     .set(status.counters.crashed_brokers);
+    let tally = status.counters.comparisons;
+    for (name, help, count) in [
+        (
+            "compared_elections_total",
+            "Leaders that this node elected after comparing the replicas",
+            tally.compared,
+        ),
+        (
+            "compared_elections_overruled_total",
+            "Compared elections that replaced Kafka's choice",
+            tally.overruled,
+        ),
+        (
+            "compared_elections_incomplete_total",
+            "Compared elections in which a replica had not answered",
+            tally.incomplete,
+        ),
+    ] {
+        out.metric(name, help).set(count);
+    }
     let demoted = facts.subject().demoted().ids().count();
     out.metric(
         "demoted_brokers",

@@ -25,6 +25,7 @@ use crate::controller::{
 };
 use crate::raft::Input;
 use crate::records::VersionedRecord;
+use crate::types::log_end::LogAnswer;
 use crate::types::{ApiError, BrokerNote, ErrorCode, NodeId, Now, PortState, Ticket};
 
 impl Node {
@@ -301,6 +302,12 @@ impl Node {
         self.counters.crashed_brokers += u64::from(!records.is_empty());
         self.knock(now, effects);
         self.write_periodic(now, records, effects);
+    }
+
+    pub(super) fn log_ends_received(&mut self, now: Now, answer: &LogAnswer) {
+        if self.leading.is_active() {
+            self.with_soft(now, |view, soft| soft.comparisons.answered(view, answer));
+        }
     }
 
     fn knock(&mut self, now: Now, effects: &mut Vec<Effect>) {

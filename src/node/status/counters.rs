@@ -1,5 +1,6 @@
 //! What a node counts for the metrics.
 
+use crate::controller::copies::Tally;
 use crate::types::Instant;
 
 /// Recent values are those of this window and of the one before it, like in Kafka.
@@ -27,6 +28,8 @@ pub struct Counters {
     pub timed_out_heartbeats: u64,
     /// Brokers that this node has fenced at once, because they had crashed.
     pub crashed_brokers: u64,
+    /// Partition leaders that this node has elected after a comparison.
+    pub comparisons: Tally,
     /// Partition leaders that any controller elected from outside of ISR and ELR.
     pub unclean_elections: u64,
     /// Partition leaders that any controller elected from the ELR.

@@ -101,6 +101,19 @@ fn unclean_election_in_the_batch_after_an_unfencing_is_a_decision_of_its_own() {
 }
 
 #[test]
+fn wait_and_better_replica_of_a_comparison_are_known() {
+    let mut world = world(vec![partition(&[1, 2], &[1], -1)]);
+    world.change(1, |it| it.fenced = 1);
+    let elect = change(0, |it| {
+        (it.leader, it.isr, it.leader_recovery_state) = (2, Some(vec![2]), 1);
+    });
+    let (unfence, pause) = (fence(&world, 1, -1), Record::NoOp(Default::default()).at(0));
+    let log = [unfence, pause, elect];
+    assert_eq!(rehearse(&world, &[&log[..1], &log[1..]]), [1, 2, 0]);
+    assert_eq!(rehearse(&world, &[&log[..1], &log[2..]]), [1, 1, 0]);
+}
+
+#[test]
 fn refused_key_does_not_spoil_the_next_batch() {
     let set = |key: &str| {
         let record = ConfigRecord {

@@ -1,0 +1,170 @@
+//! Scenes in which a careless comparison of the logs elects the wrong replica.
+
+use crate::judge::{Exception, Harm, Judge, Verdict};
+use crate::play::{COMPARE_TICKS, Fate, Stage};
+use crate::scene::Action::{self, *};
+use crate::scene::{Step, Variant};
+
+/// A step that lets a session pass.
+const LATER: (Action, i32) = (Failover, -1);
+
+fn steps(actions: &[(Action, i32)]) -> Vec<Step> {
+    let own = actions.iter().enumerate().filter(|it| *it.1 != LATER);
+    let step = |(at, &(action, broker)): (usize, _)| Step {
+        is_late: actions[..at].last() == Some(&LATER),
+        action,
+        broker,
+    };
+    own.map(step).collect()
+}
+
+/// The first partition under kraftd and under Java, with and without ELR.
+fn fates(
+    replicas: i32,
+    allows_unclean: bool,
+    actions: &[(Action, i32)],
+) -> [(Fate, Fate, Verdict); 2] {
+    let (judge, steps) = (Judge::new(), steps(actions));
+    [false, true].map(|has_elr| {
+        let variant = Variant {
+            replicas,
+            min_isr: 1,
+            has_elr,
+            allows_unclean,
+            has_directory_ids: true,
+        };
+        let stage = Stage::new(variant, &judge.java);
+        let fate = |settings| stage.play(settings, &steps).partitions[0];
+        (
+            fate(&judge.kraftd),
+            fate(&judge.java),
+            judge.verdict(&stage, &steps),
+        )
+    })
+}
+
+#[test]
+fn intact_replica_wins_over_a_cut_tail_also_after_a_failover() {
+    let start = [(Stop, 2), LATER, (Crash, 1), LATER, (StartWithoutTail, 1)];
+    for end in [&[(Start, 2)][..], &[(Failover, 0), (Start, 2)]] {
+        for (ours, java, _) in fates(2, false, &[&start, end].concat()) {
+            assert_eq!(
+                (ours.leaders, ours.kept & 0b11, java.kept & 0b11),
+                (12, 0b11, 0b01)
+            );
+        }
+    }
+}
+
+/// Broker 2 has the newest leader epoch, but none of its records.
+#[test]
+fn only_an_epoch_with_a_record_counts() {
+    let scene = [
+        (Stop, 1),
+        LATER,
+        (Crash, 2),
+        LATER,
+        (Start, 1),
+        (StartWithoutTail, 2),
+    ];
+    for (ours, ..) in fates(2, false, &scene) {
+        assert_eq!((ours.leaders, ours.kept & 0b11), (121, 0b11));
+    }
+}
+
+#[test]
+fn log_without_an_epoch_is_not_the_worst() {
+    let scene = [
+        (Stop, 2),
+        LATER,
+        (Crash, 1),
+        LATER,
+        (Start, 2),
+        (StartAfterRetention, 1),
+    ];
+    for (ours, ..) in fates(2, false, &scene) {
+        assert_eq!((ours.leaders, ours.dropped), (1, 0));
+    }
+}
+
+/// Broker 1 is the first replica. As the choice, it would lead at the deadline without an answer.
+#[test]
+fn broker_that_starts_during_the_wait_does_not_become_the_choice() {
+    let scene = [
+        (Stop, 1),
+        LATER,
+        (Stop, 2),
+        LATER,
+        (Silence, 3),
+        LATER,
+        (Start, 2),
+        (StartMute, 1),
+    ];
+    for (ours, java, _) in fates(3, true, &scene) {
+        assert_eq!((ours.leaders, java.leaders), (1232, 1232));
+    }
+    for (ours, ..) in fates(3, true, &[&scene[..], &[(Failover, 0)]].concat()) {
+        assert_eq!(
+            ours.leaders, 1232,
+            "a new controller prefers a replica that has answered"
+        );
+    }
+}
+
+#[test]
+fn broker_that_never_answers_delays_an_election_by_at_most_the_wait() {
+    for (other, choice) in [
+        (StartMute, Start),
+        (Start, StartMute),
+        (StartMute, StartMute),
+    ] {
+        let scene = [(Stop, 2), LATER, (Crash, 1), LATER, (other, 2), (choice, 1)];
+        for (ours, java, _) in fates(2, false, &scene) {
+            assert_eq!((ours.leaders, ours.has_leader), (1, true));
+            assert!((1..=COMPARE_TICKS).contains(&(ours.outage - java.outage)));
+        }
+    }
+}
+
+#[test]
+fn copied_disk_leads_without_a_key_and_an_empty_one_does_not() {
+    for (start, leads) in [(StartOnCopiedDisk, true), (StartOnEmptyDisk, false)] {
+        let scene = [(Stop, 2), LATER, (Stop, 1), LATER, (Start, 2), (start, 1)];
+        for (ours, ..) in fates(2, false, &scene) {
+            assert_eq!((ours.has_leader, ours.dropped), (leads, 0));
+        }
+    }
+}
+
+/// Under Java, broker 2 has caught up before broker 1 dies again.
+#[test]
+fn second_failure_during_the_wait_is_a_listed_exception() {
+    let scene = [
+        (Silence, 3),
+        LATER,
+        (Stop, 2),
+        LATER,
+        (Crash, 1),
+        LATER,
+        (Start, 2),
+        (Start, 1),
+        (Silence, 1),
+    ];
+    let verdict = Verdict::Excepted(Harm::NoLeader, Exception::InterruptedComparison);
+    assert_eq!(fates(3, false, &scene)[0].2, verdict);
+}
+
+/// The empty broker 2 has led and taken a message. Either history now loses the other's messages.
+#[test]
+fn earlier_blind_election_is_a_listed_exception() {
+    let scene = [
+        (Stop, 1),
+        (Stop, 2),
+        LATER,
+        (StartOnEmptyDisk, 2),
+        LATER,
+        (Stop, 2),
+    ];
+    let verdict = Verdict::Excepted(Harm::LostMessages, Exception::EarlierLoss);
+    assert_eq!(fates(2, true, &scene)[0].2, verdict);
+}

@@ -1,0 +1,322 @@
+//! All elections that wait, from their deferral to their records.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use super::doubts::{Deferred, Key, Known, Shutdown};
+use super::sources::Sources;
+use super::verdict::{Copies, Verdict};
+use super::wait::{Judge, Wait};
+use crate::controller::View;
+use crate::controller::configs::own;
+use crate::image::{Broker, FoundPartition, Image};
+use crate::records::VersionedRecord;
+use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
+use crate::types::{BrokerNote, Instant, NodeId, NoteKind};
+
+/// The pause between two checks of all waits: this time, and a millisecond for so many waits.
+const SWEEP_MS: u64 = 100;
+const WAITS_PER_MS: usize = 200;
+/// Limit of the notes about waits, and of those about brokers that cannot be queried.
+const NOTES_MAX: usize = 10;
+
+/// The elections after a comparison.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tally {
+    pub compared: u64,
+    /// Another replica than Java's choice was elected.
+    pub overruled: u64,
+    /// A replica had not answered.
+    pub incomplete: u64,
+}
+
+#[derive(Debug)]
+pub struct Comparisons {
+    pub(super) known: Arc<Known>,
+    /// The controller still tries the elections that its predecessor has left.
+    pub(super) is_inheriting: bool,
+    waits: BTreeMap<Key, Wait>,
+    unchecked: VecDeque<Key>,
+    next_sweep: Instant,
+    sources: Sources,
+    /// For each broker that is Java's choice, one waiting partition on hold and one other.
+    examples: BTreeMap<(NodeId, bool), Key>,
+    tally: Tally,
+}
+
+impl Comparisons {
+    pub(in crate::controller) fn new(image: &Image) -> Self {
+        let is_inheriting = image.leaderless_count() > 0;
+        let brokers = image.brokers().keys().filter(|_| is_inheriting);
+        let known = Known {
+            shutdowns: brokers.map(|id| (*id, Shutdown::Unknown)).collect(),
+            ..Known::default()
+        };
+        Self {
+            known: Arc::new(known),
+            is_inheriting,
+            waits: BTreeMap::new(),
+            unchecked: VecDeque::new(),
+            next_sweep: Instant::NEVER,
+            sources: Sources::default(),
+            examples: BTreeMap::new(),
+            tally: Tally::default(),
+        }
+    }
+
+    /// For the shell, which passes each answer to [`Self::answered`].
+    pub fn take_queries(&mut self) -> Vec<LogQuery> {
+        std::mem::take(&mut self.sources.queries)
+    }
+
+    /// Adds the elections since the last call.
+    pub fn add_tally_to(&mut self, total: &mut Tally) {
+        let new = std::mem::take(&mut self.tally);
+        total.compared += new.compared;
+        total.overruled += new.overruled;
+        total.incomplete += new.incomplete;
+    }
+
+    pub(in crate::controller) fn due(&self) -> Instant {
+        match self.unchecked.is_empty() {
+            true => self.next_sweep,
+            false => Instant(0),
+        }
+    }
+
+    /// A new process of the broker registers. A clean shutdown does not undo an earlier crash.
+    pub(in crate::controller) fn registered(
+        &mut self,
+        view: &View<'_>,
+        id: NodeId,
+        is_clean: bool,
+    ) {
+        let known = Arc::make_mut(&mut self.known);
+        known
+            .shutdowns
+            .retain(|id, _| view.image.broker(*id).is_some());
+        known
+            .rejections
+            .retain(|id, _| view.image.broker(*id).is_some());
+        self.sources.retain_registered(view);
+        if !is_clean {
+            known.shutdowns.insert(id, Shutdown::Unclean);
+        } else if known.shutdowns.get(&id) == Some(&Shutdown::Unknown) {
+            known.shutdowns.remove(&id);
+        }
+    }
+
+    /// A heartbeat of an active broker.
+    pub(in crate::controller) fn heard(&mut self, view: &View<'_>, broker: &Broker) {
+        let is_last_member = || {
+            let mut leaderless = view.image.partitions_without_leader();
+            leaderless.any(|it| it.2.isr().contains(&broker.id.0))
+        };
+        if self.known.shutdowns.contains_key(&broker.id) && !is_last_member() {
+            Arc::make_mut(&mut self.known).shutdowns.remove(&broker.id);
+        }
+        if view.doubts.is_some() && own::compare_ms(view) > 0 {
+            self.sources.test(view, broker);
+        }
+    }
+
+    /// Credentials or ACLs have changed.
+    pub(in crate::controller) fn test_again(&mut self) {
+        self.sources.test_again();
+    }
+
+    /// Java's choice stays fixed while it runs, so a broker that starts later does not become it.
+    pub(super) fn add(&mut self, judge: &Judge<'_>, it: Deferred) {
+        let Some(found) = judge.view.image.partition(it.key.0, it.key.1) else {
+            return;
+        };
+        let mut wait = Wait {
+            leader_epoch: it.leader_epoch,
+            choice: it.choice,
+            deadline: judge.view.now.instant.plus_ms(judge.wait_ms),
+            is_requested: false,
+            is_inherited: self.is_inheriting,
+            denied_at: None,
+            answers: Vec::new(),
+        };
+        let old = self.waits.remove(&it.key);
+        match old.filter(|old| old.leader_epoch == it.leader_epoch) {
+            Some(old) if !judge.is_replaced(found, old.choice.broker, it.choice.broker) => {
+                wait = old
+            }
+            old => {
+                wait.answers = old.map(|it| it.answers).unwrap_or_default();
+                self.unchecked.push_back(it.key);
+            }
+        }
+        if let Some(deadline) = it.requested_by {
+            (wait.is_requested, wait.deadline) = (true, wait.deadline.min(deadline));
+        }
+        self.waits.insert(it.key, wait);
+    }
+
+    /// An answer counts only while the broker's registration and the leader epoch are the same.
+    pub fn answered(&mut self, view: &View<'_>, answer: &LogAnswer) {
+        let (query, now) = (&answer.query, view.now.instant);
+        let Some(broker) = view
+            .image
+            .broker(query.broker)
+            .filter(|it| it.epoch == query.epoch)
+        else {
+            return;
+        };
+        self.sources.answered(now, broker, answer);
+        let rejections = &mut Arc::make_mut(&mut self.known).rejections;
+        match &answer.ends {
+            Ok(_) => drop(rejections.remove(&broker.id)),
+            Err(QueryFailure::Rejected(_)) => {
+                rejections.insert(broker.id, broker.epoch);
+                self.next_sweep = now;
+            }
+            Err(QueryFailure::Failed(_)) => {}
+        }
+        for (partition, end) in query.partitions.iter().zip(answer.ends.iter().flatten()) {
+            let key = (partition.topic_id, partition.index);
+            let wait = self.waits.get_mut(&key);
+            match (
+                wait.filter(|it| it.leader_epoch == partition.leader_epoch),
+                end,
+            ) {
+                (Some(wait), Ok(log)) => wait.add_answer(broker, *log),
+                (Some(wait), Err(NoLogEnd::Denied)) => wait.denied_at = Some(now),
+                _ => continue,
+            }
+            self.unchecked.push_back(key);
+        }
+        self.send_queries(view);
+    }
+
+    /// Checks a slice of the waits. While the controller `has_requests`, those write their own
+    /// elections, so that the audit log names the client.
+    pub(in crate::controller) fn step(
+        &mut self,
+        judge: &Judge<'_>,
+        has_requests: bool,
+    ) -> Vec<VersionedRecord> {
+        let (view, mut records) = (judge.view, Vec::new());
+        if self.unchecked.is_empty() {
+            self.unchecked = self.waits.keys().copied().collect();
+            self.examples.retain(|_, key| self.waits.contains_key(key));
+            self.next_sweep = Instant::NEVER;
+        }
+        for _ in 0..view.settings.slice {
+            let Some(key) = self.unchecked.pop_front() else {
+                break;
+            };
+            let is_left = has_requests && self.is_requested(key);
+            records.extend(self.check(judge, key, !is_left));
+        }
+        if self.unchecked.is_empty() && !self.waits.is_empty() {
+            let pause_ms = SWEEP_MS + (self.waits.len() / WAITS_PER_MS) as u64;
+            self.next_sweep = self.next_sweep.min(view.now.instant.plus_ms(pause_ms));
+        }
+        self.send_queries(view);
+        records
+    }
+
+    /// Whether the partition waits for an election that a client has requested.
+    pub(in crate::controller) fn is_requested(&self, key: Key) -> bool {
+        self.waits.get(&key).is_some_and(|it| it.is_requested)
+    }
+
+    /// Notes the answers that a wait lacks. If the wait is over and `may_end`, returns its record.
+    pub(in crate::controller) fn check(
+        &mut self,
+        judge: &Judge<'_>,
+        key: Key,
+        may_end: bool,
+    ) -> Option<VersionedRecord> {
+        let (wait, image) = (self.waits.get_mut(&key)?, judge.view.image);
+        let Some(found) = image.partition(key.0, key.1).filter(|it| it.2.leader() < 0) else {
+            self.waits.remove(&key);
+            return None;
+        };
+        let copies = judge.copies(&self.known, found, wait);
+        match copies.map(|it| (judge.verdict(found, wait, &it), it)) {
+            Some((Verdict::Wait, copies)) => {
+                let awaited = copies.all().filter(|it| it.can_lead && it.is_awaited);
+                for broker in awaited.filter_map(|it| image.broker(NodeId(it.broker))) {
+                    self.sources.want(broker, key);
+                }
+                self.next_sweep = self.next_sweep.min(wait.deadline);
+                let is_on_hold = wait.deadline == Instant::NEVER;
+                self.examples
+                    .insert((NodeId(wait.choice.broker), is_on_hold), key);
+                None
+            }
+            _ if !may_end => None,
+            Some((Verdict::Elect(leader), copies)) => {
+                self.waits.remove(&key);
+                self.report(found, &copies, leader);
+                judge.elect(found, leader)
+            }
+            Some((Verdict::Void, _)) | None => {
+                self.waits.remove(&key);
+                judge.start_over(found)
+            }
+        }
+    }
+
+    fn report(&mut self, (topic, index, _): FoundPartition<'_>, copies: &Copies, leader: i32) {
+        self.tally.compared += 1;
+        self.tally.incomplete += u64::from(copies.all().any(|it| it.log.is_none()));
+        let (topic, choice) = (topic.name(), copies.choice.broker);
+        if leader != choice {
+            self.tally.overruled += 1;
+            tracing::warn!(
+                "Electing broker {leader} instead of {choice} for {topic}-{index}: {copies}"
+            );
+        }
+    }
+
+    fn send_queries(&mut self, view: &View<'_>) {
+        self.sources.send(view, |broker, key| {
+            let is_open = self.waits.get(&key)?.answer_of(broker).is_none()
+                && self.known.can_query(view.settings, broker);
+            view.image.partition(key.0, key.1).filter(|_| is_open)
+        });
+    }
+
+    /// The numbers of some waiting partitions, and the brokers that cannot be queried.
+    pub(in crate::controller) fn notes(
+        &self,
+        judge: &Judge<'_>,
+    ) -> impl Iterator<Item = BrokerNote> {
+        let view = judge.view;
+        let waits = self
+            .examples
+            .iter()
+            .filter_map(move |(&(broker, is_on_hold), key)| {
+                let (found, wait) = (view.image.partition(key.0, key.1)?, self.waits.get(key)?);
+                let copies = judge.copies(&self.known, found, wait)?;
+                let is_current =
+                    (wait.choice.broker, wait.deadline == Instant::NEVER) == (broker.0, is_on_hold);
+                is_current.then(|| BrokerNote {
+                    broker,
+                    kind: if is_on_hold {
+                        NoteKind::ComparedOnHold
+                    } else {
+                        NoteKind::Comparing
+                    },
+                    sentence: format!("{}-{}: {copies}", found.0.name(), found.1),
+                })
+            });
+        let brokers = view.image.brokers().values();
+        let obstacles = brokers
+            .filter(|it| it.is_active() && judge.wait_ms > 0)
+            .filter_map(move |it| {
+                let (kind, sentence) = self.sources.obstacle(view, it)?;
+                Some(BrokerNote {
+                    broker: it.id,
+                    kind,
+                    sentence,
+                })
+            });
+        waits.take(NOTES_MAX).chain(obstacles.take(NOTES_MAX))
+    }
+}

@@ -1,0 +1,18 @@
+//! The best copy wins: a doubtful election compares the logs of the replicas first.
+//!
+//! An election is doubtful if nothing proves that Java's choice has every committed message.
+//! `doubts` stops such an election in any change of a partition, which then has no leader.
+//! `comparisons` keeps it as a `wait`, `sources` queries the brokers, and `verdict` names the
+//! leader. Only Kafka's records are written, so a new active controller starts each wait anew.
+
+mod comparisons;
+pub(super) mod doubts;
+pub(super) mod gate;
+mod sources;
+#[cfg(test)]
+mod tests;
+mod verdict;
+pub(super) mod wait;
+
+pub use comparisons::{Comparisons, Tally};
+pub use doubts::Doubts;

@@ -1,0 +1,227 @@
+//! Queries, refusals and requested elections. `protocol-tests/twins` compares outcomes with Java's.
+
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::{ElectLeadersRequest, TopicName};
+
+use crate::controller::partitions::stop::UNCLEAN;
+use crate::controller::tests::{World, dir, partition, reply};
+use crate::controller::{Request, periodic};
+use crate::keys::{BROKER, BROKER_CLIENT_LISTENER, COMPARE_MS};
+use crate::records::rpc::BrokerHeartbeatRequest;
+use crate::types::log_end::{LogAnswer, LogEnd, LogQuery, NoLogEnd, QueryFailure};
+use crate::types::{BrokerEpoch, NoteKind, Ticket, Uuid};
+
+type Brokers = fn(LogQuery) -> Option<LogAnswer>;
+
+fn each(query: LogQuery, end: Result<LogEnd, NoLogEnd>) -> Option<LogAnswer> {
+    let ends = Ok(vec![end; query.partitions.len()]);
+    Some(LogAnswer { query, ends })
+}
+
+/// A higher id has a longer log.
+fn answering(query: LogQuery) -> Option<LogAnswer> {
+    let end = LogEnd {
+        start: 0,
+        end: 100 * i64::from(query.broker.0),
+        last_epoch: Some(0),
+    };
+    each(query, Ok(end))
+}
+
+fn rejecting(query: LogQuery) -> Option<LogAnswer> {
+    let ends = Err(QueryFailure::Rejected("wrong password".into()));
+    Some(LogAnswer { query, ends })
+}
+
+const DENYING: Brokers = |query| each(query, Err(NoLogEnd::Denied));
+
+/// Five partitions on brokers 1 to 3, whose last leader 3 is down.
+fn offline() -> World {
+    let mut world = World::at_level(21);
+    (1..=3).for_each(|id| world.broker(id, &[dir(id)]));
+    let settings = &mut world.settings;
+    (
+        settings.compare_ms,
+        settings.slice,
+        settings.session_timeout_ms,
+    ) = (5_000, 2, 1_000_000);
+    world.reset_soft();
+    world.change(3, |it| it.fenced = 1);
+    world.topic(
+        "t",
+        Uuid::from_u128(0x70),
+        vec![partition(&[1, 2, 3], &[3], -1); 5],
+    );
+    world
+}
+
+impl World {
+    /// Lets 10 ms pass. Returns the error codes of a finished election.
+    fn advance(&mut self, brokers: Brokers) -> Option<Vec<i16>> {
+        self.now_ms += 10;
+        for answer in self
+            .soft
+            .comparisons
+            .take_queries()
+            .into_iter()
+            .filter_map(brokers)
+        {
+            self.rule(|view, soft| soft.comparisons.answered(view, &answer));
+        }
+        while periodic::next_due(&self.soft).0 <= self.now_ms {
+            let (before, is_requested) = (self.led_by(-1), self.soft.works.has_elections());
+            self.rule(periodic::run)
+                .iter()
+                .for_each(|it| self.replay(it));
+            assert!(
+                !is_requested || self.led_by(-1) == before,
+                "the audit log needs the request"
+            );
+            if let Some((_, Some(answer))) = self.step_of_work() {
+                let topics = reply!(answer.unwrap(), ElectLeaders).replica_election_results;
+                return Some(
+                    topics[0]
+                        .partition_result
+                        .iter()
+                        .map(|it| it.error_code)
+                        .collect(),
+                );
+            }
+        }
+        None
+    }
+
+    fn request_elections(&mut self, is_of_all: bool, timeout_ms: i32) {
+        let named = TopicPartitions::default().with_topic(TopicName("t".into()));
+        let request = ElectLeadersRequest::default()
+            .with_election_type(1)
+            .with_timeout_ms(timeout_ms)
+            .with_topic_partitions(
+                (!is_of_all).then(|| vec![named.with_partitions((0..5).collect())]),
+            );
+        if let Some(work) = self
+            .take(2, Request::ElectLeaders(request))
+            .unwrap()
+            .unfinished
+        {
+            self.soft.works.add(Ticket(1), work);
+        }
+    }
+
+    fn response(&mut self, brokers: Brokers) -> Vec<i16> {
+        (0..1_000)
+            .find_map(|_| self.advance(brokers))
+            .expect("a response")
+    }
+
+    fn note_kinds(&mut self) -> Vec<NoteKind> {
+        let notes = self.rule(|view, soft| soft.notes(view)).into_iter();
+        notes
+            .map(|it| it.kind)
+            .filter(|it| *it != NoteKind::Absent)
+            .collect()
+    }
+}
+
+#[test]
+fn requested_election_responds_after_the_comparison_and_within_its_timeout() {
+    for (is_of_all, timeout_ms, end_ms) in [(true, 60_000, 5_000), (false, 3_000, 1_500)] {
+        let mut world = offline();
+        world.request_elections(is_of_all, timeout_ms);
+        assert_eq!(world.response(answering), [0; 5]);
+        assert_eq!((world.led_by(2), world.now_ms), (5, end_ms));
+        let mut tally = super::Tally::default();
+        world.soft.comparisons.add_tally_to(&mut tally);
+        assert_eq!([tally.compared, tally.overruled, tally.incomplete], [5; 3]);
+    }
+}
+
+#[test]
+fn requested_election_fails_if_all_replicas_stop_meanwhile() {
+    let mut world = offline();
+    world.request_elections(false, 60_000);
+    (1..=2).for_each(|id| world.change(id, |it| it.fenced = 1));
+    assert_eq!(world.response(answering), [83; 5]);
+}
+
+#[test]
+fn only_a_refusal_ends_the_wait_early_and_outdated_answers_do_not_count() {
+    let of_old_process: Brokers = |query| {
+        answering(LogQuery {
+            epoch: BrokerEpoch(0),
+            ..query
+        })
+    };
+    let of_old_epoch: Brokers = |mut query| {
+        query
+            .partitions
+            .iter_mut()
+            .for_each(|it| it.leader_epoch -= 1);
+        answering(query)
+    };
+    for (brokers, waits) in [
+        (DENYING, false),
+        (rejecting, false),
+        (|_| None, true),
+        (of_old_process, true),
+        (of_old_epoch, true),
+    ] {
+        let mut world = offline();
+        world.request_elections(false, 60_000);
+        assert_eq!(world.response(brokers), [0; 5]);
+        assert_eq!(
+            (world.led_by(1), world.now_ms / 100),
+            (5, if waits { 50 } else { 0 })
+        );
+    }
+}
+
+#[test]
+fn nothing_waits_without_a_listener_or_with_the_rule_off() {
+    for (key, value, notes) in [(BROKER_CLIENT_LISTENER, "OTHER", 2), (COMPARE_MS, "0", 0)] {
+        let mut world = offline();
+        world
+            .settings
+            .static_configs
+            .insert(key.into(), value.into());
+        world.request_elections(false, 60_000);
+        assert_eq!(world.led_by(1), 5);
+        assert_eq!(world.note_kinds(), vec![NoteKind::NoListener; notes]);
+    }
+}
+
+#[test]
+fn heartbeats_test_the_login_until_it_works() {
+    let mut world = offline();
+    world.topic("u", Uuid::from_u128(0x71), vec![partition(&[1], &[1], 1)]);
+    for (brokers, note) in [
+        (DENYING, Some(NoteKind::QueryDenied)),
+        (rejecting, Some(NoteKind::QueryRejected)),
+        (answering, None),
+        (rejecting, None),
+    ] {
+        let heartbeat = BrokerHeartbeatRequest {
+            broker_id: 1,
+            broker_epoch: world.epoch(1),
+            ..Default::default()
+        };
+        world.now_ms += 20_000;
+        world.take(2, Request::BrokerHeartbeat(heartbeat)).unwrap();
+        world.advance(brokers);
+        assert_eq!(world.note_kinds(), Vec::from_iter(note));
+    }
+}
+
+#[test]
+fn changed_configuration_applies_to_a_running_wait() {
+    for (key, value, leader) in [(COMPARE_MS, "0", 2), (UNCLEAN, "false", -1)] {
+        let mut world = offline();
+        world.config(BROKER, "", UNCLEAN, "true");
+        world.soft.handovers.elect_later();
+        (0..20).for_each(|_| drop(world.advance(answering)));
+        assert_eq!(world.note_kinds(), [NoteKind::Comparing]);
+        world.config(BROKER, "", key, value);
+        (0..20).for_each(|_| drop(world.advance(answering)));
+        assert_eq!((world.led_by(leader), world.note_kinds().len()), (5, 0));
+    }
+}
