@@ -227,6 +227,8 @@ impl Core {
         let settings = Settings {
             cluster_id: "cluster".into(),
             idle_interval_ms: 0,
+            // `make bench WHAT=elections` has brokers that answer.
+            compare_ms: 0,
             supported_features: supported().collect(),
             ..Settings::default()
         };

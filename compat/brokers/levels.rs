@@ -94,6 +94,8 @@ fn differences(table: Table, level: u16, driver: &mut Driver) -> Vec<String> {
     // Only requests write records.
     setup.add_controller_line("metadata.max.idle.interval.ms=0");
     setup.add_controller_line(&format!("broker.session.timeout.ms={}", table.session_ms));
+    // These brokers have no logs to compare.
+    setup.add_controller_line("kraftd.election.compare.ms=0");
     setup.add_controller_line(table.line);
     setup.format_static(kind, &["-r", name(level)]);
     let _controller = setup.start_controller(kind);

@@ -8,8 +8,8 @@
 
 mod allowed;
 mod bindings;
+mod exceptions;
 mod generate;
-mod new_disks;
 mod placement;
 mod requests;
 mod run;

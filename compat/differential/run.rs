@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::{
     BrokerId, ControllerRegistrationRequest, DescribeAclsRequest, UnregisterBrokerRequest,
 };
+use kraftd::keys::{COMPARE_MS, TRUSTED_DISKS};
 use kraftd::records::Record;
 use serde_json::{Value, json};
 
@@ -16,7 +17,7 @@ use super::generate::{Generator, has_random_placement};
 use super::requests::Request;
 use super::side::{Logged, Side};
 use super::step::Step;
-use super::{new_disks, placement};
+use super::{exceptions, placement};
 use crate::harness::{Kind, now, until};
 
 /// A run continues after differences, up to this number.
@@ -57,9 +58,8 @@ const SETTINGS: [&str; 9] = [
     "metadata.log.max.record.bytes.between.snapshots=1073741824",
 ];
 
-/// Set for all brokers, except in a run with the defaults: after a refusal for a replaced disk, all
-/// later states would differ.
-const OWN_KEY: &str = "kraftd.trusted.disk.brokers";
+/// Set except in a run with the defaults: after a hold or a wait, all later states would differ.
+const AS_JAVA: [(&str, &str); 2] = [(TRUSTED_DISKS, "*"), (COMPARE_MS, "0")];
 
 /// With an authorizer, in every second run; unauthenticated clients are super users.
 const AUTHORIZER: [&str; 2] = [
@@ -88,13 +88,13 @@ impl Response {
     }
 }
 
-/// Java masks [`OWN_KEY`] in DescribeConfigs. A row in the list of accepted differences does not
+/// Java masks [`AS_JAVA`] in DescribeConfigs. A row in the list of accepted differences does not
 /// see the name, and would accept any secret that kraftd shows.
 fn without_own_key(mut response: Value) -> Value {
     let results = response.get_mut("results").and_then(Value::as_array_mut);
     for result in results.into_iter().flatten() {
         if let Some(Value::Array(configs)) = result.get_mut("configs") {
-            configs.retain(|it| it["name"] != OWN_KEY);
+            configs.retain(|it| AS_JAVA.iter().all(|own| it["name"] != own.0));
         }
     }
     response
@@ -151,7 +151,9 @@ impl Run {
             Some(level) => vec!["--release-version", *level],
             None => Vec::new(),
         };
-        lines.extend((!has_defaults).then(|| format!("{OWN_KEY}=*")));
+        if !has_defaults {
+            lines.extend(AS_JAVA.map(|(key, value)| format!("{key}={value}")));
+        }
         let java = Side::start(Kind::Java("4.4.0"), &lines, &format);
         let kraftd = Side::start(Kind::under_test(), &lines, &format);
         let mut bindings = Bindings::default();
@@ -394,7 +396,7 @@ impl Run {
         }
         let (image, differs) = (&self.generator.image, !mismatches.is_empty());
         self.has_met_exception =
-            self.has_defaults && new_disks::is_exception(image, step, &theirs, differs);
+            self.has_defaults && exceptions::is_exception(image, step, &theirs, differs);
         self.generator.after(step, &java, &theirs);
         if theirs.iter().any(changes_acls) {
             self.settle_acls();

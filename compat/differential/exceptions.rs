@@ -1,5 +1,5 @@
-//! Recognizes the one exception of `docs/differences.md` that requests alone can cause: a replica
-//! returns on a new disk.
+//! Recognizes the exceptions of `docs/differences.md` that requests alone can cause: a replica
+//! returns on a new disk, or an election is doubtful.
 
 use kraftd::controller::partitions::partition_change::Rules;
 use kraftd::image::Image;
@@ -16,6 +16,7 @@ pub(super) fn is_exception(image: &Image, step: &Step, records: &[Logged], diffe
     records
         .iter()
         .any(|it| match (&it.record.record, &step.request) {
+            (Record::PartitionChange(it), _) if differs && may_be_doubtful(image, it) => true,
             (Record::RegisterBroker(it), _) => differs && leaves_replicas_without_id(image, it),
             (Record::PartitionChange(it), Request::AssignReplicasToDirs(request)) => {
                 let broker = image
@@ -33,6 +34,19 @@ pub(super) fn is_exception(image: &Image, step: &Step, records: &[Logged], diffe
                     .is_some_and(|elects| elects || differs)
             }
             _ => false,
+        })
+}
+
+/// The image does not show whether the last replica in sync has stopped cleanly.
+fn may_be_doubtful(image: &Image, change: &PartitionChangeRecord) -> bool {
+    let found = image.partition(change.topic_id, PartitionId(change.partition_id));
+    found
+        .filter(|it| it.2.replicas().len() > 1)
+        .is_some_and(|found @ (.., old)| {
+            let returns =
+                old.isr().contains(&change.leader) || image.is_blank(found, change.leader);
+            let is_recovering = old.recovering() || change.leader_recovery_state == 1;
+            old.is_unclean_election(change.leader, is_recovering) || (old.leader() < 0 && returns)
         })
 }
 
