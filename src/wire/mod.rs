@@ -14,6 +14,7 @@ pub(crate) mod envelope;
 pub(crate) mod frame;
 pub mod fuzz;
 pub(crate) mod hosts;
+pub(crate) mod log_ends;
 pub(crate) mod raft;
 mod rejections;
 pub(crate) mod responses;

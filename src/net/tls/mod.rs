@@ -184,22 +184,35 @@ impl Tls {
     /// # Errors
     /// A message for the log. The connection is closed.
     pub async fn connect(&self, tcp: TcpStream, host: &str) -> Result<Stream, String> {
+        self.handshake(tcp, host).await.map_err(|it| it.to_string())
+    }
+
+    /// Like [`Self::connect`], with an error for [`Self::is_refusal`].
+    pub(crate) async fn handshake(&self, tcp: TcpStream, host: &str) -> io::Result<Stream> {
         let loaded = self.shared.loaded.load_full();
         let (mut client, offer) = (loaded.client.clone(), own::Offer::new(&loaded.keys));
         client.client_auth_cert_resolver = Arc::clone(&offer) as _;
         let bare = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(bare.to_owned())
-            .map_err(|_| format!("\"{}\" is not a host name", crate::types::quote(host)))?;
+            .map_err(|_| format!("\"{}\" is not a host name", crate::types::quote(host)))
+            .map_err(io::Error::other)?;
         let stream = TlsConnector::from(Arc::new(client))
             .connect(name, tcp)
             .await;
         let withheld = offer.withheld.get().cloned();
         match stream {
             Ok(stream) => Ok(Stream::Connected(Box::new(stream), withheld)),
-            Err(error) => Err(withheld
-                .filter(|_| is_alert(&error))
-                .unwrap_or_else(|| words::handshake(&error, Role::Server))),
+            Err(error) => {
+                let text = withheld.filter(|_| is_alert(&error));
+                let text = text.unwrap_or_else(|| words::handshake(&error, Role::Server));
+                Err(io::Error::new(error.kind(), text))
+            }
         }
+    }
+
+    /// Whether TLS itself has ended a connection, not the network.
+    pub(crate) fn is_refusal(error: &io::Error) -> bool {
+        error.kind() == io::ErrorKind::InvalidData
     }
 
     /// Why a connection to a server failed later: with TLS 1.3, a server refuses the certificate of

@@ -24,7 +24,7 @@ use crate::types::CallId;
 use crate::wire::check::Shape;
 use crate::wire::frame::LENGTH_BYTES;
 use crate::wire::raft::client_requests::{self as apis, Api};
-use crate::wire::raft::client_responses as responses;
+use crate::wire::raft::client_responses::{self as responses, Garbage};
 
 /// An open connection to a controller. After an error other than [`CallFault::Unsupported`] it is
 /// unusable. It does not renew its login.
@@ -35,6 +35,7 @@ pub struct Connection {
     protocol: Protocol,
     buffer: BytesMut,
     timeout: Duration,
+    response_bytes_max: usize,
 }
 
 impl Connection {
@@ -44,14 +45,18 @@ impl Connection {
     /// # Errors
     /// The step that failed.
     pub async fn open(settings: &PeerSettings, to: &HostPort) -> Result<Self, PeerError> {
+        Self::open_limited(settings, to, protocol::FRAME_BYTES_MAX).await
+    }
+
+    /// A larger response is an error.
+    pub(super) async fn open_limited(
+        settings: &PeerSettings,
+        to: &HostPort,
+        response_bytes_max: usize,
+    ) -> Result<Self, PeerError> {
         let client_id = crate::server::client::TOOLS_ID.to_owned();
-        Self::open_as(
-            client_id,
-            settings,
-            &resolver::system(),
-            (&to.host, to.port),
-        )
-        .await
+        let (resolver, to) = (resolver::system(), (to.host.as_str(), to.port));
+        Self::connect(client_id, settings, &resolver, to, response_bytes_max).await
     }
 
     pub(super) async fn open_as(
@@ -59,6 +64,16 @@ impl Connection {
         settings: &PeerSettings,
         resolver: &Resolver,
         to: (&str, u16),
+    ) -> Result<Self, PeerError> {
+        Self::connect(client_id, settings, resolver, to, protocol::FRAME_BYTES_MAX).await
+    }
+
+    async fn connect(
+        client_id: String,
+        settings: &PeerSettings,
+        resolver: &Resolver,
+        to: (&str, u16),
+        response_bytes_max: usize,
     ) -> Result<Self, PeerError> {
         let timeout = settings.request_timeout;
         let addresses = resolver.addresses(to, timeout).await?;
@@ -68,6 +83,7 @@ impl Connection {
         let deadline = Instant::now() + timeout;
         let mut connection = Self::over(stream, client_id, timeout, deadline);
         connection.renew_at = renew_at;
+        connection.response_bytes_max = response_bytes_max;
         connection.agree_on_versions(deadline).await?;
         Ok(connection)
     }
@@ -85,6 +101,7 @@ impl Connection {
             protocol: Protocol::new(client_id, deadline),
             buffer: BytesMut::new(),
             timeout,
+            response_bytes_max: protocol::FRAME_BYTES_MAX,
         }
     }
 
@@ -107,7 +124,7 @@ impl Connection {
     }
 
     /// See [`login::mechanisms`].
-    pub(super) async fn mechanisms(mut self) -> Result<Vec<String>, String> {
+    pub(super) async fn mechanisms(mut self) -> Result<Vec<String>, PeerError> {
         login::mechanisms(&mut self.stream).await
     }
 
@@ -150,9 +167,8 @@ impl Connection {
     ) -> Result<(i16, Bytes), PeerError> {
         let deadline = Instant::now() + self.timeout;
         let sent = self.protocol.send_body(CallId(0), api, deadline, body);
-        sent.map_err(|fault| PeerError {
-            fault,
-            text: format!("the node does not support API {}", api.key),
+        sent.map_err(|fault| {
+            PeerError::new(fault, format!("the node does not support API {}", api.key))
         })?;
         let frame = in_time(deadline, self.exchange()).await?;
         Ok(self.protocol.receive_body(frame)?)
@@ -164,6 +180,9 @@ impl Connection {
         self.stream.flush().await?;
         loop {
             let length = protocol::frame_length(&self.buffer)?;
+            if let Some(length) = length.filter(|it| *it > self.response_bytes_max) {
+                return Err(Garbage(format!("a response of {length} bytes is too large")).into());
+            }
             if let Some(length) = length.filter(|it| self.buffer.len() >= LENGTH_BYTES + it) {
                 return Ok(take_frame(&mut self.buffer, length));
             }

@@ -88,7 +88,7 @@ enum End {
 
 fn failed(fault: CallFault, text: impl ToString) -> End {
     let text = text.to_string();
-    End::Failed(PeerError { fault, text })
+    End::Failed(PeerError::new(fault, text))
 }
 
 impl Connector {
@@ -255,7 +255,7 @@ impl Connector {
                 self.set_closed("closed, because it was not needed");
                 (CallFault::Closed, false)
             }
-            End::Failed(PeerError { fault, text }) => {
+            End::Failed(PeerError { fault, text, .. }) => {
                 self.log_failure(&connection.target, &text, was_open);
                 (fault, true)
             }
@@ -503,7 +503,7 @@ impl Connection<'_> {
         let progressed = || self.connector.connecting();
         let steps = self.steps(&progressed);
         let lifetime = log_in(&mut ready.stream, login, &self.target.0, steps).await;
-        let lifetime = lifetime.map_err(|text| failed(CallFault::Silent, text))?;
+        let lifetime = lifetime.map_err(End::Failed)?;
         ready.renew_at = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
         Ok(())
     }

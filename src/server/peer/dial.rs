@@ -8,7 +8,7 @@ use rustix::net::sockopt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
-use super::errors::{PeerError, fault_of, silent};
+use super::errors::{PeerError, fault_of, of_handshake};
 use super::login::log_in;
 use super::steps::Steps;
 use crate::net::Stream;
@@ -61,7 +61,7 @@ pub(super) async fn connect(
             Vec::from_iter(each.map(|(address, reason)| format!("{address}: {reason}"))).join("; ")
         }
     };
-    Err(PeerError { fault, text })
+    Err(PeerError::new(fault, text))
 }
 
 /// Followers send each other nothing until an election. The kernel's probes show earlier that a
@@ -93,15 +93,15 @@ pub(super) async fn open(
     (steps.progressed)();
     let mut stream = match &outgoing.tls {
         Some(tls) => {
-            let connected = steps.run("TLS handshake", tls.connect(stream, host));
-            connected.await.map_err(silent)?
+            let failed = |error| of_handshake(&error, error.to_string());
+            let connected = async { tls.handshake(stream, host).await.map_err(failed) };
+            steps.run("TLS handshake", connected).await?
         }
         None => Stream::Plain(stream),
     };
     let renew_at = match &outgoing.login {
         Some(login) => {
-            let lifetime = log_in(&mut stream, login, host, steps).await;
-            let lifetime = lifetime.map_err(silent)?;
+            let lifetime = log_in(&mut stream, login, host, steps).await?;
             lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime))
         }
         None => None,

@@ -12,6 +12,18 @@ pub struct PeerError {
     pub fault: CallFault,
     /// For people.
     pub text: String,
+    /// One side has refused the certificate or the login of the other.
+    pub is_rejection: bool,
+}
+
+impl PeerError {
+    pub(super) const fn new(fault: CallFault, text: String) -> Self {
+        Self {
+            fault,
+            text,
+            is_rejection: false,
+        }
+    }
 }
 
 impl std::fmt::Display for PeerError {
@@ -22,21 +34,37 @@ impl std::fmt::Display for PeerError {
 
 impl From<io::Error> for PeerError {
     fn from(error: io::Error) -> Self {
-        let (fault, text) = (fault_of(&error), text_of(&error));
-        Self { fault, text }
+        Self {
+            fault: fault_of(&error),
+            text: text_of(&error),
+            is_rejection: Tls::is_refusal(&error),
+        }
     }
 }
 
 impl From<Garbage> for PeerError {
     fn from(Garbage(text): Garbage) -> Self {
-        let fault = CallFault::Garbage;
-        Self { fault, text }
+        Self::new(CallFault::Garbage, text)
     }
 }
 
-pub(super) fn silent(text: String) -> PeerError {
-    let fault = CallFault::Silent;
-    PeerError { fault, text }
+pub(super) const fn silent(text: String) -> PeerError {
+    PeerError::new(CallFault::Silent, text)
+}
+
+pub(super) fn rejected(text: String) -> PeerError {
+    PeerError {
+        is_rejection: true,
+        ..silent(text)
+    }
+}
+
+/// An error of a TLS handshake or a login is never `Closed`, because the other process runs.
+pub(super) fn of_handshake(error: &io::Error, text: String) -> PeerError {
+    PeerError {
+        is_rejection: Tls::is_refusal(error),
+        ..silent(text)
+    }
 }
 
 /// Whether an error means that the other process has ended, or may be temporary.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::errors::text_of;
+use super::errors::{PeerError, of_handshake, rejected, silent, text_of};
 use super::steps::Steps;
 use crate::auth::ClientLogin;
 use crate::net::wall_clock;
@@ -35,9 +35,9 @@ pub(super) async fn log_in(
     login: &ClientLogin,
     host: &str,
     steps: Steps<'_>,
-) -> Result<Option<Duration>, String> {
+) -> Result<Option<Duration>, PeerError> {
     let mechanism = login.mechanism();
-    let mut exchange = login.start(host, wall_clock())?;
+    let mut exchange = login.start(host, wall_clock()).map_err(silent)?;
     let mut calls = Calls {
         stream,
         correlation: 0,
@@ -46,13 +46,17 @@ pub(super) async fn log_in(
     match code {
         ErrorCode::None => {}
         ErrorCode::UnsupportedSaslMechanism => {
-            return Err(format!(
+            return Err(rejected(format!(
                 "the other side does not offer the SASL mechanism {mechanism}, only {}: set \
                  sasl.mechanism.controller.protocol, or sasl.mechanism in a client's file",
                 quote(&offered.join(", "))
-            ));
+            )));
         }
-        other => return Err(format!("the other side refused SaslHandshake: {other}")),
+        other => {
+            return Err(rejected(format!(
+                "the other side refused SaslHandshake: {other}"
+            )));
+        }
     }
     let mut challenge = Bytes::new();
     let mut lifetime = 0;
@@ -63,10 +67,10 @@ pub(super) async fn log_in(
             let token = exchange.step(&challenge);
             (exchange, token)
         });
-        let stepped = async { stepped.await.map_err(|error| error.to_string()) };
+        let stepped = async { stepped.await.map_err(|error| silent(error.to_string())) };
         let (back, token) = steps.run("token for the login", stepped).await?;
         exchange = back;
-        let Some(token) = token? else {
+        let Some(token) = token.map_err(rejected)? else {
             return Ok(renewal(lifetime));
         };
         let body = authenticate_body(&token);
@@ -75,22 +79,24 @@ pub(super) async fn log_in(
         let answer = authenticate_answer(&answer).map_err(|fault| malformed(&fault))?;
         if answer.code != ErrorCode::None {
             let text = answer.message.unwrap_or_default();
-            return Err(format!(
+            return Err(rejected(format!(
                 "the login with {mechanism} was refused: {} ({})",
                 quote(&text),
                 answer.code
-            ));
+            )));
         }
         challenge = answer.token;
         lifetime = answer.lifetime_ms;
     }
-    Err(format!("the login with {mechanism} takes too many steps"))
+    Err(silent(format!(
+        "the login with {mechanism} takes too many steps"
+    )))
 }
 
 /// The mechanisms of the other side; none if it has no SASL. The connection is unusable afterwards.
 pub(super) async fn mechanisms(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, PeerError> {
     let mut calls = Calls {
         stream,
         correlation: 0,
@@ -99,8 +105,10 @@ pub(super) async fn mechanisms(
     Ok(calls.handshake("PLAIN").await?.1)
 }
 
-fn malformed(fault: &ShapeFault) -> String {
-    format!("the answer to a SASL request is malformed: {fault}")
+fn malformed(fault: &ShapeFault) -> PeerError {
+    silent(format!(
+        "the answer to a SASL request is malformed: {fault}"
+    ))
 }
 
 fn renewal(lifetime_ms: i64) -> Option<Duration> {
@@ -116,7 +124,7 @@ struct Calls<'a, S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
-    async fn handshake(&mut self, mechanism: &str) -> Result<(ErrorCode, Vec<String>), String> {
+    async fn handshake(&mut self, mechanism: &str) -> Result<(ErrorCode, Vec<String>), PeerError> {
         let mut body = BytesMut::new();
         body.put_i16(i16::try_from(mechanism.len()).unwrap_or(0));
         body.put_slice(mechanism.as_bytes());
@@ -125,7 +133,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
     }
 
     /// Sends a request and returns the body of the response.
-    async fn call(&mut self, key: i16, version: i16, body: &[u8]) -> Result<Bytes, String> {
+    async fn call(&mut self, key: i16, version: i16, body: &[u8]) -> Result<Bytes, PeerError> {
         let flexible = version == AUTHENTICATE_VERSION && key == AUTHENTICATE_KEY;
         let mut frame = BytesMut::new();
         frame.put_i32(0);
@@ -138,13 +146,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
             frame.put_u8(0);
         }
         frame.put_slice(body);
-        let length = i32::try_from(frame.len() - 4).map_err(|_| "a token is too long")?;
+        let length = i32::try_from(frame.len() - 4);
+        let length = length.map_err(|_| silent("a token is too long".to_owned()))?;
         frame[..4].copy_from_slice(&length.to_be_bytes());
         let failed = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => {
-                "the other side closed the connection during the login".to_owned()
+                silent("the other side closed the connection during the login".to_owned())
             }
-            _ => text_of(&error),
+            _ => of_handshake(&error, text_of(&error)),
         };
         self.stream.write_all(&frame).await.map_err(failed)?;
         self.stream.flush().await.map_err(failed)?;
@@ -152,17 +161,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
         let length = usize::try_from(length).ok();
         let length = length.filter(|length| (4..=ANSWER_BYTES_MAX).contains(length));
         let Some(length) = length else {
-            return Err("the answer to a SASL request has no valid length".to_owned());
+            return Err(silent(
+                "the answer to a SASL request has no valid length".to_owned(),
+            ));
         };
         let mut answer = Vec::new();
         let mut rest = (&mut *self.stream).take(length as u64);
         rest.read_to_end(&mut answer).await.map_err(failed)?;
         if answer.len() < length {
-            return Err("the other side closed the connection during the login".to_owned());
+            return Err(silent(
+                "the other side closed the connection during the login".to_owned(),
+            ));
         }
         let answer = Bytes::from(answer);
         if answer[..4] != self.correlation.to_be_bytes() {
-            return Err("the SASL response has an unexpected correlation id".to_owned());
+            return Err(silent(
+                "the SASL response has an unexpected correlation id".to_owned(),
+            ));
         }
         self.correlation += 1;
         let mut cursor = Cursor::new(&answer);

@@ -25,6 +25,7 @@ mod detour;
 mod dial;
 mod errors;
 mod knock;
+pub mod log_ends;
 mod login;
 mod port;
 mod protocol;

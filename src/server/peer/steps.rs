@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
+use super::errors::{PeerError, silent};
+
 /// The timeout of each step, and who learns of the progress.
 #[derive(Clone, Copy)]
 pub(super) struct Steps<'a> {
@@ -22,10 +24,10 @@ impl Steps<'_> {
     pub(super) async fn run<T>(
         self,
         lacking: &str,
-        step: impl Future<Output = Result<T, String>>,
-    ) -> Result<T, String> {
+        step: impl Future<Output = Result<T, PeerError>>,
+    ) -> Result<T, PeerError> {
         let result = timeout(self.limit, step).await;
-        let result = result.unwrap_or_else(|_| Err(format!("no {lacking} in time")));
+        let result = result.unwrap_or_else(|_| Err(silent(format!("no {lacking} in time"))));
         result.inspect(|_| (self.progressed)())
     }
 }

@@ -744,6 +744,7 @@ pub(crate) mod tests {
                 &shapes::DESCRIBE_CLUSTER_RESPONSE, 1..=1, $($argument),*);
             $then::<m::DescribeConfigsResponse>(
                 &shapes::DESCRIBE_CONFIGS_RESPONSE, 4..=4, $($argument),*);
+            $then::<m::ListOffsetsResponse>(&shapes::LIST_OFFSETS_RESPONSE, 7..=7, $($argument),*);
         };
     }
 

@@ -56,8 +56,10 @@ pub(crate) const DESCRIBE_QUORUM: Api = api(ApiKey::DescribeQuorum, (0, 2), 0);
 /// Version 0 cannot request controllers.
 pub(crate) const DESCRIBE_CLUSTER: Api = api(ApiKey::DescribeCluster, (1, 1), 0);
 pub(crate) const DESCRIBE_CONFIGS: Api = api(ApiKey::DescribeConfigs, (4, 4), 4);
+/// Only brokers serve it.
+pub(crate) const LIST_OFFSETS: Api = api(ApiKey::ListOffsets, (7, 7), 6);
 
-pub(crate) const APIS: [Api; 13] = [
+pub(crate) const APIS: [Api; 14] = [
     FETCH,
     API_VERSIONS,
     VOTE,
@@ -71,6 +73,7 @@ pub(crate) const APIS: [Api; 13] = [
     DESCRIBE_QUORUM,
     DESCRIBE_CLUSTER,
     DESCRIBE_CONFIGS,
+    LIST_OFFSETS,
 ];
 
 /// The API of a request.

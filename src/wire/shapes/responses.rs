@@ -340,3 +340,27 @@ pub(crate) static DESCRIBE_CONFIGS_RESPONSE: Shape = Shape {
         ),
     ],
 };
+
+/// Version 7, of a broker.
+pub(crate) static LIST_OFFSETS_RESPONSE: Shape = Shape {
+    flexible_from: 6,
+    fields: &[
+        field("ThrottleTimeMs", Int32),
+        field(
+            "Topics",
+            Array(&Struct(&[
+                field("Name", Str),
+                field(
+                    "Partitions",
+                    Array(&Struct(&[
+                        field("PartitionIndex", Int32),
+                        field("ErrorCode", Int16),
+                        field("Timestamp", Int64),
+                        field("Offset", Int64),
+                        field("LeaderEpoch", Int32),
+                    ])),
+                ),
+            ])),
+        ),
+    ],
+};

@@ -1,0 +1,136 @@
+//! The requests that read the extent of a broker's replicas, and the meaning of their responses.
+
+use std::collections::HashMap;
+
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{self as m, BrokerId, TopicName};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::types::ErrorCode;
+use crate::types::log_end::{NoLogEnd, QueriedPartition};
+
+/// For this replica id, followers answer too, and the high watermark is no limit.
+const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
+/// The session epoch of a fetch that creates no session (KIP-227).
+const NO_SESSION: i32 = -1;
+
+/// The special timestamps of ListOffsets.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Edge {
+    Start = -2,
+    End = -1,
+}
+
+/// An edge of a log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Listed {
+    pub(crate) offset: i64,
+    /// At the end of a log, this is the partition's epoch and says nothing about the records.
+    pub(crate) epoch: Option<i32>,
+}
+
+/// The replica's highest epoch up to the requested one, and the offset after its records.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EpochEnd {
+    pub(crate) epoch: i32,
+    pub(crate) end: i64,
+    pub(crate) log_start: i64,
+}
+
+pub(crate) fn list_offsets(batch: &[QueriedPartition], edge: Edge) -> m::ListOffsetsRequest {
+    let partition = |it: &QueriedPartition| {
+        ListOffsetsPartition::default()
+            .with_partition_index(it.index.0)
+            .with_current_leader_epoch(it.leader_epoch)
+            .with_timestamp(edge as i64)
+    };
+    let topics = batch.chunk_by(|a, b| a.topic == b.topic).map(|all| {
+        ListOffsetsTopic::default()
+            .with_name(TopicName(StrBytes::from_string(all[0].topic.to_string())))
+            .with_partitions(all.iter().map(partition).collect())
+    });
+    m::ListOffsetsRequest::default()
+        .with_replica_id(DEBUGGING_REPLICA)
+        .with_topics(topics.collect())
+}
+
+/// In the order of `batch`; a broker has its own order.
+pub(crate) fn listed(
+    batch: &[QueriedPartition],
+    response: &m::ListOffsetsResponse,
+) -> Vec<Result<Listed, NoLogEnd>> {
+    let mut found = HashMap::with_capacity(batch.len());
+    for topic in &response.topics {
+        let partitions = topic.partitions.iter();
+        found.extend(partitions.map(|it| ((topic.name.as_str(), it.partition_index), it)));
+    }
+    let read = |partition: &QueriedPartition| {
+        let it = found.get(&(&*partition.topic, partition.index.0));
+        let it = it.ok_or(NoLogEnd::Unavailable)?;
+        match ErrorCode::of(it.error_code) {
+            ErrorCode::None if it.offset >= 0 => Ok(Listed {
+                offset: it.offset,
+                epoch: Some(it.leader_epoch).filter(|epoch| *epoch >= 0),
+            }),
+            code => Err(reason(code)),
+        }
+    };
+    batch.iter().map(read).collect()
+}
+
+/// Fetches as a consumer that has read each epoch far beyond its end. The broker corrects that
+/// with the true end (KIP-595), instead of returning messages.
+pub(crate) fn fetch(epochs: &[(&QueriedPartition, i32)]) -> m::FetchRequest {
+    let partition = |(it, epoch): &(&QueriedPartition, i32)| {
+        FetchPartition::default()
+            .with_partition(it.index.0)
+            .with_current_leader_epoch(it.leader_epoch)
+            .with_fetch_offset(i64::MAX)
+            .with_last_fetched_epoch(*epoch)
+    };
+    let topics = epochs.chunk_by(|a, b| a.0.topic_id == b.0.topic_id);
+    let topics = topics.map(|all| {
+        FetchTopic::default()
+            .with_topic_id(all[0].0.topic_id)
+            .with_partitions(all.iter().map(partition).collect())
+    });
+    m::FetchRequest::default()
+        .with_max_bytes(0)
+        .with_session_epoch(NO_SESSION)
+        .with_topics(topics.collect())
+}
+
+/// In the order of `epochs`. `None` for an epoch above all epochs of the replica.
+pub(crate) fn epoch_ends(
+    epochs: &[(&QueriedPartition, i32)],
+    response: &m::FetchResponse,
+) -> Vec<Result<Option<EpochEnd>, NoLogEnd>> {
+    let mut found = HashMap::with_capacity(epochs.len());
+    for topic in &response.responses {
+        let partitions = topic.partitions.iter();
+        found.extend(partitions.map(|it| ((topic.topic_id, it.partition_index), it)));
+    }
+    let read = |(partition, _): &(&QueriedPartition, i32)| {
+        let it = found.get(&(partition.topic_id, partition.index.0));
+        let it = it.ok_or(NoLogEnd::Unavailable)?;
+        let (epoch, end) = (it.diverging_epoch.epoch, it.diverging_epoch.end_offset);
+        match ErrorCode::of(it.error_code) {
+            ErrorCode::None if epoch >= 0 && end >= 0 => Ok(Some(EpochEnd {
+                epoch,
+                end,
+                log_start: it.log_start_offset,
+            })),
+            ErrorCode::OffsetOutOfRange => Ok(None),
+            code => Err(reason(code)),
+        }
+    };
+    epochs.iter().map(read).collect()
+}
+
+const fn reason(code: ErrorCode) -> NoLogEnd {
+    match code {
+        ErrorCode::TopicAuthorizationFailed => NoLogEnd::Denied,
+        _ => NoLogEnd::Unavailable,
+    }
+}
