@@ -4,13 +4,13 @@
 use std::path::Path;
 
 use crate::config::{self, Finding, Loaded};
-use crate::runtime::{self, Secured};
+use crate::runtime::{self, Logins};
 
 /// Reads the file at `path`, applies `overrides` and runs all checks.
 ///
 /// # Errors
 /// All findings, including warnings, if one of them prevents the start.
-pub(super) fn load(path: &Path, overrides: &[String]) -> Result<(Loaded, Secured), Vec<Finding>> {
+pub(super) fn load(path: &Path, overrides: &[String]) -> Result<(Loaded, Logins), Vec<Finding>> {
     let mut loaded = config::load(path, overrides)?;
     #[cfg(feature = "gssapi")]
     restart_with_keytab(&loaded.config);

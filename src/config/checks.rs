@@ -10,6 +10,7 @@ use super::policies;
 use super::review::{CONTROLLER_NAMES, Facts, LISTENERS, Purpose, Review};
 use super::values::Values;
 use super::voters::{self, WILDCARD};
+use crate::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER};
 use crate::types::{NodeId, counted, quote};
 
 const ADVERTISED: &str = "advertised.listeners";
@@ -62,6 +63,7 @@ impl<'a> Review<'a> {
             review.early_start();
         }
         review.authorizer();
+        review.broker_client();
         review.limits();
         review.facts.create_topic = policies::create_topic(values, review.findings);
         review.facts.alter_config = policies::alter_config(values, review.findings);
@@ -71,6 +73,25 @@ impl<'a> Review<'a> {
         review.prefixed_keys();
         review.slips();
         review.facts
+    }
+
+    fn broker_client(&mut self) {
+        let controllers = self.values.list(CONTROLLER_NAMES).unwrap_or_default();
+        let (key, rule) = match self.values.text(BROKER_CLIENT_LISTENER) {
+            None if self.values.is_set(BROKER_CLIENT_CONFIG) => (
+                BROKER_CLIENT_CONFIG,
+                "needs kraftd.broker.client.listener, so that no other listener gets the login",
+            ),
+            Some(name) if name.contains([':', ',', ' ']) => {
+                (BROKER_CLIENT_LISTENER, "is not the name of a listener")
+            }
+            Some(name) if controllers.iter().any(|it| it.eq_ignore_ascii_case(name)) => {
+                (BROKER_CLIENT_LISTENER, "is a listener of the controllers")
+            }
+            _ => return,
+        };
+        let fix = "use one name from the brokers' advertised.listeners";
+        self.find(Severity::Unsupported, key, rule, fix);
     }
 
     fn roles(&mut self) {

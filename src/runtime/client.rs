@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::peers;
 use super::security::{self, Secured};
 use crate::advice::remedy::Login;
-use crate::config::{self, Config, Finding, HostPort, SecurityProtocol, keys};
+use crate::config::{self, Config, Finding, HostPort, Provided, SecurityProtocol, keys};
 use crate::net::oauth;
 use crate::server::PeerSettings;
 use crate::types::{NodeId, quote};
@@ -38,6 +38,8 @@ const KEPT: [&str; 18] = [
     "super.users",
 ];
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
+/// The checks need an address even if the process connects to no controller.
+const UNUSED_SERVER: &str = "localhost:9093";
 const MECHANISM: &str = "sasl.mechanism.controller.protocol";
 const LISTENER_NAMES: &str = "controller.listener.names";
 const ROLES: &str = "process.roles";
@@ -215,13 +217,42 @@ impl ClientConfig {
     /// # Errors
     /// A line for each invalid key.
     pub fn read(options: &ClientOptions<'_>) -> Result<Self, String> {
-        let (mut texts, provided) =
+        let (texts, provided) =
             config::read_texts(options.file, options.overrides).map_err(lines)?;
+        Self::of_texts(options, texts, provided, None)
+    }
+
+    /// The file with which a controller logs in at brokers. Their registrations have the addresses.
+    pub(super) fn for_brokers(file: &Path) -> Result<Self, String> {
+        let (mut texts, provided) = config::read_texts(Some(file), &[]).map_err(lines)?;
+        // Such a file would select the login that is meant for controllers.
+        if [ROLES, LISTENER_NAMES, MECHANISM]
+            .iter()
+            .any(|it| texts.contains_key(*it))
+        {
+            return Err("is the file of a node; name a client's properties file".to_owned());
+        }
+        texts.remove("bootstrap.servers");
+        texts.insert(SERVERS.into(), UNUSED_SERVER.into());
+        let options = ClientOptions::default();
+        let mut client = Self::of_texts(&options, texts, provided, Some("BROKER_CLIENT"))?;
+        client.spelling.add("other controllers", "brokers");
+        Ok(client)
+    }
+
+    /// `name` replaces the name of the listener, which log lines about certificates show.
+    fn of_texts(
+        options: &ClientOptions<'_>,
+        mut texts: Texts,
+        provided: Provided,
+        name: Option<&str>,
+    ) -> Result<Self, String> {
         if options.is_offline {
             texts.retain(|key, _| !READ.contains(&key.as_str()));
-            texts.insert(SERVERS.into(), "localhost:9093".into());
+            texts.insert(SERVERS.into(), UNUSED_SERVER.into());
         }
         let (listener, protocol) = listener(&texts)?;
+        let listener = name.map_or(listener, str::to_owned);
         let prefix = format!("listener.name.{}.", listener.to_lowercase());
         let keys = ["log.dirs", "log.dir", "metadata.log.dir"];
         let dirs = keys.iter().flat_map(|key| entries(&texts, key));

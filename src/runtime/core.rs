@@ -239,7 +239,7 @@ impl Core {
                 Effect::Send { call, to, request } => self.peers.send(call, &to, request),
                 Effect::Register { to, registration } => self.peers.register(to, *registration),
                 Effect::Knock(knock) => self.peers.knock(*knock),
-                Effect::Query(query) => drop(query),
+                Effect::Query(query) => self.peers.query(*query),
                 Effect::Hangup(name) => self.peers.hangup(name),
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),
                 Effect::LoadSnapshot(id) => self.loader.start(id),

@@ -12,6 +12,7 @@ mod credentials;
 mod feed;
 mod implementations;
 mod leaderless;
+mod logins;
 mod message;
 mod monitor;
 pub mod observer;
@@ -60,8 +61,8 @@ use crate::storage::{RESTORE, RepairOptions};
 use crate::types::Offset;
 
 pub use self::client::{Client, ClientConfig, ClientOptions, HTTP_KEY};
+pub use self::logins::{Logins, secure};
 pub use self::parts::settings_in;
-pub use self::security::{Secured, secure};
 pub use self::signals::exit_on_stop;
 pub use self::snapshot::load_whole as load_snapshot;
 pub use crate::server::LogLevels;
@@ -70,13 +71,13 @@ pub use progress::PROGRESS_PERIOD;
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs the controller until a signal stops it. `secured` was made from `config`.
+/// Runs the controller until a signal stops it. `logins` were made from `config`.
 ///
 /// # Errors
 /// Why it cannot start, or why it had to stop.
 pub fn run(
     config: &Config,
-    secured: Secured,
+    logins: Logins,
     file: &Path,
     recovery: RecoveryOptions,
     levels: LogLevels,
@@ -96,7 +97,7 @@ pub fn run(
          }| {
             let start = Start {
                 config,
-                secured,
+                logins,
                 files,
                 directories: shell::directories(config, Some(file), repair),
                 recovery,
@@ -112,7 +113,7 @@ pub fn run(
 /// Everything that a start needs.
 struct Start<'a> {
     config: &'a Config,
-    secured: Secured,
+    logins: Logins,
     files: OpenFiles,
     directories: DirectoryOptions,
     recovery: RecoveryOptions,
@@ -160,7 +161,7 @@ impl Start<'_> {
     async fn load(mut self, monitor: &Monitor) -> Result<Loaded, String> {
         let opened = self.open().await?;
         let (config, thread, clock) = (self.config, self.thread, self.clock);
-        let secured = self.secured;
+        let (secured, brokers) = (self.logins.own, self.logins.brokers);
         let (sender, messages) = self.channel;
         let listeners = config.controller_listeners();
         let security = secured.security.clone();
@@ -186,7 +187,11 @@ impl Start<'_> {
             dir.join(PARTITION_DIR),
         ));
         let peer_settings = peers::settings(config, &ports, secured.security.clone());
-        let peers = peers::connect(peer_settings.clone(), sender.clone());
+        let brokers = brokers.map(|client| {
+            client.secured.keep_current(&client.config);
+            client.settings
+        });
+        let peers = peers::connect(peer_settings.clone(), brokers, sender.clone());
         let core = Core::new(
             node,
             (sender.clone(), messages),
@@ -219,7 +224,7 @@ impl Start<'_> {
 async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<(), String> {
     let Signals { mut stop, snapshot } = signals;
     let config = start.config;
-    let monitor = Monitor::start(&start.secured)?;
+    let monitor = Monitor::start(&start.logins.own)?;
     let loaded = tokio::select! {
         biased;
         () = stop.received() => {

@@ -33,10 +33,14 @@ pub(super) fn settings(
 }
 
 /// Opens no connection yet. Events go to `core`. Must be called inside a tokio runtime.
-pub(super) fn connect(settings: PeerSettings, core: Sender<Message>) -> Arc<Peers> {
+pub(super) fn connect(
+    settings: PeerSettings,
+    brokers: Option<PeerSettings>,
+    core: Sender<Message>,
+) -> Arc<Peers> {
     let notify = move |event| {
         // The core may have ended.
         let _ = core.send(Message::Event(event));
     };
-    Arc::new(Peers::new(settings, Handle::current(), notify))
+    Arc::new(Peers::new(settings, Handle::current(), notify).with_broker_client(brokers))
 }

@@ -25,7 +25,7 @@ const REMOTE_PERIODS: u32 = 6;
 
 /// The security settings of a configuration, and the metadata that logins use.
 #[derive(Debug)]
-pub struct Secured {
+pub(super) struct Secured {
     pub(super) published: Arc<ArcSwap<Published>>,
     pub(super) security: Security,
     pub(super) http: Option<http::Settings>,
@@ -35,7 +35,7 @@ pub struct Secured {
 ///
 /// # Errors
 /// All findings, if at least one prevents the start.
-pub fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> {
+pub(super) fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> {
     let published = Arc::new(ArcSwap::from_pointee(Published::nothing()));
     let secret = config.token_secret.as_ref();
     let secret = secret.and_then(|it| TokenSecret::new(&it.0));

@@ -1,4 +1,4 @@
-//! Connections to other controllers.
+//! Connections to other controllers, and to brokers.
 //!
 //! ```text
 //! core thread -> Peers -> a connector for each other node (one task, one connection at a time)
@@ -29,6 +29,7 @@ pub mod log_ends;
 mod login;
 mod port;
 mod protocol;
+mod queries;
 mod register;
 mod resolver;
 mod shared;
@@ -42,6 +43,7 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
 use self::connector::Connector;
+use self::queries::Queries;
 use self::resolver::Resolver;
 use self::shared::{Shared, lock};
 use crate::controller::brokers::crashes::Sign;
@@ -51,12 +53,14 @@ use crate::node::Event;
 use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
 use crate::server::limits::open_files::OpenFiles;
 use crate::types::CallId;
+use crate::types::log_end::{LogAnswer, LogQuery};
 
 pub use self::connection::Connection;
 pub use self::describe::{Cluster, Features, Settings};
 pub use self::errors::PeerError;
 pub use self::knock::closed_brokers;
 pub use self::port::{Port, Service, Unusable, visit};
+pub use self::queries::BROKER_TIMEOUT;
 pub use self::shared::PeerSettings;
 pub use self::status::PeerStatus;
 
@@ -69,6 +73,7 @@ pub struct Peers {
     shared: Arc<Shared>,
     connectors: Mutex<HashMap<PeerName, Arc<Connector>>>,
     registration: Mutex<Option<AbortHandle>>,
+    queries: Arc<Queries>,
 }
 
 impl Peers {
@@ -99,7 +104,24 @@ impl Peers {
             shared: Arc::new(shared),
             connectors: Mutex::default(),
             registration: Mutex::default(),
+            queries: Arc::new(Queries::new(None)),
         }
+    }
+
+    /// Sets how [`Self::query`] connects; PLAINTEXT without `settings`.
+    #[must_use]
+    pub fn with_broker_client(mut self, settings: Option<PeerSettings>) -> Self {
+        self.queries = Arc::new(Queries::new(settings));
+        self
+    }
+
+    /// Exactly one [`Event::LogEnds`] follows.
+    pub fn query(&self, query: LogQuery) {
+        let (shared, queries) = (Arc::clone(&self.shared), Arc::clone(&self.queries));
+        self.runtime.spawn(async move {
+            let ends = queries.run(&query).await;
+            (shared.notify)(Event::LogEnds(Box::new(LogAnswer { query, ends })));
+        });
     }
 
     /// Registers this controller with the active one; [`Event::Registered`] has the result. Cancels

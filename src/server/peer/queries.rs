@@ -1,0 +1,204 @@
+//! Runs the controller's queries to brokers, with limits that hanging brokers cannot exhaust.
+//!
+//! A query starts in one of the first slots, and moves to a second set if it takes long. If both
+//! sets are full, it fails, so the first slots always become free soon.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{sleep, timeout};
+
+use super::log_ends;
+use super::shared::{PeerSettings, lock};
+use crate::config::HostPort;
+use crate::keys::BROKER_CLIENT_CONFIG;
+use crate::server::limits::open_files::OpenFiles;
+use crate::server::security::Security;
+use crate::types::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
+use crate::types::log_end::{LogEnds, LogQuery, QueryFailure};
+use crate::types::{BrokerEpoch, NodeId};
+
+/// For each response, unless the client's file has a timeout.
+pub const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
+/// A whole query may take as long as so many responses.
+const TIMEOUTS_MAX: u32 = 3;
+/// How long a query may keep others from starting.
+const SLOW_AFTER: Duration = Duration::from_secs(1);
+/// Queries to one registration of a broker. The controller repeats an unanswered one.
+const BROKER_QUERIES_MAX: usize = 3;
+
+pub(super) struct Queries {
+    settings: PeerSettings,
+    first: Semaphore,
+    slow: Semaphore,
+    slow_after: Duration,
+    /// Each unfinished query holds a reference.
+    brokers: Mutex<HashMap<(NodeId, BrokerEpoch), Weak<()>>>,
+}
+
+impl Queries {
+    /// PLAINTEXT without `settings`.
+    pub(super) fn new(settings: Option<PeerSettings>) -> Self {
+        // Together half of the outgoing connections; a quorum needs few.
+        let slots = OpenFiles::current().outgoing_max() as usize / 4;
+        Self {
+            settings: settings.unwrap_or_else(|| PeerSettings {
+                node_id: NodeId::NONE,
+                own: Vec::new(),
+                entrances: Vec::new(),
+                request_timeout: BROKER_TIMEOUT,
+                idle_max: None,
+                security: Security::default(),
+            }),
+            first: Semaphore::new(slots),
+            slow: Semaphore::new(slots),
+            slow_after: SLOW_AFTER,
+            brokers: Mutex::default(),
+        }
+    }
+
+    pub(super) async fn run(&self, query: &LogQuery) -> LogEnds {
+        self.check_protocol(query.security_protocol)?;
+        let to = HostPort {
+            host: query.host.clone(),
+            port: query.port,
+        };
+        let work = Box::pin(log_ends::query(&self.settings, &to, &query.partitions));
+        self.limit((query.broker, query.epoch), work).await
+    }
+
+    fn check_protocol(&self, id: i16) -> Result<(), QueryFailure> {
+        let outgoing = &self.settings.security.outgoing;
+        let own = match (&outgoing.tls, &outgoing.login) {
+            (None, None) => Plaintext,
+            (Some(_), None) => Ssl,
+            (None, Some(_)) => SaslPlaintext,
+            (Some(_), Some(_)) => SaslSsl,
+        };
+        if own.id() == id {
+            return Ok(());
+        }
+        let mut all = [Plaintext, Ssl, SaslPlaintext, SaslSsl].into_iter();
+        let theirs = all.find(|it| it.id() == id);
+        Err(QueryFailure::Rejected(format!(
+            "the listener uses {}, not {}: set security.protocol in the file of \
+             {BROKER_CLIENT_CONFIG}",
+            theirs.map_or("an unknown protocol", |it| it.name()),
+            own.name()
+        )))
+    }
+
+    async fn limit(
+        &self,
+        broker: (NodeId, BrokerEpoch),
+        work: impl Future<Output = LogEnds>,
+    ) -> LogEnds {
+        let late = || QueryFailure::Failed("no response in time".to_owned());
+        let _running = self.admit(broker).ok_or_else(late)?;
+        let limited = async {
+            let slot = self.first.acquire().await.ok()?;
+            tokio::select! {
+                ends = work => Some(ends),
+                () = self.displaced(slot) => None,
+            }
+        };
+        let ends = timeout(self.settings.request_timeout * TIMEOUTS_MAX, limited).await;
+        ends.ok().flatten().ok_or_else(late)?
+    }
+
+    fn admit(&self, broker: (NodeId, BrokerEpoch)) -> Option<Arc<()>> {
+        let mut brokers = lock(&self.brokers);
+        brokers.retain(|_, it| it.strong_count() > 0);
+        let running = brokers
+            .get(&broker)
+            .and_then(Weak::upgrade)
+            .unwrap_or_default();
+        brokers.insert(broker, Arc::downgrade(&running));
+        (Arc::strong_count(&running) <= BROKER_QUERIES_MAX).then_some(running)
+    }
+
+    /// Holds a slot, and returns if the query has to make way.
+    async fn displaced(&self, slot: SemaphorePermit<'_>) {
+        loop {
+            sleep(self.slow_after).await;
+            if let Ok(_slot) = self.slow.try_acquire() {
+                drop(slot);
+                return std::future::pending().await;
+            }
+            if self.first.available_permits() == 0 {
+                return;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use tokio::task::{JoinSet, yield_now};
+
+    use super::*;
+
+    /// Two slots in each set, and a query to each of `brokers` that is never answered.
+    async fn hanging(brokers: &[i32]) -> (Arc<Queries>, JoinSet<LogEnds>) {
+        let queries = Arc::new(Queries {
+            first: Semaphore::new(2),
+            slow: Semaphore::new(2),
+            slow_after: Duration::from_millis(10),
+            ..Queries::new(None)
+        });
+        let mut tasks = JoinSet::new();
+        for &id in brokers {
+            let queries = Arc::clone(&queries);
+            tasks
+                .spawn(async move { queries.limit((NodeId(id), BrokerEpoch(1)), pending()).await });
+        }
+        yield_now().await;
+        (queries, tasks)
+    }
+
+    #[tokio::test]
+    async fn hanging_brokers_make_way() {
+        let (queries, mut tasks) = hanging(&[1, 2, 3, 4, 5]).await;
+        let ends = queries.limit((NodeId(9), BrokerEpoch(1)), ready(Ok(Vec::new())));
+        assert_eq!(ends.await, Ok(Vec::new()));
+        assert!(tasks.join_next().await.unwrap().unwrap().is_err());
+        assert_eq!(queries.slow.available_permits(), 0, "two still wait");
+    }
+
+    #[tokio::test]
+    async fn endless_query_fails() {
+        let mut queries = Queries::new(None);
+        queries.settings.request_timeout = Duration::from_millis(1);
+        let ends = queries.limit((NodeId(1), BrokerEpoch(1)), pending()).await;
+        assert!(matches!(ends, Err(QueryFailure::Failed(_))));
+    }
+
+    #[tokio::test]
+    async fn restarted_broker_has_its_own_limit() {
+        let (queries, _tasks) = hanging(&[1; BROKER_QUERIES_MAX]).await;
+        let query = |epoch| queries.limit((NodeId(1), BrokerEpoch(epoch)), ready(Ok(Vec::new())));
+        assert!(query(1).await.is_err());
+        assert!(query(2).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn listener_with_another_protocol_gets_no_connection() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let query = LogQuery {
+            broker: NodeId(1),
+            epoch: BrokerEpoch(1),
+            host: "127.0.0.1".to_owned(),
+            port: listener.local_addr().unwrap().port(),
+            security_protocol: SaslSsl.id(),
+            partitions: Vec::new(),
+        };
+        let ends = Queries::new(None).run(&query).await;
+        assert!(matches!(ends, Err(QueryFailure::Rejected(it)) if it.contains("uses SASL_SSL")));
+        assert!(listener.accept().is_err());
+    }
+}
