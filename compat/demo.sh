@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Three kraftd controllers, two real Kafka brokers and an observer with the status page. Walks
-# through a failover, a broker's crash and a deleted topic, and then stays up until Ctrl-C (STAY=no
-# ends at once). Everything happens in a temporary directory and on free ports; nothing is left when
-# this ends, however it ends.
+# through a failover, a broker's crash, a power cut and a deleted topic, and then stays up until
+# Ctrl-C (STAY=no ends at once). Everything happens in a temporary directory and on free ports;
+# nothing is left when this ends, however it ends.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 release=4.4.0
@@ -132,7 +132,7 @@ cluster=$("$kraftd" random-uuid)
 for id in 1 2 3 11 12; do
   if [ "$id" -le 3 ]; then
     own=(process.roles=controller "listeners=CONTROLLER://localhost:$((first + id))"
-      kraftd.audit.records=true)
+      kraftd.audit.records=true kraftd.election.compare.ms=60000)
   else
     own=(process.roles=broker "listeners=PLAINTEXT://localhost:$((first + id - 7))"
       offsets.topic.replication.factor=2 offsets.topic.num.partitions=1)
@@ -154,6 +154,8 @@ done
 tool kafka-topics TopicCommand --create --topic orders --partitions 4 --replication-factor 2
 tool kafka-topics TopicCommand --create --topic payments --partitions 2 --replication-factor 2 \
   --config min.insync.replicas=2
+tool kafka-producer-perf-test ProducerPerformance --topic payments --num-records 1000 \
+  --record-size 100 --throughput -1
 tool kafka-topics TopicCommand --create --topic scratch --replica-assignment 12
 printf '\n$ export KRAFTD_BOOTSTRAP_CONTROLLER=%s\n' "$KRAFTD_BOOTSTRAP_CONTROLLER"
 until_healthy 11
@@ -183,8 +185,15 @@ sed -n 's/.*, \([0-9.]*\) ms max latency\.$/  \1 ms/p' "$dir/load.log"
 step "What is wrong, and since when?"
 until_true "Broker 12 is fenced" "${pids[1]}" mentions Critical status
 show 2 status
-start_broker 12
+
+step "A power cut: broker 11, the last leader, loses the end of payments. The best copy wins"
+kill -9 -- "-${pids[11]}"
+wait "${pids[11]}" 2> /dev/null || true
+truncate -s '<20000' "$dir"/11/payments-*/*.log
+for id in 11 12; do start_broker "$id"; done
 until_healthy 12
+echo "Java's controller would elect broker 11, and broker 12 would delete these messages, too:"
+grep -ho 'Electing broker 12 .* payments.*' "$dir"/controller-*.log
 
 step "A client cuts the retention and deletes a topic: who, and how to undo it?"
 tool kafka-configs ConfigCommand --alter --topic orders --add-config retention.ms=60000

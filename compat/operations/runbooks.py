@@ -280,6 +280,28 @@ def incidents():
     assert cluster.client("produce kept new") == "0"
 
 
+def outage():
+    controller = Node(1)
+    controller.configure([controller]).format("--standalone").start()
+    dead, short, best = nodes = [Node(id, "broker").configure([controller]).format() for id in [7, 8, 9]]
+    status = f"kraftd status --bootstrap-controller {controller.address}"
+    for node in nodes:
+        node.start()
+    until("three brokers", lambda: "3 brokers" in sh(status, None))
+    sh(f"kafka-topics.sh --bootstrap-server {best.broker} --create --topic t --replica-assignment 7:8:9")
+    stop(short.process)
+    client = Client(best.broker)
+    client("produce t kept")
+    stop(best.process)
+    dead.destroy()
+    short.start(), best.start()
+    until("two replicas", lambda: "elect broker 9" in (text := sh(status.replace("status", "elect"), None))
+          and "8 has a log" in text)
+    assert "elect broker 9" in controller.step("Offline partitions", 1, code=2, BROKER=short.broker)
+    assert "broker 9 leads" in controller.step("Offline partitions", 2, BROKER=short.broker)
+    assert client("consume t") == "[kept]"
+
+
 def brokers():
     controller = Node(1)
     controller.configure([controller]).format("--standalone").start()
@@ -350,6 +372,6 @@ def maintenance():
 
 
 kraftd = Path(os.environ.get("KRAFTD", TARGET / "debug/kraftd")).resolve()
-run(kraftd, maintenance, incidents, brokers, static_disaster, dynamic_disaster, migration,
+run(kraftd, maintenance, incidents, outage, brokers, static_disaster, dynamic_disaster, migration,
     single_combined, growth)
 assert sys.argv[1:] or executed == set(BLOCKS), f"not executed: {set(BLOCKS) - executed}"

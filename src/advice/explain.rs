@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use super::candidates::{change, elected, guess, is_compared, is_new, numbers};
 use super::condition::Condition;
 use super::counts::Load;
-use super::remedy::{Action, MayLose, Remedy};
+use super::remedy::{Action, Bootstrap, MayLose, Remedy};
 use super::subject::Subject;
 use super::survey::{Listed, PartitionName};
 use super::timeline::{BrokerEvent, Since};
-use crate::controller::partitions::partition_change::{Change, Election, Rules};
+use crate::controller::partitions::partition_change::{Election, Rules};
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::controller::partitions::stop::allows_unclean;
 use crate::image::{BrokerPhase, FoundPartition, Partition};
-use crate::records::Record;
+use crate::types::NoteKind;
 
 /// An event of a broker this close to a change of its partition counts as the cause.
 const NEIGHBOUR_MS: u64 = 2_000;
@@ -32,6 +33,24 @@ pub struct Explanation {
     pub replicas: Vec<(i32, String)>,
     /// The safest first.
     pub remedies: Vec<Remedy>,
+}
+
+impl Explanation {
+    /// Each remedy's sentence and command. A command for the whole topic is `shown` only once.
+    pub fn steps(
+        &self,
+        at: Bootstrap<'_>,
+        shown: &mut BTreeSet<String>,
+    ) -> Vec<(String, Option<String>)> {
+        let steps = self.remedies.iter().map(|it| match it.command(at) {
+            Some(command) if !shown.insert(command.clone()) => (
+                it.sentence() + " The command above includes this partition.",
+                None,
+            ),
+            command => (it.sentence(), command),
+        });
+        steps.collect()
+    }
 }
 
 /// `None` for a partition that needs no attention.
@@ -56,15 +75,7 @@ pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Expla
         ),
         false => (*id, replica_line(rules, found, *id)),
     };
-    let is_pending = partition.leader() < 0 && allows_unclean(subject.image())(topic.config());
-    let runs = |id| rules.may_lead(partition, id);
-    let pending = is_pending.then(|| elected(rules, found, &runs, Election::Unclean));
-    let pending = pending.flatten().map_or_else(String::new, |id| {
-        format!(
-            " Unclean elections are enabled, so the controller will elect broker {id} by itself, \
-             by default within 5 minutes."
-        )
-    });
+    let pending = pending(subject, found);
     Some(Explanation {
         text: format!(
             "{name} {state}{clause}{}.{pending}",
@@ -77,6 +88,35 @@ pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Expla
         replicas: partition.replicas().iter().map(line).collect(),
         remedies: remedies(subject, found),
     })
+}
+
+/// What the controller does about an offline partition, as further sentences.
+fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
+    if found.2.leader() >= 0 {
+        return String::new();
+    }
+    let (image, quorum) = (subject.image(), subject.quorum);
+    let unclean = elected(change(Rules::of(image), found), Election::Unclean);
+    let text = match unclean.filter(|_| allows_unclean(image)(found.0.config())) {
+        _ if is_compared(subject, found) => " The controller compares its replicas.".to_owned(),
+        Some(id) => format!(
+            " Unclean elections are enabled, so the controller will elect broker {id} by itself, \
+             by default within 5 minutes{}.",
+            match quorum
+                .leader
+                .is_some_and(|it| quorum.java_voters.contains(&it))
+            {
+                true => "",
+                false => "; a kraftd controller prefers a better log if the brokers answer",
+            }
+        ),
+        None => String::new(),
+    };
+    let mut kinds = [NoteKind::Comparing, NoteKind::ComparedOnHold].into_iter();
+    match kinds.find_map(|kind| numbers(subject, found, kind)) {
+        Some(numbers) => format!("{text} So far, {numbers}."),
+        None => text,
+    }
 }
 
 /// `1 in sync, 2 needed`
@@ -148,27 +188,15 @@ pub(super) fn would_erase(subject: &Subject<'_>, partition: Partition<'_>, id: i
 
 /// The risk if a replica is the only one that runs.
 fn prospect(rules: Rules<'_>, found: FoundPartition<'_>, broker: i32) -> MayLose {
-    match elected(rules, found, &|id| id == broker, Election::Online) {
+    match elected(
+        change(rules, found).may_lead(&|id| id == broker),
+        Election::Online,
+    ) {
         // Only an unclean election selects it.
         None => MayLose::Messages,
         // It led last.
         Some(id) if found.2.is_unclean_election(id, true) => MayLose::LastMessages,
         Some(_) => MayLose::Nothing,
-    }
-}
-
-/// The leader that the controller gives an offline partition.
-fn elected(
-    rules: Rules<'_>,
-    found: FoundPartition<'_>,
-    runs: &dyn Fn(i32) -> bool,
-    election: Election,
-) -> Option<i32> {
-    // No minimum is reached, so the eligible replicas stay as they are.
-    let change = Change::new(rules, found, usize::MAX).may_lead(runs);
-    match change.election(election).record()?.record {
-        Record::PartitionChange(it) if it.leader >= 0 => Some(it.leader),
-        _ => None,
     }
 }
 
@@ -194,6 +222,7 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
         Some(MayLose::LastMessages) => {
             " It led last, so it can lead, but it may have lost messages."
         }
+        Some(_) if is_new(rules.image, found, id) => " Its replica is new, and may be empty.",
         Some(_) => " It may lack messages, so only an unclean election selects it.",
     };
     format!("Broker {id} {state}.{outlook}")
@@ -214,7 +243,9 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
         return missing.map(|id| action(id).into()).collect();
     }
     let runs = |id: i32| rules.may_lead(partition, id);
-    let unclean = elected(rules, found, &runs, Election::Unclean);
+    let running = replicas.clone().filter(|id| runs(*id));
+    let has_old = running.clone().any(|id| !is_new(rules.image, found, id));
+    let (unclean, is_compared) = (guess(subject, found, running), is_compared(subject, found));
     let repairs = replicas
         .clone()
         .filter(|id| !runs(*id))
@@ -231,7 +262,7 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
                 needs_data: partition.replicas().len() > 1,
             },
         });
-    let useful = repairs.filter(|it| it.may_lose != MayLose::Messages || unclean.is_none());
+    let useful = repairs.filter(|it| it.may_lose != MayLose::Messages || !has_old || is_compared);
     let mut remedies = Vec::from_iter(useful);
     remedies.sort_by_key(|it| it.may_lose as u8);
     let name = PartitionName::of(topic, index);
@@ -239,7 +270,14 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
         subject.may_be_retired(id)
             || ReplicaPhase::of(rules, partition, id) == ReplicaPhase::DirectoryOffline
     };
-    if let Some(id) = unclean {
+    if is_compared {
+        remedies.push(Action::AwaitComparison.into());
+    } else if let Some(id) = unclean.filter(|_| !has_old) {
+        remedies.push(Remedy {
+            may_lose: MayLose::All,
+            ..Action::ElectUnclean(name, id).into()
+        });
+    } else if let Some(id) = unclean {
         remedies.push(Action::ElectUnclean(name, id).into());
     } else if replicas.clone().all(is_given_up) {
         remedies.extend(others(subject, partition).map(|ids| Action::Abandon(name, ids).into()));

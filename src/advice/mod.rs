@@ -5,10 +5,12 @@
 //! with the same sentences.
 
 pub mod access;
+mod candidates;
 mod check;
 mod cluster;
 mod condition;
 mod counts;
+pub mod elect;
 pub mod explain;
 mod finding;
 pub mod health;

@@ -1,4 +1,5 @@
-//! Advice on the rules that only a kraftd controller has: demotion, limits, disks and crashes.
+//! Advice on the rules that only a kraftd controller has: demotion, limits, disks, crashes and
+//! comparisons.
 
 use super::check::Check;
 use super::counts::Load;
@@ -8,8 +9,8 @@ use super::subject::{Subject, brokers_have};
 use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::levels::metadata_version;
 use crate::keys::{
-    self, BROKER_PARTITIONS_MAX, CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS,
-    TRUSTED_DISKS,
+    self, BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
+    CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS, TRUSTED_DISKS,
 };
 use crate::types::format::{examples, form, list, number};
 use crate::types::{BrokerNote, NoteKind, quote};
@@ -27,7 +28,10 @@ impl<'a> Subject<'a> {
             .filter(|it| !it.is_empty())
     }
 
-    fn notes(&self, kind: NoteKind) -> impl Iterator<Item = &'a BrokerNote> + Clone + use<'a> {
+    pub(super) fn notes(
+        &self,
+        kind: NoteKind,
+    ) -> impl Iterator<Item = &'a BrokerNote> + Clone + use<'a> {
         self.quorum.notes.iter().filter(move |it| it.kind == kind)
     }
 
@@ -49,7 +53,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         unwatched,
     ]
     .map(|it| it(subject));
-    found.into_iter().flatten()
+    found.into_iter().flatten().chain(unqueried(subject))
 }
 
 /// With the command that removes a dynamic value.
@@ -81,12 +85,17 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     let text = format!(
         "{who} a new disk. Its replicas do not lead: the others would delete their messages."
     );
+    let compared = subject.notes(NoteKind::ComparedOnHold);
+    let numbers = compared.filter(|it| brokers.contains(&it.broker.0));
+    let numbers = String::from_iter(numbers.map(|it| format!("For {}. ", it.sentence)));
     let advice = format!(
-        "Bring the old disk back, or elect another replica; `kraftd status --topic` has the \
-         command. Do not enable unclean elections for the topic: the new disk would lead. Before \
-         the old disk returns beside another one, stop the broker and remove the new, empty \
-         folders of these partitions: a broker with two folders of one partition does not start. \
-         Only if you copied all files to the new disk, set {TRUSTED_DISKS}={} for all brokers.",
+        "{numbers}Bring the old disk back, or elect another replica with `kraftd elect`. Do not \
+         enable unclean elections for the topic: unless the other replicas answer the controller \
+         in time, the new disk would lead. Before the old disk returns beside another one, stop \
+         the broker and remove the new, empty folders of these partitions: a broker with two \
+         folders of one partition does not start. A copied disk leads once all other replicas \
+         have answered and none is better. If one cannot answer, and only if you copied all \
+         files, set {TRUSTED_DISKS}={} for all brokers.",
         list(&brokers).replace(' ', "")
     );
     Some(Finding {
@@ -237,6 +246,60 @@ fn ignored(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "These keys have an effect only while kraftd leads.";
     (!keys.is_empty() && !java.is_empty())
         .then(|| Finding::advice(Check::IgnoredByJava, text, advice))
+}
+
+/// One finding for each kind of obstacle, with the details of its first broker.
+fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
+    use NoteKind::{NoListener, QueryDenied, QueryFailed, QueryRejected};
+    let finding = |kind| {
+        let detail = &subject.notes(kind).next()?.sentence;
+        subject
+            .image()
+            .partitions()
+            .find(|it| it.2.replicas().len() > 1)?;
+        let (cause, cure) = match kind {
+            NoListener if detail.is_empty() => (
+                "no PLAINTEXT listener".to_owned(),
+                format!(
+                    "Set {BROKER_CLIENT_LISTENER} and {BROKER_CLIENT_CONFIG} on the controllers"
+                ),
+            ),
+            NoListener => (
+                format!("no listener {detail}"),
+                format!("Name a listener of all brokers in {BROKER_CLIENT_LISTENER}"),
+            ),
+            QueryRejected => (
+                format!("rejected the controller ({detail})"),
+                format!("Correct the login in the file of {BROKER_CLIENT_CONFIG}"),
+            ),
+            QueryDenied => (
+                format!("denied the controller access to the topic {detail}"),
+                format!(
+                    "Allow READ on all topics to the user of {BROKER_CLIENT_CONFIG}, or set that \
+                     key"
+                ),
+            ),
+            _ => (
+                format!("not answered the controller ({detail})"),
+                format!("Open that port, or name another listener in {BROKER_CLIENT_LISTENER}"),
+            ),
+        };
+        let brokers = Vec::from_iter(subject.notes(kind).map(|it| it.broker.0));
+        let text = format!(
+            "{} {cause}, so an election after a crash can erase the best replica.",
+            brokers_have(&brokers)
+        );
+        let advice = format!(
+            "{cure}; see docs/leaders.md#access-to-the-brokers. The controller \
+             names at most 10 brokers. {COMPARE_MS}=0 turns its queries off."
+        );
+        Some(Finding {
+            brokers,
+            ..Finding::advice(Check::ComparisonBlind, text, &advice)
+        })
+    };
+    let kinds = [NoListener, QueryRejected, QueryDenied, QueryFailed];
+    kinds.into_iter().filter_map(finding).collect()
 }
 
 fn unwatched(subject: &Subject<'_>) -> Option<Finding> {

@@ -98,8 +98,8 @@ pub struct BrokerPast {
 
 #[derive(Clone, Debug, Default)]
 struct PartitionPast {
-    /// Empty if unknown.
-    isr: SmallVec<[i32; 4]>,
+    /// The ISR, and then its former members, the latest first. Empty if unknown.
+    members: SmallVec<[i32; 4]>,
     /// Since when the ISR has had at most so many members, as in [`Since`]; the largest size first.
     sizes: SmallVec<[(u16, bool, Timestamp); 1]>,
     rare: Option<Box<RarePast>>,
@@ -112,6 +112,10 @@ struct RarePast {
 }
 
 impl PartitionPast {
+    fn isr(&self) -> &[i32] {
+        &self.members[..self.sizes.last().map_or(0, |it| it.0.into())]
+    }
+
     /// `is_known`: the ISR was complete before, unless a change of it was seen.
     fn set_isr(&mut self, isr: &[i32], time: Timestamp, is_known: bool) {
         let is_exact = is_known || !self.sizes.is_empty();
@@ -120,7 +124,9 @@ impl PartitionPast {
         let (_, is_exact, time) = *self.sizes.get(larger).unwrap_or(&(size, is_exact, time));
         self.sizes.truncate(larger);
         self.sizes.push((size, is_exact, time));
-        self.isr = SmallVec::from_slice(isr);
+        self.members.retain(|id| !isr.contains(id));
+        self.members.truncate(EVENTS_MAX);
+        self.members.insert_from_slice(0, isr);
     }
 }
 
@@ -345,8 +351,12 @@ impl Timeline {
             let is_moving = moves.into_iter().flatten().any(|list| !list.is_empty());
             past.rare.get_or_insert_default().reassigning = is_moving.then_some(time);
         }
+        let before = SmallVec::<[i32; 4]>::from_slice(past.isr());
+        if let Some(replicas) = &it.replicas {
+            past.members
+                .retain(|id| before.contains(id) || replicas.contains(id));
+        }
         let Some(isr) = &it.isr else { return };
-        let before = past.isr.clone();
         past.set_isr(isr, time, is_known);
         // A reassignment removes replicas on purpose.
         let is_exit = |id: &i32| !isr.contains(id) && it.replicas.is_none();
@@ -398,6 +408,11 @@ impl Timeline {
         let found = self.partitions.get(&key).and_then(read);
         let forgotten = self.partitions.horizon.map(Since::at_least);
         found.or(forgotten).or_else(|| self.before_start())
+    }
+
+    /// The replicas that the history shows in the ISR, the latest first.
+    pub(super) fn last_in_sync(&self, key: PartitionKey) -> &[i32] {
+        self.partitions.get(&key).map_or(&[], |it| &it.members)
     }
 
     /// For a partition that is offline.

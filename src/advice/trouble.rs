@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::candidates::is_compared;
 use super::check::Check;
 use super::condition::Condition;
 use super::explain::{earliest, shortage, would_erase};
@@ -12,6 +13,7 @@ use super::remedy::{Action, Remedy};
 use super::subject::Subject;
 use super::survey::{Cause, Listed, Lists, Scope, Survey};
 use super::timeline::{BrokerEvent, Since};
+use crate::controller::partitions::partition_change::Rules;
 use crate::image::{BrokerPhase, Partition};
 use crate::types::NoteKind;
 use crate::types::format::{EXAMPLES_MAX, clock, count, form, list, number};
@@ -35,12 +37,14 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
             causes.insert(Cause::Directory(id));
         }
     }
-    let none = Lists::default();
+    let (none, mut has_command) = (Lists::default(), false);
     for cause in causes {
         let lists = survey.causes.get(&cause).unwrap_or(&none);
         let mut finding = of_cause(subject, cause, lists);
         warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
         add_effects(subject, &mut finding, lists);
+        let offline = &lists[Condition::Offline as usize];
+        mention_election(subject, &mut finding, offline, &mut has_command);
         found.push(finding);
     }
     found.extend(silent_brokers(subject));
@@ -48,7 +52,39 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     found
 }
 
+/// One command covers all partitions, so only one finding has it. For a topic, the explanations do.
+fn mention_election(
+    subject: &Subject<'_>,
+    finding: &mut Finding,
+    offline: &Listed,
+    has_command: &mut bool,
+) {
+    let (compared, others): (Vec<_>, Vec<_>) = subject
+        .partitions(offline)
+        .partition(|it| is_compared(subject, *it));
+    let note = subject.notes(NoteKind::Comparing).next();
+    if let Some(note) = note.filter(|_| !compared.is_empty()) {
+        finding.advice += &format!(
+            " The controller compares the logs, and elects by itself. For {}.",
+            note.sentence
+        );
+        finding.remedies.push(Action::AwaitComparison.into());
+    }
+    let rules = Rules::of(subject.image());
+    let runs = |it: Partition<'_>| it.replicas().iter().any(|id| rules.may_lead(it, *id));
+    if others.iter().any(|it| runs(it.2))
+        && !matches!(subject.scope, Scope::Topic(_))
+        && !std::mem::replace(has_command, true)
+    {
+        finding.advice += " `kraftd elect` shows the best running replica of each offline \
+                           partition; as a last resort, add --execute.";
+        finding.remedies.push(Action::CompareReplicas.into());
+    }
+}
+
 fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
+    let mut offline = subject.partitions(&lists[Condition::Offline as usize]);
+    let is_waiting = offline.all(|it| is_compared(subject, it));
     let (check, broker, what, advice) = match cause {
         Cause::Down(id) => return broker_down(subject, id),
         Cause::Directory(id) if subject.quorum.has_note(NodeId(id), NoteKind::NewDisk) => (
@@ -81,6 +117,12 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
                 "If the followers have restarted, wait. Otherwise check that they reach broker \
                  {id} at its advertised.listeners, and its log and its disk."
             ),
+        ),
+        Cause::NoCandidate if is_waiting => (
+            Check::ComparingReplicas,
+            None,
+            "An election waits for a comparison of the replicas".to_owned(),
+            format!("Wait for up to {}.", crate::keys::COMPARE_MS),
         ),
         Cause::NoCandidate => (
             Check::NoCandidate,

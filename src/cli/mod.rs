@@ -2,8 +2,8 @@
 //!
 //! Exit codes: 0 success (also a clean stop by SIGTERM, SIGINT or SIGHUP), 1 failure, with its
 //! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify`,
-//! `fsck`, `quorum`, `status`, `plan` and `rehearse`, or a no of `access` and `can-stop`, 3 the
-//! answer is unknown or no controller responded.
+//! `fsck`, `quorum`, `status`, `plan`, `elect` and `rehearse`, or a no of `access` and `can-stop`,
+//! 3 the answer is unknown or no controller responded.
 
 mod access;
 mod backup;
@@ -13,6 +13,7 @@ mod configuration;
 mod container;
 mod diff;
 mod dump;
+mod elect;
 pub mod fsck;
 mod health;
 mod help;
@@ -92,6 +93,11 @@ enum Command {
     ///
     /// Exit codes: 0 complete, 2 some replicas cannot move, 1 failure.
     Plan(plan::PlanArgs),
+    /// Compare the replicas of partitions without a leader; with --execute, elect the best ones.
+    ///
+    /// Exit codes: 0 all have a leader, 2 something is left to do, 3 no controller, 1 failure.
+    #[command(mut_group("address", |group| group.required(true)))]
+    Elect(elect::ElectArgs),
     /// Say whether kraftd would have decided as the controllers of a cluster did.
     ///
     /// Exit codes: 0 the same or known differences, 2 differences, 3 unknown, 1 failure.
@@ -189,6 +195,7 @@ pub fn main() -> ExitCode {
         Some(Command::Access(args)) => report::exit(access::run(&args)),
         Some(Command::CanStop(args)) => report::exit(can_stop::run(&args)),
         Some(Command::Plan(args)) => report::exit(plan::run(&args)),
+        Some(Command::Elect(args)) => report::exit(elect::run(&args)),
         Some(Command::Rehearse(args)) => report::exit(rehearse::run(&args)),
         Some(Command::Version) => {
             report::print(|out| write!(out, "{}", command().render_version()))

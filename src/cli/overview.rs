@@ -30,6 +30,7 @@ fsck /var/lib/kafka
 Back up and repair:
 backup --bootstrap-controller ctl-1:9093 metadata.tgz
 recover metadata.tgz --to /var/lib/kraftd/new
+elect --bootstrap-server kafka-1:9092 --topic orders
 As kafka-storage.sh:
 format -c server.properties -t q1Sh-9_ISia_zwGINzRvyQ --standalone
 info -c server.properties

@@ -67,23 +67,30 @@ impl RemoteArgs {
         }
     }
 
+    /// The login for brokers. Its servers are brokers only with `--bootstrap-server`.
+    pub(super) fn broker_client(&self) -> Result<Client, String> {
+        let servers = self.bootstrap_server.as_deref();
+        let config = ClientConfig::read(&ClientOptions {
+            file: self
+                .broker_config
+                .as_deref()
+                .or(self.command_config.as_deref()),
+            servers: servers.or(self.bootstrap_controller.as_deref()),
+            ..ClientOptions::default()
+        });
+        config
+            .map_err(|it| it.replace("-controller", "-server"))?
+            .load()
+    }
+
     /// What `--bootstrap-server` tells. The first call prints the notes.
     pub(super) fn brokers(&self) -> Result<Option<&Brokers>, String> {
-        let Some(servers) = self.bootstrap_server.as_deref() else {
+        if self.bootstrap_server.is_none() {
             return Ok(None);
-        };
+        }
         let query = || {
-            let config = ClientConfig::read(&ClientOptions {
-                file: self
-                    .broker_config
-                    .as_deref()
-                    .or(self.command_config.as_deref()),
-                servers: Some(servers),
-                ..ClientOptions::default()
-            });
-            let config = config.map_err(|it| it.replace("-controller", "-server"))?;
             let work = async |it: &Client| brokers::query(&it.settings, &it.servers).await;
-            let found = network::with_client(config.load()?, None, work).flatten();
+            let found = network::with_client(self.broker_client()?, None, work).flatten();
             found.map_err(|it| it.to_string())
         };
         let query = || query().inspect(|it| it.notes.iter().for_each(|it| report::note(it)));
@@ -243,14 +250,18 @@ impl SourceArgs {
 
     /// The newest metadata, with `wants_history` also its timeline. Prints the notes.
     pub(super) fn load(&self, wants_history: bool) -> Result<Past, Failure> {
-        let origin = self.open(wants_history)?;
-        let past = match wants_history {
-            true => origin.load_with_timeline(&mut phase("Reading"))?,
-            false => origin.load(None, &mut phase("Reading"))?,
-        };
-        past.notes.iter().for_each(|note| report::note(note));
-        Ok(past)
+        load(&self.open(wants_history)?, wants_history)
     }
+}
+
+/// See [`SourceArgs::load`].
+pub(super) fn load(origin: &Origin, wants_history: bool) -> Result<Past, Failure> {
+    let past = match wants_history {
+        true => origin.load_with_timeline(&mut phase("Reading"))?,
+        false => origin.load(None, &mut phase("Reading"))?,
+    };
+    past.notes.iter().for_each(|note| report::note(note));
+    Ok(past)
 }
 
 /// The files at a path that a user typed in place of `--bootstrap-controller`.

@@ -1,6 +1,6 @@
 //! What only the brokers know: the settings in their files.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::task::JoinSet;
 
@@ -15,11 +15,13 @@ const CONTROLLERS: [&str; 2] = [
     "controller.quorum.voters",
 ];
 /// Brokers that are queried at the same time.
-const PARALLEL: usize = 32;
+pub(super) const PARALLEL: usize = 32;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Brokers {
     pub(crate) cluster_id: String,
+    /// The active brokers, on the listener of the bootstrap address.
+    pub(crate) addresses: BTreeMap<NodeId, HostPort>,
     /// As for `--bootstrap-controller`; empty if the brokers do not tell.
     pub(crate) controllers: String,
     /// The highest value; `None` unless all active brokers have told theirs.
@@ -57,7 +59,7 @@ async fn query_at(
         Err(code) => return Ok(Err(format!("does not list the brokers: {code}"))),
     };
     let mut answers = Vec::new();
-    for some in Vec::from_iter(cluster.controllers).chunks(PARALLEL) {
+    for some in Vec::from_iter(cluster.controllers.clone()).chunks(PARALLEL) {
         let queries = some.iter().cloned().map(|it| min_isr(settings.clone(), it));
         answers.extend(JoinSet::from_iter(queries).join_all().await);
     }
@@ -79,6 +81,7 @@ async fn query_at(
     };
     Ok(Ok(Brokers {
         cluster_id: cluster.id,
+        addresses: cluster.controllers,
         controllers: controllers(&mut connection).await.unwrap_or_default(),
         min_isr: values.last().copied().filter(|_| silent.is_none()),
         notes: Vec::from_iter(note),

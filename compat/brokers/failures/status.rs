@@ -1,7 +1,6 @@
 //! `kraftd status` against Kafka's tools and real writes, and its commands with these tools.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -128,7 +127,8 @@ fn follow(cluster: &mut Cluster, check: &str) {
 /// A shell reads the command; Kafka's scripts run in the driver.
 fn execute(cluster: &mut Cluster, command: &Value) {
     let (command, dir) = (command.as_str().expect("a command"), cluster.dir());
-    let shell = |line: &str| run(Command::new("sh").current_dir(&dir).args(["-c", line]));
+    let shell =
+        |line: &str| run(crate::harness::shell(&dir, crate::harness::tool_script).arg(line));
     let Some((_, main)) = SCRIPTS.iter().find(|it| command.starts_with(it.0)) else {
         return assert_eq!(shell(command).code, Some(0), "{command}");
     };

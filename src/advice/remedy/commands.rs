@@ -54,6 +54,7 @@ impl Remedy {
             | Action::StopBroker(_)
             | Action::RepairDirectory(_)
             | Action::WaitFor(_)
+            | Action::AwaitComparison
             | Action::Inspect(_) => return Ok(Vec::new()),
             Action::Drain(id) => {
                 let plan = at.tool("kraftd plan", &[])?.option("--drain", id);
@@ -65,7 +66,10 @@ impl Remedy {
                 let (execute, elect) = (at.execute()?, at.elect_unclean(it)?);
                 return Ok(vec![file, execute, elect, at.execute()?]);
             }
-            Action::ElectUnclean(it, _) => at.elect_unclean(it)?,
+            Action::CompareReplicas => at.tool("kraftd elect", &[])?,
+            Action::ElectUnclean(it, _) => {
+                at.tool("kraftd elect", &["--topic", &it.topic, "--execute"])?
+            }
             Action::ElectPreferred => at.tool(
                 ELECT,
                 &["--election-type", "preferred", "--all-topic-partitions"],

@@ -5,6 +5,7 @@ mod commands;
 
 use crate::advice::survey::PartitionName;
 use crate::image::{Acl, ConfigResource, QuotaEntity};
+use crate::keys::COMPARE_MS;
 use crate::types::split::Choice;
 use crate::types::{NodeId, ReplicaKey};
 
@@ -49,7 +50,11 @@ pub enum Action {
     Drain(i32),
     /// Starts an offline partition anew, on these brokers.
     Abandon(PartitionName, Vec<i32>),
-    /// With the broker that wins.
+    /// Lists the logs of all partitions without a leader.
+    CompareReplicas,
+    /// Until the controller has compared the logs, and has elected.
+    AwaitComparison,
+    /// Elects the best log of each offline partition of the topic. The broker is a guess of it.
     ElectUnclean(PartitionName, i32),
     ElectPreferred,
     /// Each partition with its present replicas.
@@ -99,6 +104,7 @@ names! {
     StartBroker "start-broker" StopBroker "stop-broker" RepairDirectory "repair-directory"
     WaitFor "wait" Inspect "inspect-broker" Drain "drain-broker" Abandon "abandon-partition"
     ElectUnclean "elect-unclean" ElectPreferred "elect-preferred"
+    CompareReplicas "compare-replicas" AwaitComparison "await-comparison"
     CancelReassignments "cancel-reassignments" CreateTopic "create-topic" SetConfig "set-config"
     DeleteConfigs "delete-configs" SetQuota "set-quota" AddAcl "add-acl" RemoveAcl "remove-acl"
     UnregisterBroker "unregister-broker" UpgradeFeature "upgrade-feature"
@@ -111,6 +117,7 @@ impl From<Action> for Remedy {
         let may_lose = match action {
             Action::ElectUnclean(..) => MayLose::Messages,
             Action::Abandon(..) | Action::KeepHistory(_) => MayLose::All,
+            Action::AwaitComparison => MayLose::Messages,
             _ => MayLose::Nothing,
         };
         Self {
@@ -143,9 +150,19 @@ impl Remedy {
             Action::WaitFor(id) => {
                 format!("Wait until broker {id} has caught up; check its log and throttles{risk}.")
             }
-            Action::ElectUnclean(_, id) => {
-                format!("As a last resort, elect broker {id}. Messages that it lacks are lost.")
+            Action::AwaitComparison => format!(
+                "Wait: the controller elects the best log within {COMPARE_MS}. Messages that only \
+                 a silent replica has are then lost."
+            ),
+            Action::ElectUnclean(..) if self.may_lose == MayLose::All => {
+                "Only new replicas run, so an election can lose all messages. `kraftd elect` takes \
+                 an empty one only with --allow-unanswered."
+                    .to_owned()
             }
+            Action::ElectUnclean(_, id) => format!(
+                "As a last resort, let `kraftd elect` find and elect the best log; a guess from \
+                 the metadata is broker {id}. Messages that it lacks are lost."
+            ),
             Action::Abandon(..) => {
                 format!("If none of its replicas returns, start it anew on other brokers{risk}.")
             }

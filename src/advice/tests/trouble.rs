@@ -94,9 +94,9 @@ fn offline_partition_lists_the_safest_remedy_first() {
             "Broker 3 is fenced. It was in sync to the end, so it can lead; a crash may have cost \
              its last messages.",
             "Start broker 3 with its data; its last messages may be lost.",
-            "As a last resort, elect broker 1. Messages that it lacks are lost.",
-            "kafka-leader-election.sh --bootstrap-server b1:9092 --election-type unclean --topic t \
-             --partition 0",
+            "As a last resort, let `kraftd elect` find and elect the best log; a guess from the \
+             metadata is broker 1. Messages that it lacks are lost.",
+            "kraftd elect --bootstrap-server b1:9092 --topic t --execute",
         ]
     );
     assert_eq!(cluster.verdict(Scope::Cluster).findings[0].brokers, [3]);
@@ -175,7 +175,7 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     assert!(advice(&cluster).starts_with("Stop broker 1 now"));
     let lines = cluster.explained("t");
     assert_eq!(lines[3], "Stop broker 1 now, before it leads.");
-    assert!(lines[4].starts_with("As a last resort, elect broker 2."));
+    assert!(lines[4].contains("a guess from the metadata is broker 2."));
     cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
     assert!(cluster.explained("t")[0].contains("will elect broker 2 by itself"));
 }

@@ -23,6 +23,7 @@ mod connector;
 mod describe;
 mod detour;
 mod dial;
+mod elections;
 mod errors;
 mod knock;
 pub mod log_ends;
@@ -57,6 +58,7 @@ use crate::types::log_end::{LogAnswer, LogQuery};
 
 pub use self::connection::Connection;
 pub use self::describe::{Cluster, Features, Settings};
+pub use self::elections::Changes;
 pub use self::errors::PeerError;
 pub use self::knock::closed_brokers;
 pub use self::port::{Port, Service, Unusable, visit};

@@ -1,7 +1,7 @@
 //! Operations on the file system. They are those of `std`, unless the thread has mounted another
 //! file system: tests replace the disk with one that loses what was not synced.
 
-pub(super) mod atomic;
+pub(crate) mod atomic;
 mod file;
 pub mod lock;
 mod mounted;

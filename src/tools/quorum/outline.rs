@@ -5,6 +5,7 @@ use super::members::{Controller, Quorum};
 use super::view::View;
 use crate::advice::quorum::Member;
 use crate::advice::{Check, Finding, QuorumView, Severity, node};
+use crate::config::HostPort;
 use crate::types::features::METADATA_VERSION;
 use crate::types::{MetadataVersion, counted};
 
@@ -17,6 +18,8 @@ pub(crate) struct Outline {
     pub(crate) hides_id: bool,
     /// The start of a sentence about the cluster: the leader and the voters.
     pub(crate) leader: String,
+    /// Where the leader has responded.
+    pub(crate) leader_address: Option<HostPort>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) facts: QuorumView,
 }
@@ -70,6 +73,7 @@ impl Outline {
                 level.is_some_and(|it| !it.controller_registration())
             }),
             leader: leader.unwrap_or_default(),
+            leader_address: quorum.leader().map(|_| quorum.views[0].0.clone()),
             findings: findings
                 .chain(notes.iter().filter_map(node::of_note))
                 .collect(),

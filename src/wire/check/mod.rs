@@ -740,6 +740,10 @@ pub(crate) mod tests {
             );
             $then::<m::DescribeQuorumResponse>(
                 &shapes::DESCRIBE_QUORUM_RESPONSE, 0..=2, $($argument),*);
+            $then::<m::ElectLeadersResponse>(
+                &shapes::ELECT_LEADERS_RESPONSE, 2..=2, $($argument),*);
+            $then::<m::AlterPartitionReassignmentsResponse>(
+                &shapes::REASSIGN_RESPONSE, 0..=0, $($argument),*);
             $then::<m::DescribeClusterResponse>(
                 &shapes::DESCRIBE_CLUSTER_RESPONSE, 1..=1, $($argument),*);
             $then::<m::DescribeConfigsResponse>(

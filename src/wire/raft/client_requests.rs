@@ -58,8 +58,10 @@ pub(crate) const DESCRIBE_CLUSTER: Api = api(ApiKey::DescribeCluster, (1, 1), 0)
 pub(crate) const DESCRIBE_CONFIGS: Api = api(ApiKey::DescribeConfigs, (4, 4), 4);
 /// Only brokers serve it.
 pub(crate) const LIST_OFFSETS: Api = api(ApiKey::ListOffsets, (7, 7), 6);
+pub(crate) const ELECT_LEADERS: Api = api(ApiKey::ElectLeaders, (2, 2), 2);
+pub(crate) const REASSIGN: Api = api(ApiKey::AlterPartitionReassignments, (0, 0), 0);
 
-pub(crate) const APIS: [Api; 14] = [
+pub(crate) const APIS: [Api; 16] = [
     FETCH,
     API_VERSIONS,
     VOTE,
@@ -74,6 +76,8 @@ pub(crate) const APIS: [Api; 14] = [
     DESCRIBE_CLUSTER,
     DESCRIBE_CONFIGS,
     LIST_OFFSETS,
+    ELECT_LEADERS,
+    REASSIGN,
 ];
 
 /// The API of a request.

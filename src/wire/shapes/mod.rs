@@ -4,6 +4,7 @@
 
 mod acls;
 mod brokers;
+mod elections;
 mod quotas;
 mod raft;
 mod responses;
@@ -12,6 +13,7 @@ mod topics;
 
 pub(crate) use acls::*;
 pub(crate) use brokers::*;
+pub(crate) use elections::*;
 pub(crate) use quotas::*;
 pub(crate) use raft::*;
 pub(crate) use responses::*;

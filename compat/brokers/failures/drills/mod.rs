@@ -1,5 +1,7 @@
 //! `make drills`: each kind of remedy, as `kraftd status` prints it, with `sh` and Kafka's tools.
 
+mod elect;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
@@ -52,6 +54,7 @@ fn each_kind_of_remedy_ends_its_finding() {
     drill.stopped_broker();
     drill.failed_disk();
     drill.lost_disk();
+    drill.compared_replicas();
     drill.unreachable_leader();
     drill.dead_broker();
     assert_eq!(
@@ -226,10 +229,30 @@ impl Drill {
         self.start_and_freeze(3);
         self.expect_remedy("pair", 1, "stop-broker");
         self.cluster.kill_broker(3);
+        let listing = self.expect("broker-down", "compare-replicas")["commands"][0].take();
+        let listing = listing.as_str().expect("a command");
+        self.sh(&format!("{listing} | grep 'pair-0: elect broker 4'"));
         let remedy = self.expect_remedy("pair", 2, "elect-unclean");
         assert_eq!(remedy["mayLose"], "messages");
         self.sh(remedy["command"].as_str().expect("a command"));
         self.cluster.start_broker(3);
+        self.until_healthy(&["first", "second"]);
+    }
+
+    /// The last leader returns from a crash while the other replica is down.
+    fn compared_replicas(&mut self) {
+        if !self.cluster.is_kraftd() {
+            self.done.insert("await-comparison".to_owned());
+            return;
+        }
+        self.cluster
+            .restart_controller_with("kraftd.election.compare.ms=200000");
+        self.cluster.stop_broker(4);
+        self.cluster.kill_broker(3);
+        self.cluster.start_broker(3);
+        self.expect_remedy("pair", 2, "await-comparison");
+        self.expect_remedy("pair", 1, "start-broker");
+        self.cluster.start_broker(4);
         self.until_healthy(&["first", "second"]);
     }
 

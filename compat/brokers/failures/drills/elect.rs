@@ -1,0 +1,181 @@
+//! `kraftd elect` with Java brokers, under both controllers.
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+
+use super::super::cluster::{Cluster, Row};
+use super::super::status::eventually;
+use crate::harness::{Kind, hold, is_full, kraftd, now, release, run, shell, tool_script};
+
+const FILE: &str = "kraftd-elect.json";
+/// A process runs so long between two looks at its progress.
+const SLICE: Duration = Duration::from_millis(2);
+
+/// The partitions and the messages of a topic.
+fn size_of(topic: &str) -> (usize, String) {
+    let is_large = is_full() && (topic.ends_with("whole") || topic.ends_with("killed"));
+    let partitions = if is_large { 1_000 } else { 1 };
+    (partitions, (15 * partitions).to_string())
+}
+
+/// Broker 2 is dead, broker 3 has no message, and broker 4 has all.
+#[test]
+fn best_replicas_lead_with_their_lists_as_before() {
+    let controllers = [("java", Kind::Java(release())), ("kraftd", Kind::Kraftd)];
+    let mut cluster = Cluster::new(controllers[0].1, &[2, 3, 4]);
+    cluster.add_to_all("broker.session.timeout.ms=30000");
+    let lines = "replica.lag.time.max.ms=120000\nlog.index.size.max.bytes=1024\n\
+                 replica.high.watermark.checkpoint.interval.ms=5000";
+    cluster.broker_lines.push((None, lines.to_owned()));
+    cluster.launch(&[]);
+    cluster.stop_broker(3);
+    for (name, _) in controllers {
+        for topic in ["whole", "killed", "moving", "dropped"].map(|it| format!("{name}-{it}")) {
+            let (partitions, messages) = size_of(&topic);
+            cluster.create(&topic, &vec!["2,3,4"; partitions].join(";"), &[]);
+            cluster.until_broker_is_current(2);
+            cluster.job("produce", &[&topic, &messages, "plain"]);
+        }
+    }
+    cluster.stop_broker(4);
+    cluster.kill_broker(2);
+    cluster.start_brokers(&[3, 4]);
+    cluster.until_rows("2 is fenced", "java-moving", |it| it.leader.is_none());
+    for (name, kind) in controllers {
+        if kind == Kind::Kraftd {
+            cluster.restart_controller_as(kind);
+        }
+        cluster.elect_whole(&format!("{name}-whole"));
+        cluster.elect_after_kill(&format!("{name}-killed"));
+        let topic = format!("{name}-moving");
+        cluster.job("reassign", &[&topic, "0", "3,4"]);
+        cluster.elect(&topic, &["--execute"], 0);
+        cluster.expect_messages(&topic, &[3, 4]);
+    }
+    let unregister = format!(
+        "kafka-cluster.sh unregister -b {} --id 2",
+        cluster.address()
+    );
+    assert_eq!(
+        run(shell(&cluster.dir(), tool_script).arg(unregister)).code,
+        Some(0)
+    );
+    for (name, kind) in controllers.into_iter().rev() {
+        if kind != Kind::Kraftd {
+            cluster.restart_controller_as(kind);
+        }
+        let topic = format!("{name}-dropped");
+        let report = cluster.elect(&topic, &["--execute"], 2);
+        assert_eq!(report["partitions"][0]["outcome"], "unregistered");
+        cluster.elect(&topic, &["--execute", "--drop-unregistered"], 0);
+        cluster.expect_messages(&topic, &[3, 4]);
+    }
+}
+
+impl Cluster {
+    fn elect_command(&self, topic: &str) -> Command {
+        let mut command = kraftd();
+        command.args([
+            "elect",
+            "--json",
+            "--topic",
+            topic,
+            "--bootstrap-controller",
+        ]);
+        command
+            .arg(self.controller_address())
+            .current_dir(self.dir());
+        command
+    }
+
+    #[track_caller]
+    fn elect(&self, topic: &str, flags: &[&str], code: i32) -> Value {
+        let (start, ended) = (now(), run(self.elect_command(topic).args(flags)));
+        assert_eq!(ended.code, Some(code), "{ended:?}");
+        let report: Value = serde_json::from_str(&ended.out).expect("JSON");
+        println!(
+            "{topic} {flags:?}: {} in {:?}",
+            report["summary"],
+            start.elapsed()
+        );
+        report
+    }
+
+    fn elect_whole(&mut self, topic: &str) {
+        let plan = self.elect(topic, &[], 2);
+        let (first, help) = (
+            &plan["partitions"][0],
+            run(kraftd().args(["help", "json"])).out,
+        );
+        assert_eq!(
+            (&first["choice"], &first["unseen"]),
+            (&json!(4), &json!([2]))
+        );
+        for it in [&plan, first, &first["replicas"][0]] {
+            assert!(
+                it.as_object()
+                    .expect("an object")
+                    .keys()
+                    .all(|it| help.contains(it))
+            );
+        }
+        // The broker accepts connections, and answers nothing.
+        let config = self.file("client.properties", "request.timeout.ms=3000");
+        self.broker(4).signal(Signal::STOP);
+        let blind = self.elect(topic, &["--execute", "--command-config", &config], 2);
+        self.broker(4).signal(Signal::CONT);
+        assert_eq!(blind["partitions"][0]["outcome"], "unanswered");
+        let report = self.elect(
+            topic,
+            &["--execute", "--bootstrap-server", &self.address()],
+            0,
+        );
+        assert_eq!(report["restored"], size_of(topic).0);
+        self.expect_messages(topic, &[2, 3, 4]);
+    }
+
+    /// Kills the command as soon as the order has changed.
+    fn elect_after_kill(&mut self, topic: &str) {
+        let mut command = self.elect_command(topic);
+        command
+            .arg("--execute")
+            .env("TMPDIR", self.dir())
+            .stdout(Stdio::null());
+        let mut child = command.spawn().expect("it starts");
+        let pid = Pid::from_child(&child);
+        while !self.dir().join(FILE).exists() {
+            assert_eq!(child.try_wait().expect("a child"), None);
+            hold(SLICE);
+        }
+        eventually(|| {
+            kill_process(pid, Signal::CONT).expect("it runs");
+            hold(SLICE);
+            kill_process(pid, Signal::STOP).expect("it runs");
+            let rows = self.rows(topic)?;
+            (rows[0].replicas == [4, 2, 3])
+                .then_some(())
+                .ok_or_else(|| format!("{:?}", rows[0]))
+        });
+        let second = run(self.elect_command(topic).arg("--execute"));
+        child.kill().and_then(|()| child.wait()).expect("it ends");
+        assert!(second.err.contains("another `kraftd elect"), "{second:?}");
+        assert_eq!(
+            self.elect(topic, &[], 2)["unrestored"][0],
+            format!("{topic}-0")
+        );
+        self.elect(topic, &["--execute"], 0);
+        self.expect_messages(topic, &[2, 3, 4]);
+    }
+
+    #[track_caller]
+    fn expect_messages(&mut self, topic: &str, replicas: &[i32]) {
+        assert!(!self.dir().join(FILE).exists());
+        let is_back =
+            |it: &Row| it.leader == Some(4) && it.isr == [3, 4] && it.replicas == replicas;
+        self.until_rows("4 leads", topic, is_back);
+        self.job("consume", &[topic, &size_of(topic).1]);
+    }
+}

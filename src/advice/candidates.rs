@@ -1,0 +1,64 @@
+//! Which replica of a partition without a leader the controller elects, and which one seems best.
+
+use super::subject::Subject;
+use crate::controller::partitions::partition_change::{Change, Election, Rules};
+use crate::controller::partitions::stop::allows_unclean;
+use crate::image::{FoundPartition, Image};
+use crate::records::Record;
+use crate::types::NoteKind;
+
+/// No minimum is reached, so the eligible replicas stay as they are.
+pub(super) fn change<'a>(rules: Rules<'a>, found: FoundPartition<'a>) -> Change<'a> {
+    Change::new(rules, found, usize::MAX)
+}
+
+/// The leader by Kafka's rules.
+pub(super) fn elected(change: Change<'_>, election: Election) -> Option<i32> {
+    match change.election(election).record()?.record {
+        Record::PartitionChange(it) if it.leader >= 0 => Some(it.leader),
+        _ => None,
+    }
+}
+
+/// Whether a reassignment adds the replica, or no leader has filled its directory.
+pub(super) fn is_new(image: &Image, found: FoundPartition<'_>, id: i32) -> bool {
+    found.2.adding().contains(&id) || image.is_blank(found, id)
+}
+
+/// The one of `replicas` that has left the ISR last. A lost tail does not show in the metadata.
+pub(super) fn guess(
+    subject: &Subject<'_>,
+    found: FoundPartition<'_>,
+    replicas: impl Iterator<Item = i32>,
+) -> Option<i32> {
+    let order = subject.timeline.last_in_sync((found.0.id(), found.1.0));
+    replicas.min_by_key(|id| {
+        (
+            subject.image().is_blank(found, *id),
+            order.iter().position(|it| it == id).unwrap_or(usize::MAX),
+            found.2.adding().contains(id),
+        )
+    })
+}
+
+/// What the replicas have answered to the controller, if this partition is the example of a note.
+pub(super) fn numbers<'a>(
+    subject: &Subject<'a>,
+    (topic, index, _): FoundPartition<'_>,
+    kind: NoteKind,
+) -> Option<&'a str> {
+    let mut sentences = subject.notes(kind).map(|it| &it.sentence);
+    sentences.find_map(|it| it.strip_prefix(&format!("{}-{index}: ", topic.name())))
+}
+
+/// Whether the controller compares the replicas of the partition, and then elects by itself.
+pub(super) fn is_compared(subject: &Subject<'_>, found: FoundPartition<'_>) -> bool {
+    let (image, rules) = (subject.image(), Rules::of(subject.image()));
+    let mut notes = subject.notes(NoteKind::Comparing);
+    found.2.leader() < 0
+        && notes.any(|it| {
+            elected(change(rules, found), Election::Online).is_some()
+                || (rules.may_lead(found.2, it.broker.0) && allows_unclean(image)(found.0.config()))
+                || numbers(subject, found, NoteKind::Comparing).is_some()
+        })
+}

@@ -1,0 +1,236 @@
+//! The choice for one partition, from the answers of its replicas.
+
+use std::sync::Arc;
+
+use super::reorder::Reorder;
+use crate::advice::candidates::{change, elected, guess, is_compared, is_new};
+use crate::advice::subject::Subject;
+use crate::advice::survey::PartitionName;
+use crate::controller::configs::own::BrokerList;
+use crate::controller::partitions::partition_change::{Election, Rules};
+use crate::controller::partitions::replica::ReplicaPhase;
+use crate::image::FoundPartition;
+use crate::types::log_end::{LogEnd, NoLogEnd};
+use crate::types::{NodeId, Uuid};
+
+/// What an active broker has answered for one replica, or why it has not answered at all.
+pub type Answer = Result<Result<LogEnd, NoLogEnd>, Arc<str>>;
+
+/// The flags of the same names.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    pub allows_unanswered: bool,
+    pub drops_unregistered: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Replica {
+    pub broker: i32,
+    pub phase: ReplicaPhase,
+    pub can_lead: bool,
+    /// The broker has registered with this replica's directory, and has no open port yet.
+    pub is_starting: bool,
+    /// The replica was in sync to the end.
+    pub is_complete: bool,
+    /// `None` if the broker is not active.
+    pub answer: Option<Answer>,
+}
+
+impl Replica {
+    pub(super) fn log(&self) -> Option<LogEnd> {
+        self.answer.as_ref()?.as_ref().ok()?.ok()
+    }
+
+    /// Whether a running broker may have a log that it has not reported.
+    fn is_silent(&self) -> bool {
+        match self.answer {
+            None => self.is_starting,
+            Some(Ok(Ok(_))) => false,
+            Some(Ok(Err(NoLogEnd::Unavailable))) => self.can_lead,
+            Some(_) => true,
+        }
+    }
+}
+
+/// Why a partition gets no election; most name a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Obstacle {
+    NoReplica,
+    Unanswered(i32),
+    /// The best replica is new and empty, and another one has not answered.
+    Empty(i32),
+    /// The best log is in a directory that the metadata does not have.
+    OnNewDisk(i32),
+    /// Kafka elects this worse replica in any order.
+    Preferred(i32),
+    /// The same, but the controller is about to overrule that choice.
+    Comparing,
+    Demoted(i32),
+    /// Controllers refuse each list with this broker.
+    Unregistered(i32),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outcome {
+    /// This broker leads, but its log is worse than that of the choice.
+    Worse(i32),
+    Refused(String),
+    /// The answers no longer count, because the partition or one of its brokers has changed.
+    Changed,
+    Skipped(Obstacle),
+    Planned,
+    Led(i32),
+}
+
+/// One partition without a leader.
+#[derive(Clone, Debug)]
+pub struct Case {
+    pub partition: PartitionName,
+    pub(super) topic_id: Uuid,
+    pub(super) replicas: Vec<Replica>,
+    /// A guess if that replica has not answered.
+    pub choice: Option<i32>,
+    pub(super) reorder: Option<Reorder>,
+    pub outcome: Outcome,
+}
+
+impl Case {
+    /// `answer` has those of all active brokers.
+    pub fn new(
+        subject: &Subject<'_>,
+        found: FoundPartition<'_>,
+        options: Options,
+        answer: impl Fn(i32) -> Option<Answer>,
+    ) -> Self {
+        let (topic, index, it) = found;
+        let rules = Rules {
+            demoted: subject.demoted(),
+            ..Rules::of(subject.image())
+        };
+        let replicas = it.replicas().iter().map(|&broker| Replica {
+            broker,
+            phase: ReplicaPhase::of(rules, it, broker),
+            can_lead: rules.may_lead(it, broker),
+            is_starting: subject.is_starting(broker) && rules.has_online_replica(it, broker),
+            is_complete: it.isr().contains(&broker) || it.elr().contains(&broker),
+            answer: answer(broker),
+        });
+        let mut case = Self {
+            partition: PartitionName::of(topic, index),
+            topic_id: topic.id(),
+            replicas: replicas.collect(),
+            choice: None,
+            reorder: None,
+            outcome: Outcome::Skipped(Obstacle::NoReplica),
+        };
+        case.choice = case.choose(subject, rules, found);
+        if let Some(choice) = case.choice {
+            let checked = case.check(is_new(rules.image, found, choice), choice, options);
+            (case.outcome, case.reorder) =
+                match checked.and_then(|()| arrange(rules, found, choice, options)) {
+                    Ok(reorder) => (Outcome::Planned, reorder),
+                    Err(Obstacle::Preferred(_)) if is_compared(subject, found) => {
+                        (Outcome::Skipped(Obstacle::Comparing), None)
+                    }
+                    Err(obstacle) => (Outcome::Skipped(obstacle), None),
+                };
+        }
+        case
+    }
+
+    pub(super) fn log_of(&self, broker: i32) -> Option<LogEnd> {
+        self.replicas.iter().find(|it| it.broker == broker)?.log()
+    }
+
+    /// Whether both have answered, and `one` has the better log.
+    pub(super) fn beats(&self, one: i32, other: i32) -> bool {
+        let logs = self.log_of(one).zip(self.log_of(other));
+        logs.is_some_and(|(one, other)| one.is_better_than(other))
+    }
+
+    /// The controller's own choice wins a tie, so that the list can stay as it is.
+    fn choose(
+        &self,
+        subject: &Subject<'_>,
+        rules: Rules<'_>,
+        found: FoundPartition<'_>,
+    ) -> Option<i32> {
+        let first = elected(change(rules, found), Election::Unclean)?;
+        let mut running = Vec::from_iter(self.replicas.iter().filter(|it| it.can_lead));
+        running.sort_by_key(|it| (it.broker != first, rules.demoted.contains(it.broker)));
+        let mut logs = running.iter().filter_map(|it| Some((it.broker, it.log()?)));
+        let silent = running.iter().filter(|it| it.log().is_none());
+        match logs.next().map(|first| LogEnd::best(first, logs)) {
+            Some((best, log)) if log.end > 0 => Some(best),
+            empty => guess(subject, found, silent.map(|it| it.broker)).or_else(|| Some(empty?.0)),
+        }
+    }
+
+    /// Whether the election could erase a better log that an operator can still save.
+    fn check(&self, is_new: bool, choice: i32, options: Options) -> Result<(), Obstacle> {
+        let replicas = || self.replicas.iter();
+        if let Some(it) = replicas().find(|it| !it.can_lead && self.beats(it.broker, choice)) {
+            return Err(Obstacle::OnNewDisk(it.broker));
+        }
+        let is_empty = is_new && self.log_of(choice).is_some_and(|it| it.end == 0);
+        match replicas().find(|it| it.is_silent()) {
+            _ if options.allows_unanswered => Ok(()),
+            Some(it) => Err(Obstacle::Unanswered(it.broker)),
+            None if is_empty && replicas().any(|it| it.log().is_none()) => {
+                Err(Obstacle::Empty(choice))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Whether an unclean election with this list gives `choice`. Java ignores a demotion, and either
+/// controller may be the active one by then.
+pub(super) fn wins(
+    rules: Rules<'_>,
+    found: FoundPartition<'_>,
+    list: &[i32],
+    choice: i32,
+) -> Result<(), Obstacle> {
+    let winner = |demoted| {
+        let change = change(Rules { demoted, ..rules }, found);
+        elected(change.replicas(list.to_vec()), Election::Unclean)
+    };
+    match winner(BrokerList(None)).ok_or(Obstacle::NoReplica)? {
+        other if other != choice => Err(Obstacle::Preferred(other)),
+        _ if winner(rules.demoted) != Some(choice) => Err(Obstacle::Demoted(choice)),
+        _ => Ok(()),
+    }
+}
+
+/// The order in which `choice` wins; `None` for the present one.
+fn arrange(
+    rules: Rules<'_>,
+    found: FoundPartition<'_>,
+    choice: i32,
+    options: Options,
+) -> Result<Option<Reorder>, Obstacle> {
+    let (topic, index, it) = found;
+    if wins(rules, found, it.replicas(), choice).is_ok() {
+        return Ok(None);
+    }
+    let is_unregistered = |id: &i32| rules.image.broker(NodeId(*id)).is_none();
+    let mut removing = it.replicas().to_vec();
+    removing.retain(|id| {
+        it.removing().contains(id) || (options.drops_unregistered && is_unregistered(id))
+    });
+    removing.sort_unstable();
+    let unchanged = Reorder {
+        partition: PartitionName::of(topic, index),
+        topic_id: topic.id(),
+        original: it.replicas().to_vec(),
+        temporary: Vec::new(),
+        removing,
+    };
+    let reorder = unchanged.with_first(choice);
+    wins(rules, found, &reorder.temporary, choice)?;
+    match reorder.forward().into_iter().find(is_unregistered) {
+        Some(id) => Err(Obstacle::Unregistered(id)),
+        None => Ok(Some(reorder)),
+    }
+}

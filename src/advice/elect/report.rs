@@ -1,0 +1,291 @@
+//! The text and the JSON of `kraftd elect`.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::case::{Case, Obstacle, Outcome, Replica};
+use super::steps::Restored;
+use crate::controller::partitions::replica::ReplicaPhase;
+use crate::image::BrokerPhase;
+use crate::keys::{DEMOTED, TRUSTED_DISKS};
+use crate::types::Json;
+use crate::types::format::{EXAMPLES_MAX, count, examples, form, number};
+use crate::types::log_end::NoLogEnd;
+
+pub struct Report {
+    pub cases: Vec<Case>,
+    pub restored: Restored,
+    pub is_executed: bool,
+    pub topic: Option<String>,
+    /// Of the saved lists.
+    pub file: String,
+}
+
+impl Obstacle {
+    const fn key(self) -> &'static str {
+        match self {
+            Self::NoReplica => "no-replica",
+            Self::Unanswered(_) => "unanswered",
+            Self::Empty(_) => "empty",
+            Self::OnNewDisk(_) => "held",
+            Self::Preferred(_) => "last-leader",
+            Self::Comparing => "comparing",
+            Self::Demoted(_) => "demoted",
+            Self::Unregistered(_) => "unregistered",
+        }
+    }
+
+    fn sentence(self) -> String {
+        match self {
+            Self::NoReplica => "No replica can lead. `kraftd status` has the remedies.".to_owned(),
+            Self::Unanswered(id) => format!(
+                "Broker {id} may have the best log, but has not answered. Try again, or name \
+                 another listener and login with --bootstrap-server and --broker-config. \
+                 --allow-unanswered elects without the answer."
+            ),
+            Self::Empty(id) => format!(
+                "The replica on broker {id} is new and empty. Start another replica, or give up \
+                 all messages with --allow-unanswered."
+            ),
+            Self::OnNewDisk(id) => format!(
+                "Broker {id} has the best log, but in a new directory. If `kraftd status` reports \
+                 disk-replaced, set {TRUSTED_DISKS}={id} for all brokers. Then try again."
+            ),
+            Self::Preferred(id) => format!(
+                "Kafka elects broker {id} in any order of the replicas, because it was the last \
+                 leader. Stop broker {id}, then try again."
+            ),
+            Self::Comparing => "The controller compares the logs, and elects by itself.".to_owned(),
+            Self::Demoted(id) => {
+                format!("Broker {id} has the best log. Remove it from {DEMOTED}, then try again.")
+            }
+            Self::Unregistered(id) => format!(
+                "The order must change, but the controller refuses a list with the unregistered \
+                 broker {id}. --drop-unregistered removes that replica, unless a reassignment \
+                 removes the best one. Or stop the brokers that precede the best replica."
+            ),
+        }
+    }
+}
+
+impl Outcome {
+    const fn key(&self) -> &'static str {
+        match self {
+            Self::Worse(_) => "worse",
+            Self::Refused(_) => "refused",
+            Self::Changed => "changed",
+            Self::Skipped(obstacle) => obstacle.key(),
+            Self::Planned => "planned",
+            Self::Led(_) => "online",
+        }
+    }
+
+    const fn leader(&self) -> Option<i32> {
+        match self {
+            Self::Worse(id) | Self::Led(id) => Some(*id),
+            _ => None,
+        }
+    }
+
+    fn problem(&self) -> Option<String> {
+        Some(match self {
+            Self::Worse(id) => format!(
+                "The controller has elected broker {id}, whose log is not the best. The other \
+                 replicas delete the messages that it lacks."
+            ),
+            Self::Refused(why) => format!("The controller has refused: {why}"),
+            Self::Changed => "The partition or a broker has changed meanwhile. Try again.".into(),
+            Self::Skipped(obstacle) => obstacle.sentence(),
+            Self::Planned | Self::Led(_) => return None,
+        })
+    }
+}
+
+impl Replica {
+    fn sentence(&self) -> String {
+        let state = match (&self.answer, self.phase) {
+            (Some(Ok(Ok(log))), _) if self.can_lead => format!("has a log that {log}"),
+            (Some(Ok(Ok(log))), _) => format!("cannot lead; the log in its new directory {log}"),
+            (Some(Ok(Err(NoLogEnd::Denied))), _) => {
+                "has refused: the user needs READ on the topic".into()
+            }
+            (Some(Ok(_)), _) if self.can_lead => {
+                "has not loaded the replica, or has outdated metadata".into()
+            }
+            (Some(Ok(_)), _) => "has the replica in an offline log directory".into(),
+            (Some(Err(why)), _) => format!("has not answered: {}", why.trim_end_matches('.')),
+            (None, _) if self.is_starting => "is starting".into(),
+            (None, ReplicaPhase::Down(BrokerPhase::Unregistered)) => "is not registered".into(),
+            (None, ReplicaPhase::Down(BrokerPhase::ShuttingDown)) => "is shutting down".into(),
+            (None, _) => "is fenced".into(),
+        };
+        let claim = match self.is_complete {
+            true => " It was in sync to the end.",
+            false => "",
+        };
+        format!("Broker {} {state}.{claim}", self.broker)
+    }
+}
+
+impl Case {
+    fn is_guess(&self) -> bool {
+        self.choice.is_some_and(|id| self.log_of(id).is_none())
+    }
+
+    fn headline(&self) -> String {
+        let mut parts = vec![match (&self.outcome, self.choice) {
+            (Outcome::Led(id) | Outcome::Worse(id), _) => format!("broker {id} leads"),
+            (Outcome::Planned, Some(id)) => format!("elect broker {id}"),
+            _ => "no election".to_owned(),
+        }];
+        let guess = self.choice.filter(|_| self.is_guess());
+        parts.extend(guess.map(|id| format!("broker {id} is only a guess from the metadata")));
+        format!("{}: {}.", self.partition, parts.join("; "))
+    }
+
+    /// The replicas that the election overwrites unseen.
+    fn unseen(&self) -> impl Iterator<Item = i32> {
+        let planned = self.choice.filter(|_| self.outcome == Outcome::Planned);
+        let leader = self.outcome.leader().or(planned);
+        let unseen = self
+            .replicas
+            .iter()
+            .filter(|it| it.log().is_none() || !it.can_lead);
+        let unseen = unseen.map(|it| it.broker);
+        unseen.filter(move |id| leader.is_some_and(|it| it != *id))
+    }
+
+    fn json(&self) -> Value {
+        let replicas = self.replicas.iter().map(|it| {
+            json!({
+                "broker": it.broker,
+                "canLead": it.can_lead,
+                "startOffset": it.log().map(|it| it.start),
+                "endOffset": it.log().map(|it| it.end),
+                "lastEpoch": it.log().and_then(|it| it.last_epoch),
+                "text": it.sentence(),
+            })
+        });
+        json!({
+            "partition": self.partition.to_string(),
+            "replicas": Value::from_iter(replicas),
+            "choice": self.choice,
+            "guess": self.is_guess(),
+            "unseen": Value::from_iter(self.unseen()),
+            "outcome": self.outcome.key(),
+            "problem": self.outcome.problem(),
+            "leader": self.outcome.leader(),
+        })
+    }
+}
+
+impl Report {
+    /// Whether nothing is left to do.
+    pub fn is_done(&self) -> bool {
+        let mut outcomes = self.cases.iter().map(|it| &it.outcome);
+        self.restored.pending.is_empty() && outcomes.all(|it| matches!(it, Outcome::Led(_)))
+    }
+
+    fn count_of(&self, fits: fn(&Outcome) -> bool) -> usize {
+        self.cases.iter().filter(|it| fits(&it.outcome)).count()
+    }
+
+    fn summary(&self) -> String {
+        let all = count(self.cases.len(), "offline partition");
+        let led = self.count_of(|it| it.leader().is_some());
+        let planned = number(self.count_of(|it| *it == Outcome::Planned));
+        match (self.cases.len(), &self.topic) {
+            (0, None) => "Every partition has a leader.".to_owned(),
+            (0, Some(topic)) => format!("Every partition of {topic} has a leader."),
+            _ if self.is_executed => {
+                let verb = form(led, "has", "have");
+                format!("{} of {all} {verb} a leader now.", number(led))
+            }
+            _ => format!("{planned} of {all} can get a leader with --execute."),
+        }
+    }
+
+    pub fn lines(&self, lists_all: bool) -> Vec<String> {
+        let mut lines = vec![self.summary()];
+        let mut cases = Vec::from_iter(&self.cases);
+        cases.sort_by_key(|it| it.outcome >= Outcome::Planned);
+        let shown = if lists_all { usize::MAX } else { EXAMPLES_MAX };
+        for case in cases.iter().take(shown) {
+            lines.push(case.headline());
+            let replicas = case.replicas.iter();
+            lines.extend(replicas.map(|it| format!("  {}", it.sentence())));
+        }
+        if cases.len() > shown {
+            lines.push(format!("These are the first {shown}; --all lists all."));
+        }
+        let (mut groups, mut unseen) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+        for case in cases {
+            groups
+                .entry(&case.outcome)
+                .or_default()
+                .push(&case.partition);
+            for id in case.unseen() {
+                *unseen.entry(id).or_insert(0) += 1;
+            }
+        }
+        lines.extend(unseen.into_iter().map(|(id, partitions)| {
+            format!(
+                "The old logs of broker {id} are unknown for {}. After the election, messages \
+                 that only those logs have are lost, even if they return.",
+                count(partitions, "partition")
+            )
+        }));
+        lines.extend(groups.into_iter().filter_map(|(outcome, names)| {
+            let problem = outcome.problem()?;
+            Some(format!("{}: {problem}", examples(&names, names.len())))
+        }));
+        lines.extend(self.list_lines());
+        lines
+    }
+
+    fn list_lines(&self) -> Vec<String> {
+        let (it, mut lines) = (&self.restored, Vec::new());
+        let lists = |number| count(number, "replica list");
+        if it.count > 0 {
+            lines.push(format!("Restored the order of {}.", lists(it.count)));
+        }
+        if !it.foreign.is_empty() {
+            let names = examples(&it.foreign, it.foreign.len());
+            lines.push(format!(
+                "Not restored, because another client has changed the replicas: {names}."
+            ));
+        }
+        if !it.pending.is_empty() {
+            lines.push(format!(
+                "{} has the original order of {}. Restore it with --execute, or delete the file \
+                 to keep the present order.",
+                self.file,
+                lists(it.pending.len())
+            ));
+        }
+        lines.extend(
+            it.refusal
+                .iter()
+                .map(|why| format!("  The controller has refused: {why}")),
+        );
+        lines
+    }
+
+    pub fn json(&self) -> Json<'_> {
+        let it = &self.restored;
+        let short = json!({
+            "summary": self.summary(),
+            "executed": self.is_executed,
+            "partitions": null,
+            "restored": it.count,
+            "changedByOthers": Value::from_iter(it.foreign.iter().map(ToString::to_string)),
+            "unrestored": Value::from_iter(it.pending.iter().map(|it| it.partition.to_string())),
+            "refusal": it.refusal,
+        });
+        Json::with(
+            short,
+            [("partitions", Json::array(self.cases.iter().map(Case::json)))],
+        )
+    }
+}

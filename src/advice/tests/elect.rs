@@ -1,0 +1,505 @@
+//! `kraftd elect` against a controller that compares nothing, and the advice that leads to it.
+
+use super::*;
+use crate::advice::candidates::change;
+use crate::advice::elect::*;
+use crate::advice::remedy::{Action, MayLose};
+use crate::controller::partitions::partition_change::{Election, Rules};
+use crate::image::FoundPartition;
+use crate::types::log_end::{LogEnd, NoLogEnd};
+use crate::types::{BrokerNote, Failure, NoteKind, PartitionId};
+
+const ALL_FLAGS: Options = Options {
+    allows_unanswered: true,
+    drops_unregistered: true,
+};
+/// The calls of one batch with a new order.
+const CALLS: [&str; 8] = [
+    "read", "save", "reassign", "read", "elect", "read", "reassign", "save",
+];
+
+type Event = fn(&mut Cluster);
+
+#[derive(Default)]
+struct Scene {
+    cluster: Cluster,
+    /// Of the brokers 1 to 4. A negative one is no answer.
+    ends: [i64; 4],
+    options: Options,
+    saved: Vec<Reorder>,
+    calls: Vec<&'static str>,
+    /// These have the number of a call.
+    killed_at: Option<usize>,
+    refused_at: Option<usize>,
+    event: Option<(usize, Event)>,
+}
+
+impl Cluster {
+    fn found(&self, index: i32) -> FoundPartition<'_> {
+        let id = self.image.topic_by_name("t").unwrap().id();
+        self.image.partition(id, PartitionId(index)).unwrap()
+    }
+
+    fn state(&self) -> (i32, Vec<i32>) {
+        (
+            self.found(0).2.leader(),
+            self.found(0).2.replicas().to_vec(),
+        )
+    }
+
+    /// Without counts, which take too long for each of many records.
+    fn replay(&mut self, record: Option<VersionedRecord>) {
+        record.inspect(|it| self.image.replay(&it.record, self.end).unwrap());
+    }
+
+    fn retarget(&mut self, index: i32, target: &[i32]) {
+        let found = self.found(index);
+        let missing = |all: &[i32], there: &[i32], old: &[i32]| {
+            let new = Vec::from_iter(all.iter().copied().filter(|it| !there.contains(it)));
+            if new.is_empty() { old.to_vec() } else { new }
+        };
+        let old = found.2.replicas();
+        let change = change(Rules::of(&self.image), found)
+            .replicas([target, &missing(old, target, &[])].concat())
+            .removing(missing(old, target, found.2.removing()))
+            .adding(missing(target, old, found.2.adding()));
+        self.replay(change.record());
+    }
+
+    fn note(&mut self, id: i32, kind: NoteKind, sentence: &str) {
+        let (broker, sentence) = (NodeId(id), sentence.into());
+        self.quorum.notes.push(BrokerNote {
+            broker,
+            kind,
+            sentence,
+        });
+    }
+
+    fn last_remedy(&self) -> remedy::Remedy {
+        self.verdict(Scope::Topic("t")).explanations[0]
+            .remedies
+            .pop()
+            .unwrap()
+    }
+
+    fn return_on_new_disk(&mut self) {
+        self.add(RegisterBrokerRecord {
+            broker_id: 1,
+            log_dirs: vec![Uuid::from_u128(777)],
+            ..Default::default()
+        });
+        self.change_broker(1, -1, 0);
+    }
+}
+
+impl Scene {
+    /// Broker 2 has left the ISR before broker 3, and broker 1 is dead.
+    fn new() -> Self {
+        let mut cluster = Cluster::new("----");
+        cluster.topic("t", &[&[1, 2, 3]]);
+        cluster.isr("t", &[1, 3]);
+        cluster.isr("t", &[1]);
+        cluster.take_offline("t", &[1], 1);
+        cluster.change_broker(1, 1, 0);
+        Self {
+            cluster,
+            ends: [0, 100, 1_000, 0],
+            ..Self::default()
+        }
+    }
+
+    fn call(&mut self, name: &'static str) -> Result<Option<String>, Failure> {
+        let number = self.calls.len();
+        self.calls.push(name);
+        self.event
+            .filter(|it| it.0 == number)
+            .inspect(|it| it.1(&mut self.cluster));
+        match self.killed_at == Some(number) {
+            true => Err("killed".into()),
+            false => Ok((self.refused_at == Some(number)).then(|| "no".to_owned())),
+        }
+    }
+
+    fn run(&mut self) -> Result<Report, Failure> {
+        let (mut restored, earlier) = (Restored::default(), self.saved.clone());
+        if !earlier.is_empty() {
+            let now = self.read()?;
+            restore(self, &now, earlier, &mut restored)?;
+        }
+        self.cluster.add(NoOpRecord::default());
+        let (then, subject) = (
+            self.cluster.image.clone(),
+            self.cluster.subject(Scope::Cluster),
+        );
+        let answer = |id: i32| {
+            Rules::of(&then)
+                .is_active(id)
+                .then(|| match self.ends[id as usize - 1] {
+                    -1 => Err("timeout".into()),
+                    -2 => Ok(Err(NoLogEnd::Unavailable)),
+                    -3 => Ok(Err(NoLogEnd::Denied)),
+                    end => Ok(Ok(LogEnd {
+                        start: 0,
+                        end,
+                        last_epoch: (end > 0).then_some(0),
+                    })),
+                })
+        };
+        let offline = then.partitions_without_leader();
+        let mut cases =
+            Vec::from_iter(offline.map(|it| Case::new(&subject, it, self.options, answer)));
+        execute(self, &then, &mut cases, &mut restored)?;
+        Ok(Report {
+            cases,
+            restored,
+            is_executed: true,
+            topic: None,
+            file: "F".into(),
+        })
+    }
+
+    fn outcome(&mut self) -> Outcome {
+        self.run().unwrap().cases.remove(0).outcome
+    }
+}
+
+impl Admin for Scene {
+    fn read(&mut self) -> Result<Image, Failure> {
+        self.call("read").map(|_| self.cluster.image.clone())
+    }
+
+    fn save(&mut self, lists: &[Reorder]) -> Result<(), Failure> {
+        self.call("save").map(|_| self.saved = lists.to_vec())
+    }
+
+    fn reassign(&mut self, targets: &[(&PartitionName, Vec<i32>)]) -> Result<Refusals, Failure> {
+        let refusal = self.call("reassign")?;
+        assert!(targets.len() <= 10_000);
+        for (it, ids) in targets.iter().filter(|_| refusal.is_none()) {
+            assert!(
+                ids.iter()
+                    .all(|id| self.cluster.image.broker(NodeId(*id)).is_some())
+            );
+            self.cluster.retarget(it.index, ids);
+        }
+        Ok(vec![refusal; targets.len()])
+    }
+
+    fn elect_unclean(&mut self, partitions: &[&PartitionName]) -> Result<Refusals, Failure> {
+        let refusal = self.call("elect")?;
+        assert!(partitions.len() <= 10_000);
+        for it in partitions.iter().filter(|_| refusal.is_none()) {
+            let change = change(Rules::of(&self.cluster.image), self.cluster.found(it.index));
+            self.cluster
+                .replay(change.election(Election::Unclean).record());
+        }
+        Ok(vec![refusal; partitions.len()])
+    }
+}
+
+#[test]
+fn best_log_leads_and_the_report_names_the_cost() {
+    let mut scene = Scene::new();
+    assert_eq!(
+        scene.run().unwrap().lines(false),
+        [
+            "1 of 1 offline partition has a leader now.",
+            "t-0: broker 3 leads.",
+            "  Broker 1 is fenced. It was in sync to the end.",
+            "  Broker 2 has a log that ends at offset 100 in epoch 0.",
+            "  Broker 3 has a log that ends at offset 1000 in epoch 0.",
+            "The old logs of broker 1 are unknown for 1 partition. After the election, messages \
+             that only those logs have are lost, even if they return.",
+            "Restored the order of 1 replica list.",
+        ]
+    );
+    assert_eq!(scene.calls, CALLS);
+    let mut tie = Scene {
+        ends: [7; 4],
+        ..Scene::new()
+    };
+    assert_eq!(tie.outcome(), Outcome::Led(2));
+    assert!(!tie.calls.contains(&"reassign"));
+}
+
+#[test]
+fn second_run_finishes_after_a_kill_or_a_refusal_at_any_call() {
+    let kills = (0..CALLS.len()).map(|at| (Some(at), None));
+    for (killed_at, refused_at) in kills.chain([2, 4, 6].map(|at| (None, Some(at)))) {
+        let mut scene = Scene {
+            killed_at,
+            refused_at,
+            ..Scene::new()
+        };
+        assert!(!scene.run().is_ok_and(|it| it.is_done()));
+        let report = scene.run().unwrap();
+        assert!(report.is_done() && report.restored.foreign.is_empty() && scene.saved.is_empty());
+        assert_eq!(scene.cluster.state(), (3, vec![1, 2, 3]));
+    }
+}
+
+#[test]
+fn more_partitions_than_one_request_may_change() {
+    let mut scene = Scene::new();
+    let topic_id = scene.cluster.found(0).0.id();
+    for partition_id in 1..=10_000 {
+        let record = Record::from(PartitionRecord {
+            topic_id,
+            partition_id,
+            replicas: vec![1, 2, 3],
+            isr: vec![1],
+            leader: -1,
+            directories: vec![DIRECTORY; 3],
+            ..Default::default()
+        });
+        scene.cluster.replay(Some(record.at(2)));
+    }
+    assert_eq!(scene.run().unwrap().restored.count, 10_001);
+    assert!(
+        scene
+            .cluster
+            .image
+            .partitions()
+            .all(|it| it.2.leader() == 3)
+    );
+}
+
+#[test]
+fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
+    use Obstacle::*;
+    let last_leader: Event = |it| {
+        it.take_offline("t", &[], 1);
+        it.change_broker(1, -1, 0);
+    };
+    let only_new: Event = |it| {
+        it.retarget(0, &[4, 1, 2, 3]);
+        [2, 3].into_iter().for_each(|id| it.change_broker(id, 1, 0));
+    };
+    let unregister: Event = |it| {
+        it.add(UnregisterBrokerRecord {
+            broker_id: 1,
+            ..Default::default()
+        })
+    };
+    let demote: Event = |it| it.note(-1, NoteKind::Setting, "kraftd.demoted.brokers=3");
+    let rows: [(Event, _, _, _); 10] = [
+        (|_| (), [0, 5, -1, 0], Unanswered(3), Some(2)),
+        (|_| (), [0, 0, -2, 0], Unanswered(3), Some(3)),
+        (|_| (), [-3; 4], Unanswered(2), Some(3)),
+        (
+            |it| it.register(1, '-', 29),
+            [0, 5, 9, 0],
+            Unanswered(1),
+            Some(3),
+        ),
+        (
+            Cluster::return_on_new_disk,
+            [-1, 5, 9, 0],
+            Unanswered(1),
+            Some(3),
+        ),
+        (
+            Cluster::return_on_new_disk,
+            [10, 5, 9, 0],
+            OnNewDisk(1),
+            None,
+        ),
+        (last_leader, [7, 5, 9, 0], Preferred(1), None),
+        (only_new, [0; 4], Empty(4), Some(4)),
+        (unregister, [0, 5, 9, 0], Unregistered(1), Some(3)),
+        (demote, [0, 5, 9, 0], Demoted(3), None),
+    ];
+    for (event, ends, obstacle, with_flags) in rows {
+        let (mut scene, skipped) = (
+            Scene {
+                ends,
+                ..Scene::new()
+            },
+            Outcome::Skipped(obstacle),
+        );
+        event(&mut scene.cluster);
+        assert_eq!((scene.outcome(), scene.calls.len()), (skipped.clone(), 0));
+        scene.options = ALL_FLAGS;
+        assert_eq!(scene.outcome(), with_flags.map_or(skipped, Outcome::Led));
+    }
+    for empty_or_offline in [0, -2] {
+        let mut scene = Scene {
+            ends: [empty_or_offline, 5, 9, 0],
+            ..Scene::new()
+        };
+        scene.cluster.return_on_new_disk();
+        assert_eq!(scene.outcome(), Outcome::Led(3));
+    }
+}
+
+#[test]
+fn changes_during_a_run_are_respected() {
+    use Outcome::*;
+    let returns: Event = |it| {
+        it.change_broker(1, -1, 0);
+        it.change("t", |it| (it.leader, it.isr) = (1, Some(vec![1])));
+    };
+    let dies: Event = |it| it.change_broker(3, 1, 0);
+    let reorder: Event = |it| it.retarget(0, &[2, 3, 1]);
+    for (at, event, outcome, leader, list, foreign) in [
+        (0, returns, Led(1), 1, [1, 2, 3], 0),
+        (3, returns, Led(1), 1, [1, 2, 3], 0),
+        (3, dies, Changed, -1, [1, 2, 3], 0),
+        (4, dies, Worse(2), 2, [1, 2, 3], 0),
+        (0, reorder, Changed, -1, [2, 3, 1], 0),
+        (3, reorder, Changed, -1, [2, 3, 1], 1),
+        (5, reorder, Led(3), 3, [2, 3, 1], 1),
+    ] {
+        let mut scene = Scene {
+            event: Some((at, event)),
+            ..Scene::new()
+        };
+        let report = scene.run().unwrap();
+        assert_eq!(
+            (&report.cases[0].outcome, report.restored.foreign.len()),
+            (&outcome, foreign)
+        );
+        assert_eq!(scene.cluster.state(), (leader, list.to_vec()));
+        assert_eq!(scene.calls.contains(&"reassign"), at > 0);
+    }
+}
+
+#[test]
+fn saved_list_does_not_apply_to_a_new_topic_of_the_same_name() {
+    let mut scene = Scene {
+        killed_at: Some(3),
+        ..Scene::new()
+    };
+    assert!(scene.run().is_err());
+    let topic_id = scene.saved[0].topic_id;
+    scene.cluster.add(RemoveTopicRecord {
+        topic_id,
+        ..Default::default()
+    });
+    scene.cluster.topic("t", &[&[3, 1, 2]]);
+    assert!(scene.run().unwrap().is_done());
+    assert_eq!(scene.cluster.state().1, [3, 1, 2]);
+}
+
+#[test]
+fn running_reassignment_reaches_its_target_whenever_it_ends() {
+    let ends: Event = |it| {
+        let change = change(Rules::of(&it.image), it.found(0));
+        it.replay(change.isr(vec![3, 2, 4]).record());
+    };
+    for target in [[4, 2, 3], [4, 2, 1]] {
+        for at in [5, 6, 7] {
+            let mut scene = Scene {
+                event: Some((at, ends)),
+                ..Scene::new()
+            };
+            scene.cluster.retarget(0, &target);
+            let report = scene.run().unwrap();
+            assert!(
+                report.is_done(),
+                "{target:?} {at}: {:?}",
+                report.lines(true)
+            );
+            assert_eq!(scene.cluster.state().1, target);
+        }
+    }
+}
+
+#[test]
+fn status_guesses_the_last_replica_in_sync_and_never_a_new_one() {
+    let mut cluster = Scene::new().cluster;
+    assert_eq!(
+        cluster.commands("broker-down"),
+        ["kraftd elect --bootstrap-server b2:9092"]
+    );
+    cluster.return_on_new_disk();
+    cluster.reassign("t", &[4, 1, 2, 3], 4);
+    for (id, may_lose) in [
+        (3, MayLose::Messages),
+        (2, MayLose::Messages),
+        (4, MayLose::All),
+    ] {
+        let remedy = cluster.last_remedy();
+        assert!(
+            matches!(remedy.action, Action::ElectUnclean(_, it) if it == id),
+            "{remedy:?}"
+        );
+        assert_eq!(remedy.may_lose, may_lose);
+        let it = cluster.verdict(Scope::Topic("t")).explanations.remove(0);
+        assert_eq!(
+            it.remedies
+                .iter()
+                .any(|it| it.action == Action::StartBroker(3)),
+            id == 4
+        );
+        let mut shown = Default::default();
+        let mut command = || {
+            it.steps(remedy::Bootstrap::Variable, &mut shown)
+                .pop()
+                .unwrap()
+                .1
+        };
+        assert!(command().is_some() && command().is_none());
+        cluster.change_broker(id, 1, 0);
+    }
+}
+
+#[test]
+fn status_shows_the_comparisons_of_the_controller() {
+    let (mut scene, numbers) = (Scene::new(), "t-0: broker 2 has not answered");
+    let cluster = &mut scene.cluster;
+    cluster.take_offline("t", &[], 1);
+    cluster.change_broker(1, -1, 0);
+    cluster.note(1, NoteKind::Comparing, numbers);
+    assert!(
+        cluster
+            .finding("comparing-replicas")
+            .advice
+            .contains(numbers)
+    );
+    assert_eq!(cluster.commands("comparing-replicas"), [""; 0]);
+    assert_eq!(cluster.last_remedy().action, Action::AwaitComparison);
+    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Comparing));
+
+    let mut cluster = Scene::new().cluster;
+    cluster.return_on_new_disk();
+    cluster.note(1, NoteKind::NewDisk, "");
+    cluster.note(1, NoteKind::ComparedOnHold, numbers);
+    assert!(cluster.finding("disk-replaced").advice.contains(numbers));
+    assert!(cluster.explained("t")[0].ends_with("So far, broker 2 has not answered."));
+}
+
+#[test]
+fn missing_access_is_advice_where_a_partition_has_several_replicas() {
+    for (kind, detail, cure) in [
+        (
+            NoteKind::NoListener,
+            "",
+            "Set kraftd.broker.client.listener",
+        ),
+        (
+            NoteKind::NoListener,
+            "INNER",
+            "in kraftd.broker.client.listener",
+        ),
+        (
+            NoteKind::QueryRejected,
+            "wrong password",
+            "kraftd.broker.client.config",
+        ),
+        (NoteKind::QueryDenied, "orders", "READ on all topics"),
+        (NoteKind::QueryFailed, "timeout", "Open that port"),
+    ] {
+        let mut cluster = Cluster::new("--");
+        cluster.note(2, kind, detail);
+        cluster.topic("single", &[&[2]]);
+        assert!(!cluster.checks().contains(&"comparison-blind"));
+        cluster.topic("t", &[&[1, 2]]);
+        let it = cluster.finding("comparison-blind");
+        assert!(
+            it.text.contains(detail) && it.advice.contains(cure),
+            "{it:?}"
+        );
+        assert_eq!(cluster.summary(), "Fine.");
+    }
+}

@@ -1,0 +1,235 @@
+//! `kraftd elect`: gives partitions without a leader to the replica with the best log.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+
+use super::network::with_client;
+use super::past::Past;
+use super::remote::{self, FetchArgs};
+use super::{path, progress, quorum, report};
+use crate::advice::elect::{self, Admin, Case, Options, Refusals, Reorder, Report, Restored};
+use crate::advice::{Counts, Defaults, PartitionName, QuorumView, Scope, Subject};
+use crate::config::HostPort;
+use crate::image::Image;
+use crate::observe::text::one_line;
+use crate::runtime::{Client, ClientOptions};
+use crate::server::peer::{Changes, Connection};
+use crate::tools::elect::answers::{self, Listener};
+use crate::tools::elect::saved::{self, Saved};
+use crate::types::{ErrorCode, Failure, FailureKind};
+
+/// The keys of `--json`, for `kraftd help json`.
+pub(super) const JSON: &str = "\
+kraftd elect --json: one object
+  summary, executed      the first line of the text; whether --execute was given
+  partitions             all that had no leader
+    partition, replicas  each replica with broker, canLead, text, and its startOffset, endOffset
+                         and lastEpoch, or null
+    choice, guess        the best replica that can lead; whether only the metadata suggests it
+    unseen               the brokers whose old logs the election overwrites unseen
+    outcome              planned, online, worse, changed, refused, or why there is no election:
+                         no-replica, unanswered, empty, held, last-leader, comparing, demoted,
+                         unregistered
+    problem, leader      what to do, and the new leader; or null
+  restored               the number of replica lists that have their original order again
+  changedByOthers        partitions whose lists were not restored for this reason
+  unrestored, refusal    partitions whose lists are still in --file; the controller's reason
+";
+
+/// Without `request.timeout.ms`. Brokers are busy after an outage.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longer than the timeout in the request, within which a controller may compare the logs itself.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(35);
+
+/// Arguments of `elect`.
+#[derive(Debug, Args)]
+pub(super) struct ElectArgs {
+    #[command(flatten)]
+    fetch: FetchArgs,
+    /// Only the partitions of this topic.
+    #[arg(long, value_name = "TOPIC", allow_hyphen_values = true)]
+    topic: Option<String>,
+    /// Elect. The other replicas then delete the messages that the new leader lacks.
+    #[arg(long)]
+    execute: bool,
+    /// Also elect if a running replica has not answered, or only a new, empty one has.
+    #[arg(long)]
+    allow_unanswered: bool,
+    /// Remove unregistered brokers from the replica lists whose order must change.
+    #[arg(long)]
+    drop_unregistered: bool,
+    /// Keeps the original replica lists until they are restored, also across an interruption.
+    #[arg(long, value_name = "FILE", default_value = "kraftd-elect.json")]
+    #[arg(value_parser = path::parser())]
+    file: PathBuf,
+    /// List all partitions, not only the first.
+    #[arg(long)]
+    all: bool,
+    /// Print one JSON document.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
+    let file = args.file.display().to_string();
+    let path = std::path::absolute(&args.file).map_err(|error| format!("{file}: {error}"))?;
+    let _lock = args.execute.then(|| saved::lock(&path)).transpose()?;
+    let mut past = load(&args.fetch, true)?;
+    let outline = quorum::outline(&args.fetch.remote)?;
+    let cluster_id = past
+        .cluster
+        .clone()
+        .ok_or("the id of the cluster is unknown")?;
+    let mut cluster = Cluster {
+        fetch: &args.fetch,
+        leader: outline.leader_address,
+        saved: Saved::new(path, cluster_id),
+    };
+    let (earlier, mut restored) = (cluster.saved.read()?, Restored::default());
+    let unfinished = |it: Failure| match args.file.exists() {
+        true => it.kind.with(format!(
+            "{it}\nThe same command finishes the job, with {file}."
+        )),
+        false => it,
+    };
+    if args.execute && !earlier.is_empty() {
+        let now = cluster.read()?;
+        elect::restore(&mut cluster, &now, earlier, &mut restored).map_err(unfinished)?;
+        past = load(&args.fetch, true)?;
+    } else {
+        restored.pending = earlier;
+    }
+    let mut cases = compare(args, &past, &outline.facts)?;
+    if args.execute {
+        elect::execute(&mut cluster, &past.image, &mut cases, &mut restored).map_err(unfinished)?;
+    }
+    let found = Report {
+        cases,
+        restored,
+        is_executed: args.execute,
+        topic: args.topic.clone(),
+        file,
+    };
+    let text = match args.json {
+        true => found.json().line(),
+        false => {
+            String::from_iter(found.lines(args.all).iter().map(|it| one_line(it) + "\n")).into()
+        }
+    };
+    let code = if found.is_done() { 0 } else { 2 };
+    Ok(report::print_found(ExitCode::from(code), &text))
+}
+
+/// From the active controller, because the metadata of a broker can be outdated.
+fn load(fetch: &FetchArgs, wants_history: bool) -> Result<Past, Failure> {
+    progress::restart();
+    let past = remote::load(&fetch.open(None, wants_history)?, wants_history)?;
+    match past.lacks_records {
+        true => Err("records of the metadata are missing or unknown to this release".into()),
+        false => Ok(past),
+    }
+}
+
+fn compare(args: &ElectArgs, past: &Past, quorum: &QuorumView) -> Result<Vec<Case>, Failure> {
+    let (image, remote, topic) = (&past.image, &args.fetch.remote, args.topic.as_deref());
+    let mut counts = Counts::default();
+    counts.update(image, Defaults::new(image, None));
+    let subject = Subject {
+        counts: &counts,
+        timeline: &past.timeline,
+        quorum,
+        now: past.provenance.time,
+        as_of: past.provenance.time,
+        scope: topic.map(Scope::Topic).unwrap_or_default(),
+        lists_all: true,
+    };
+    if let Some(sentence) = subject.why_invalid() {
+        return Err(FailureKind::NotFound.with(sentence));
+    }
+    let mut offline = Vec::from_iter(image.partitions_without_leader());
+    offline.retain(|it| topic.is_none_or(|name| name == it.0.name()));
+    offline.sort_unstable_by_key(|it| (it.0.name(), it.1));
+    let client = remote.broker_client()?;
+    let named = remote
+        .brokers()?
+        .and_then(|it| Listener::with(image, &it.addresses));
+    let listener = named.unwrap_or_else(|| Listener::first_for(&client.settings));
+    let timeout = (!client.has_timeout).then_some(QUERY_TIMEOUT);
+    let query =
+        async |it: &Client| answers::collect(&it.settings, &listener, image, &offline).await;
+    let answers = with_client(client, timeout, query)?;
+    let options = Options {
+        allows_unanswered: args.allow_unanswered,
+        drops_unregistered: args.drop_unregistered,
+    };
+    let cases = offline.into_iter().map(|it| {
+        Case::new(&subject, it, options, |id| {
+            answers.get(&(it.0.id(), it.1, id)).cloned()
+        })
+    });
+    Ok(cases.collect())
+}
+
+struct Cluster<'a> {
+    fetch: &'a FetchArgs,
+    leader: Option<HostPort>,
+    saved: Saved,
+}
+
+impl Cluster<'_> {
+    fn write(
+        &self,
+        send: impl AsyncFnOnce(&mut Connection) -> Changes,
+    ) -> Result<Refusals, Failure> {
+        let Some(to) = &self.leader else {
+            return Err(FailureKind::Unreachable.with("no active controller; see `kraftd quorum`"));
+        };
+        let client = self.fetch.remote.client_with(ClientOptions::default())?;
+        let work = async |it: &Client| send(&mut Connection::open(&it.settings, to).await?).await;
+        let why = match with_client(client, Some(WRITE_TIMEOUT), work)? {
+            Ok(Ok(errors)) => {
+                return Ok(errors.into_iter().map(|it| Some(it?.to_string())).collect());
+            }
+            Ok(Err(ErrorCode::ClusterAuthorizationFailed)) => {
+                return Err(
+                    "the controller has refused: the user needs ALTER on the cluster".into(),
+                );
+            }
+            Ok(Err(code)) => code.to_string(),
+            Err(error) => error.text,
+        };
+        Err(FailureKind::Unreachable.with(format!(
+            "the controller at {to} has not confirmed a change: {why}"
+        )))
+    }
+}
+
+impl Admin for Cluster<'_> {
+    fn read(&mut self) -> Result<Image, Failure> {
+        Ok(load(self.fetch, false)?.image)
+    }
+
+    fn save(&mut self, lists: &[Reorder]) -> Result<(), Failure> {
+        self.saved.write(lists)
+    }
+
+    fn reassign(&mut self, targets: &[(&PartitionName, Vec<i32>)]) -> Result<Refusals, Failure> {
+        let targets = Vec::from_iter(
+            targets
+                .iter()
+                .map(|(it, ids)| ((&*it.topic, it.index), &ids[..])),
+        );
+        self.write(async |it| it.reassign(&targets).await)
+    }
+
+    fn elect_unclean(&mut self, partitions: &[&PartitionName]) -> Result<Refusals, Failure> {
+        let names = Vec::from_iter(partitions.iter().map(|it| (&*it.topic, it.index)));
+        match names.is_empty() {
+            true => Ok(Vec::new()),
+            false => self.write(async |it| it.elect_unclean(&names).await),
+        }
+    }
+}

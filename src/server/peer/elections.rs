@@ -1,0 +1,124 @@
+//! The requests of `kraftd elect` to the active controller. Both need ALTER on the cluster.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::{self as m, BrokerId, TopicName};
+use kafka_protocol::protocol::StrBytes;
+
+use super::connection::Connection;
+use super::errors::PeerError;
+use crate::types::{ApiError, ErrorCode};
+use crate::wire::raft::client_requests as apis;
+use crate::wire::raft::client_responses::Garbage;
+use crate::wire::shapes;
+
+const UNCLEAN: i8 = 1;
+/// That of Kafka's tools.
+const TIMEOUT_MS: i32 = 30_000;
+
+/// A topic and an index.
+type Name<'a> = (&'a str, i32);
+/// The rejection of the request, or the error of each partition in the order of the request.
+pub type Changes = Result<Result<Vec<Option<ApiError>>, ErrorCode>, PeerError>;
+
+impl Connection {
+    pub async fn reassign(&mut self, targets: &[(Name<'_>, &[i32])]) -> Changes {
+        let partitions = targets.iter().map(|&((topic, index), ids)| {
+            let it = ReassignablePartition::default().with_partition_index(index);
+            (
+                topic,
+                it.with_replicas(Some(ids.iter().copied().map(BrokerId).collect())),
+            )
+        });
+        let topics = by_topic(partitions).map(|(name, all)| {
+            ReassignableTopic::default()
+                .with_name(name)
+                .with_partitions(all)
+        });
+        let request = m::AlterPartitionReassignmentsRequest::default()
+            .with_timeout_ms(TIMEOUT_MS)
+            .with_topics(topics.collect());
+        let response: m::AlterPartitionReassignmentsResponse = self
+            .call(apis::REASSIGN, &request, &shapes::REASSIGN_RESPONSE)
+            .await?;
+        let results = response.responses.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|it| {
+                (
+                    (topic.name.as_str(), it.partition_index),
+                    (it.error_code, it.error_message.as_deref()),
+                )
+            })
+        });
+        in_order(
+            response.error_code,
+            targets.iter().map(|it| it.0),
+            &results.collect(),
+        )
+    }
+
+    pub async fn elect_unclean(&mut self, partitions: &[Name<'_>]) -> Changes {
+        let topics = by_topic(partitions.iter().copied()).map(|(name, all)| {
+            TopicPartitions::default()
+                .with_topic(name)
+                .with_partitions(all)
+        });
+        let request = m::ElectLeadersRequest::default()
+            .with_election_type(UNCLEAN)
+            .with_timeout_ms(TIMEOUT_MS)
+            .with_topic_partitions(Some(topics.collect()));
+        let response: m::ElectLeadersResponse = self
+            .call(
+                apis::ELECT_LEADERS,
+                &request,
+                &shapes::ELECT_LEADERS_RESPONSE,
+            )
+            .await?;
+        let results = response.replica_election_results.iter().flat_map(|topic| {
+            topic.partition_result.iter().map(|it| {
+                (
+                    (topic.topic.as_str(), it.partition_id),
+                    (it.error_code, it.error_message.as_deref()),
+                )
+            })
+        });
+        in_order(
+            response.error_code,
+            partitions.iter().copied(),
+            &results.collect(),
+        )
+    }
+}
+
+fn by_topic<'a, T>(
+    items: impl Iterator<Item = (&'a str, T)>,
+) -> impl Iterator<Item = (TopicName, Vec<T>)> {
+    let mut topics = BTreeMap::<_, Vec<T>>::new();
+    items.for_each(|(topic, it)| topics.entry(topic).or_default().push(it));
+    let topics = topics.into_iter();
+    topics.map(|(name, all)| (TopicName(StrBytes::from_string(name.to_owned())), all))
+}
+
+fn in_order<'a>(
+    code: i16,
+    names: impl Iterator<Item = Name<'a>>,
+    results: &BTreeMap<Name<'a>, (i16, Option<&str>)>,
+) -> Changes {
+    if code != 0 {
+        return Ok(Err(ErrorCode::of(code)));
+    }
+    let errors = names.map(|name| {
+        let &(code, message) = results.get(&name)?;
+        Some((code != 0).then(|| ApiError {
+            code: ErrorCode::of(code),
+            message: message.map(str::to_owned),
+        }))
+    });
+    let errors: Option<_> = errors.collect();
+    errors
+        .map(Ok)
+        .ok_or_else(|| Garbage("the response lacks a partition".to_owned()).into())
+}

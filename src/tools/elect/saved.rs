@@ -1,0 +1,155 @@
+//! The file with the original replica lists. `docs/tools.md` has its format.
+
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use crate::advice::PartitionName;
+use crate::advice::elect::Reorder;
+use crate::storage::fs::atomic;
+use crate::types::ids::{base64url, parse_base64url};
+use crate::types::{Failure, quote};
+
+const FORMAT: &str = "kraftd-elect";
+const VERSION: u64 = 1;
+/// More than a million lists take.
+const BYTES_MAX: u64 = 1 << 29;
+
+pub(crate) struct Saved {
+    path: PathBuf,
+    cluster_id: String,
+}
+
+/// Keeps a second run from restoring the lists of this one. The file itself comes and goes, so its
+/// directory has the lock, if the file system supports that.
+pub(crate) fn lock(path: &Path) -> Result<File, Failure> {
+    let dir = path.parent().unwrap_or(path);
+    let name = dir.display();
+    let file = File::open(dir).map_err(|error| format!("cannot open {name}: {error}"))?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => {
+            Err(format!("another `kraftd elect --execute` uses {name}; wait for its end").into())
+        }
+        _ => Ok(file),
+    }
+}
+
+impl Saved {
+    pub(crate) const fn new(path: PathBuf, cluster_id: String) -> Self {
+        Self { path, cluster_id }
+    }
+
+    /// No lists without a file.
+    pub(crate) fn read(&self) -> Result<Vec<Reorder>, Failure> {
+        let Some(bytes) = atomic::read_small(&self.path, BYTES_MAX)? else {
+            return Ok(Vec::new());
+        };
+        let all: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        let lists = all["partitions"]
+            .as_array()
+            .and_then(|it| it.iter().map(parse).collect());
+        let why = match (all["clusterId"].as_str(), lists) {
+            _ if all["format"] != FORMAT => "is damaged, or no file of `kraftd elect`".to_owned(),
+            _ if all["version"] != VERSION => "needs a newer release of kraftd".to_owned(),
+            (Some(id), Some(lists)) if id == self.cluster_id => return Ok(lists),
+            (Some(id), Some(_)) => format!("belongs to the cluster {}", quote(id)),
+            _ => "is damaged".to_owned(),
+        };
+        Err(format!(
+            "{} {why}; name another one with --file",
+            self.path.display()
+        )
+        .into())
+    }
+
+    /// No file without lists.
+    pub(crate) fn write(&self, lists: &[Reorder]) -> Result<(), Failure> {
+        if lists.is_empty() {
+            if atomic::is_file(&self.path)? {
+                atomic::remove(&self.path)?;
+                atomic::sync_parent(&self.path)?;
+            }
+            return Ok(());
+        }
+        let lists = lists.iter().map(|it| {
+            json!({
+                "topic": *it.partition.topic,
+                "topicId": base64url(it.topic_id),
+                "partition": it.partition.index,
+                "original": it.original,
+                "temporary": it.temporary,
+                "removing": it.removing,
+            })
+        });
+        let all = json!({
+            "format": FORMAT,
+            "version": VERSION,
+            "clusterId": self.cluster_id,
+            "partitions": Value::from_iter(lists),
+        });
+        let written = atomic::replace(&self.path, format!("{all}\n").as_bytes());
+        written.map_err(|error| format!("{error}; name another file with --file").into())
+    }
+}
+
+fn parse(entry: &Value) -> Option<Reorder> {
+    let number = |it: &Value| i32::try_from(it.as_u64()?).ok();
+    let ids =
+        |key: &str| -> Option<Vec<i32>> { entry[key].as_array()?.iter().map(number).collect() };
+    let list = Reorder {
+        partition: PartitionName {
+            topic: entry["topic"].as_str()?.into(),
+            index: number(&entry["partition"])?,
+        },
+        topic_id: parse_base64url(entry["topicId"].as_str()?)?,
+        original: ids("original")?,
+        temporary: ids("temporary")?,
+        removing: ids("removing")?,
+    };
+    // A damaged entry must not move replicas.
+    let mut both = [list.original.clone(), list.temporary.clone()];
+    both.iter_mut().for_each(|it| it.sort_unstable());
+    (both[0] == both[1]).then_some(list)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recorded_file_is_read_and_written_again_and_others_are_refused() {
+        let sample = "fixtures/kraftd/elect-v1/kraftd-elect.json";
+        let text =
+            std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(sample)).unwrap();
+        let (all, dir) = (text.parse::<Value>().unwrap(), tempfile::tempdir().unwrap());
+        let id = all["clusterId"].as_str().unwrap();
+        let saved = Saved::new(dir.path().join("file"), id.to_owned());
+        let read = |text: &str| {
+            std::fs::write(&saved.path, text).unwrap();
+            saved.read()
+        };
+        let lists = read(&text).unwrap();
+        assert_eq!(
+            [&lists[0].original[..], &lists[0].temporary],
+            [[2, 3, 4], [4, 2, 3]]
+        );
+        for (old, new, why) in [
+            (id, "other", "belongs to the cluster other"),
+            ("\"version\":1", "\"version\":2", "newer release"),
+            ("[2,3,4]", "[2,3]", "is damaged"),
+            ("}]}", "", "is damaged"),
+        ] {
+            assert!(
+                read(&text.replace(old, new))
+                    .unwrap_err()
+                    .text
+                    .contains(why)
+            );
+        }
+        saved.write(&lists).unwrap();
+        assert_eq!(std::fs::read_to_string(&saved.path).unwrap(), text);
+        saved.write(&[]).unwrap();
+        assert!(!saved.path.exists() && saved.read().unwrap().is_empty());
+    }
+}
