@@ -28,8 +28,8 @@ pub(super) struct Elections {
     votes: BTreeSet<(Epoch, NodeId)>,
     /// The last epoch in which a voter did not support the pre-vote.
     unsupported_in: Option<Epoch>,
-    /// Its last request for a vote was a poll for the next epoch, and it has not voted or found a
-    /// new leader since.
+    /// Its last poll was for the next epoch, and since then it has not begun an election, voted or
+    /// found a new leader.
     has_detached: bool,
 }
 
@@ -47,7 +47,10 @@ fn may_stand(node: &Node<'_>) -> bool {
 impl Law for Elections {
     fn sends(&mut self, node: &mut Node<'_>, (to, request): &Sent) {
         let (saved, own) = (&node.facts.saved, node.key);
-        if let Request::Vote(vote) = request {
+        // A follower asks about a silent leader with a pre-vote, and its takeover goes on.
+        if let Request::Vote(vote) = request
+            && (vote.is_poll() || node.raft.leader_peer().is_none())
+        {
             self.has_detached = vote.is_poll() && vote.epoch > saved.epoch;
         }
         match request {
