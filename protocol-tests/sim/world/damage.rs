@@ -144,6 +144,11 @@ impl World {
             }
         };
         let loss = new.loss_with(opened.recovered.quorum_state.as_ref());
+        // Without records and votes, the directory of an only voter is that of a new cluster.
+        let looks_formatted = loss == Some(Loss::Empty) && loss != old.loss;
+        if damage == Damage::LostVote && looks_formatted && self.config.voters == 1 {
+            return self.count("damage that leaves a new cluster");
+        }
         let is_silent = loss == old.loss || loss == Some(Loss::Vote);
         let is_cut = disk::last(&opened.recovered) != old.view.last();
         if let Some(rot) = rot.as_ref().filter(|_| is_silent && is_cut) {
