@@ -147,12 +147,8 @@ pub(super) fn holds(
             .then_some((Code::LeaderNotAvailable, "replica on a new disk held back")),
             Some(_) => Some((Code::NotLeaderOrFollower, "directory of no replica")),
         };
-        if code == refusal
-            || (code == 0
-                && found
-                    .as_ref()
-                    .is_some_and(|it| it.old.directory(id) != Some(directory)))
-        {
+        let is_new = |it: &Found<'_>| it.old.directory(id) != Some(directory);
+        if code == refusal || (code == 0 && found.as_ref().is_some_and(is_new)) {
             soft.reported.insert((id, key), directory);
         }
         let is_accepted = it.expect(due, code, &(key, request));
