@@ -36,9 +36,12 @@ check: cargo ## type-check all targets
 unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
 	cargo test --lib -- $(T)
 
+# Too slow for every day; `make power` runs them, and fails if this filter selects nothing.
+SYNC_TESTS := power::syncs::
+
 .PHONY: quick
 quick: cargo ## unit tests, protocol-tests, a part of the model twins and 30 seeds of the simulation: no Java, no network (T=filter)
-	cargo test --lib --test protocol --test twins -- --test-threads=4 $(if $(T),$(T),--skip each_sync_is_needed)
+	cargo test --lib --test protocol --test twins -- --test-threads=4 $(if $(T),$(T),--skip $(SYNC_TESTS))
 	$(if $(T)$(ALL_SEEDS_FOLLOW),,cargo test --test sim -- --seeds 30)
 
 .PHONY: test
@@ -123,7 +126,7 @@ sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed
 
 .PHONY: power
 power: cargo ## storage with a power cut at every call of 30 random lives, and of each recovery; then without each sync
-	cargo test --test protocol -- each_sync_is_needed
+	cargo test --test protocol -- $(SYNC_TESTS) | awk '1; /^running 0 tests/ { exit 1 }'
 	POWER=0..30 cargo test --test protocol -- --nocapture any_cut
 
 # The bugs that change the records of an election, and logs of Java with such elections.
@@ -148,7 +151,9 @@ planted: cargo planted-programs ## the seeds of sim-fixed must find each bug in 
 	  [[ $$with != "$$without" ]] || missed+=" $$bug (by the rehearsal)"; \
 	done; \
 	for bug in $(BUGS); do \
-	  PLANTED=$$bug target/planted/sim --first &>target/planted/output || true; \
+	  known=$$(sed -nE "/^. $$bug /{s/.* script ([0-9]+) .$$/--script \1 --seeds 2/p; s/.* ([0-9]+) .$$/--from \1 --seeds 1/p}" \
+	    protocol-tests/sim/BUGS.md); \
+	  (export PLANTED=$$bug; target/planted/sim --first $$known && target/planted/sim --first) &>target/planted/output || true; \
 	  grep -m1 -oE 'SEED=[0-9]+( SCRIPT=[0-9]+)? fails:( law broken: [a-z_:]+)?' target/planted/output \
 	    | sed "s/^/bug $$bug: /" || missed+=" $$bug"; \
 	done; \
