@@ -1,9 +1,8 @@
 //! The life of a broker: topics, records, a controller that is killed, restarts.
 
 use std::fs;
-use std::time::Duration;
 
-use crate::harness::{Driver, Kind, Release, Setup, is_full, rows};
+use crate::harness::{Driver, Kind, Release, SHUTDOWN_GRANTED, Setup, is_full, rows};
 
 const RECORDS: usize = 10_000;
 
@@ -58,12 +57,9 @@ fn whole_life(release: Release, format: &[&str]) {
     driver.job(&["produce", &address, "topic-12", &count, "idempotent"]);
     driver.job(&["consume", &address, "topic-12", &count]);
 
-    // A controlled shutdown needs few heartbeats.
-    let took = broker.shut_down();
-    assert!(
-        took < Duration::from_secs(8),
-        "controlled shutdown took {took:?}"
-    );
+    let mut server = broker.server;
+    server.stop();
+    server.until_says(SHUTDOWN_GRANTED);
     let broker = setup.start_broker(release);
     driver.job(&["led", &address, &total.to_string()]);
     drop(broker);

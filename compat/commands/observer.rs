@@ -23,8 +23,8 @@ use serde_json::Value;
 
 use crate::harness::security::Protocol;
 use crate::harness::{
-    CLUSTER_ID, Kind, Quorum, Release, Server, Voters, call, connect, free_port, kraftd, now, rows,
-    run, until,
+    CLUSTER_ID, Kind, Patience, Quorum, Release, Server, Voters, call, connect, free_port, kraftd,
+    now, rows, run, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -178,12 +178,12 @@ impl Scene {
                 matches!(it.topics[0].error_code, 0 | TOPIC_EXISTS).then_some(())
             });
             self.expected.push(format!("added {path}"));
-            let committed = now();
+            let mut patience = Patience::new(TIMEOUT);
             while is_observed && self.get(&format!("image/{path}")).is_none() {
-                assert!(committed.elapsed() < TIMEOUT, "the observer lacks {path}");
+                assert!(patience.lasts(), "the observer lacks {path}");
                 std::thread::park_timeout(Duration::from_millis(1));
             }
-            self.delays.extend(is_observed.then(|| committed.elapsed()));
+            self.delays.extend(is_observed.then(|| patience.waited()));
             if index % 2 == 0 {
                 let delete = DeleteTopicsRequest::default()
                     .with_topic_names(vec![name])

@@ -18,7 +18,7 @@ use super::requests::Request;
 use super::side::{Logged, Side};
 use super::step::Step;
 use super::{exceptions, placement};
-use crate::harness::{Kind, now, until};
+use crate::harness::{Kind, Patience, now, until};
 
 /// A run continues after differences, up to this number.
 const DIFFERENCES_MAX: usize = 30;
@@ -218,12 +218,9 @@ impl Run {
         };
         let body = step.body(None).expect("a valid request");
         let count = self.generator.image.acls().by_id().len();
-        let start = now();
+        let mut patience = Patience::new(Duration::from_secs(60));
         while !self.both_have(count, &step, &body) {
-            assert!(
-                start.elapsed() < Duration::from_secs(60),
-                "{count} entries are not published"
-            );
+            assert!(patience.lasts(), "{count} entries are not published");
             thread::park_timeout(READS_APART);
             self.write_record();
         }
@@ -268,13 +265,9 @@ impl Run {
             forwarded: None,
         };
         let body = step.body(None).expect("a valid request");
-        let start = now();
+        let mut patience = Patience::new(Duration::from_secs(60));
         while error_code(&self.java.again(&step, &body)) == Some(NOT_CONTROLLER) {
-            let waited = start.elapsed();
-            assert!(
-                waited < Duration::from_secs(60),
-                "Java's controller is not active"
-            );
+            assert!(patience.lasts(), "Java's controller is not active");
             thread::park_timeout(READS_APART);
         }
     }

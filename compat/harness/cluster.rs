@@ -22,7 +22,7 @@ pub(crate) const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
 /// Java stops if one fetch exceeds its segment size. kraftd's responses span segments, up to the
 /// smallest size that an operator can set, so only a test with smaller segments needs this line.
-pub(crate) const SMALL_FETCHES: &str = "controller.quorum.fetch.max.bytes=8192";
+const SMALL_FETCHES: &str = "controller.quorum.fetch.max.bytes=8192";
 
 /// Small segments and snapshots and a record every 40 ms, so that the log's start moves in seconds.
 pub(crate) const SMALL_LOG: [&str; 7] = [
@@ -299,16 +299,19 @@ pub(crate) struct Controller {
     pub(crate) server: Server,
 }
 
+/// A broker logs this when the controller has granted its shutdown.
+pub(crate) const SHUTDOWN_GRANTED: &str = "The controller has asked us to exit controlled shutdown";
+
 /// A running Java broker.
 pub(crate) struct Broker {
     pub(crate) server: Server,
 }
 
 impl Broker {
-    /// Performs a controlled shutdown and returns its duration.
+    /// Performs a controlled shutdown.
     #[track_caller]
-    pub(crate) fn shut_down(mut self) -> Duration {
-        self.server.stop().1
+    pub(crate) fn shut_down(mut self) {
+        self.server.stop();
     }
 }
 

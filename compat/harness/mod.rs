@@ -11,6 +11,8 @@ mod link;
 mod machine;
 mod network;
 pub(crate) mod normal;
+#[path = "../../protocol-tests/harness/patience.rs"]
+mod patience;
 mod platform;
 #[path = "../../protocol-tests/harness/ports.rs"]
 mod ports;
@@ -24,16 +26,17 @@ mod wait;
 
 pub(crate) use client::{Login, call, connect, describe_quorum, read_frame};
 pub(crate) use cluster::{
-    Broker, CLUSTER_ID, Controller, Kind, Release, SMALL_FETCHES, SMALL_LOG, Setup, kraftd,
+    Broker, CLUSTER_ID, Controller, Kind, Release, SHUTDOWN_GRANTED, SMALL_LOG, Setup, kraftd,
 };
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::{OLDEST, SCRIPTS, release, run_java, shell, tool_script};
 pub(crate) use link::hold;
+pub(crate) use patience::{Patience, now};
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, run};
 pub(crate) use quorum::{BROKER, Quorum, Voters};
-pub(crate) use wait::{now, until, until_connects};
+pub(crate) use wait::{until, until_connects, until_ok};
 
 /// Whether the long form is requested: by `COMPAT=full`, or by the variable of a make target.
 pub(crate) fn is_full() -> bool {

@@ -4,4 +4,5 @@
 #[path = "../../protocol-tests/harness/process.rs"]
 mod shared;
 
+use super::patience;
 pub(crate) use shared::{Ended, STEP_MAX, Server, run};

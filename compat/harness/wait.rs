@@ -2,25 +2,29 @@
 
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the one clock of the harness: limits of waits"
-)]
-pub(crate) fn now() -> Instant {
-    Instant::now()
-}
+use super::patience::Patience;
 
 /// Polls until the condition holds, and fails the test when it does not within the limit.
 #[track_caller]
 pub(crate) fn until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
-    let start = now();
-    while !condition() {
-        assert!(start.elapsed() < limit, "not within {limit:?}: {what}");
+    until_ok(limit, || condition().then_some(()).ok_or(what));
+}
+
+/// The same with a check whose error describes the state.
+#[track_caller]
+pub(crate) fn until_ok<E: std::fmt::Display>(
+    limit: Duration,
+    mut check: impl FnMut() -> Result<(), E>,
+) {
+    let mut patience = Patience::new(limit);
+    while let Err(what) = check() {
+        let waited = patience.waited();
+        assert!(patience.lasts(), "not within {waited:.0?}: {what}");
         // Polls cost the servers time, so they are rarer in a long wait.
         let (least, most) = (Duration::from_millis(10), Duration::from_millis(100));
-        thread::park_timeout((start.elapsed() / 8).clamp(least, most));
+        thread::park_timeout((waited / 8).clamp(least, most));
     }
 }
 

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::Cluster;
 use crate::harness::{
-    BROKER, Kind, Quorum, SMALL_FETCHES, Server, Voters, free_port, kraftd, now, release, run,
+    BROKER, Kind, Quorum, SMALL_LOG, Server, Voters, free_port, kraftd, now, release, run,
     run_java, until,
 };
 
@@ -21,12 +21,6 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 /// The voter that becomes kraftd.
 const OWN: i32 = 1;
 const HANDOVER: &str = "it avoids leading, and another voter has caught up";
-const SMALL_LOG: [&str; 4] = [
-    SMALL_FETCHES,
-    "internal.metadata.delete.delay.millis=1000",
-    "metadata.log.max.record.bytes.between.snapshots=6000",
-    "metadata.max.retention.bytes=40000",
-];
 
 fn json(words: &[&str], path: &Path) -> Option<Value> {
     serde_json::from_str(&run(kraftd().args(words).arg(path).arg("--json")).out).ok()

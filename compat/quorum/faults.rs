@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::audit::AUDIT_RECORDS;
 use super::{Cluster, JAVA};
-use crate::harness::{Kind, Voters, is_full, now, rows, until};
+use crate::harness::{Kind, Voters, is_full, now, rows, until, until_ok};
 
 /// What happens to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -185,15 +185,10 @@ impl Cluster {
     #[track_caller]
     pub(super) fn until_work_done(&mut self, is_enough: impl Fn(&[usize], &[usize]) -> bool) {
         let then = self.work_done();
-        let start = now();
-        until("the clients make progress", 2 * TIMEOUT, || {
-            let is_late = start.elapsed() > TIMEOUT;
-            assert!(
-                !is_late,
-                "no progress: {:?}",
-                self.driver.job(&["load-count"])
-            );
-            is_enough(&self.work_done(), &then)
+        until_ok(TIMEOUT, || {
+            let done = self.work_done();
+            let state = || format!("progress of the clients: from {then:?} to {done:?}");
+            is_enough(&done, &then).then_some(()).ok_or_else(state)
         });
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::harness::security::{GUEST, Protocol};
-use crate::harness::{Driver, Kind, Quorum, ToolOutput, Voters, now};
+use crate::harness::{Driver, Kind, Quorum, ToolOutput, Voters, until_ok};
 
 const ACLS: &str = "org.apache.kafka.tools.AclCommand";
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
@@ -197,14 +197,10 @@ impl Tools {
         (tool, command): (&str, &str),
         is_expected: impl Fn(&ToolOutput) -> bool,
     ) {
-        let start = now();
-        loop {
+        until_ok(TIMEOUT, || {
             let output = self.run(user, tool, command);
-            if is_expected(&output) {
-                return;
-            }
-            let is_late = start.elapsed() > TIMEOUT;
-            assert!(!is_late, "{command} {what}: {output:#?}");
-        }
+            let state = || format!("{command} {what}: {output:#?}");
+            is_expected(&output).then_some(()).ok_or_else(state)
+        });
     }
 }

@@ -7,9 +7,11 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
+
+use super::patience::{Patience, now};
 
 /// Lines kept for a failure's report and for waits.
 const LINES_MAX: usize = 50_000;
@@ -20,21 +22,19 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_secs(90);
 /// Lines shown of each process when a test fails.
 const LINES_SHOWN: usize = 40;
 
-#[expect(clippy::disallowed_methods, reason = "limits of waits")]
-fn now() -> Instant {
-    Instant::now()
-}
-
 /// Repeats `find` until it has a result; `None` if it has none within the limit. The pauses grow
 /// with the wait.
-pub(crate) fn poll<T>(limit: Duration, mut find: impl FnMut() -> Option<T>) -> Option<T> {
-    let start = now();
+pub(crate) fn poll<T>(limit: Duration, find: impl FnMut() -> Option<T>) -> Option<T> {
+    poll_with(Patience::new(limit), find)
+}
+
+fn poll_with<T>(mut patience: Patience, mut find: impl FnMut() -> Option<T>) -> Option<T> {
     loop {
         let found = find();
-        if found.is_some() || start.elapsed() > limit {
+        if found.is_some() || !patience.lasts() {
             return found;
         }
-        let pause = start.elapsed() / 8;
+        let pause = patience.waited() / 8;
         thread::park_timeout(pause.clamp(Duration::from_millis(1), Duration::from_millis(50)));
     }
 }
@@ -49,6 +49,8 @@ struct Lines {
     /// The index after the last awaited line.
     next: usize,
     open_pipes: usize,
+    /// The process that writes them.
+    pid: Option<u32>,
 }
 
 impl Output {
@@ -77,12 +79,16 @@ impl Output {
 
     /// Waits until `find` has a result, the pipes are closed or the time is over.
     fn wait<T>(&self, limit: Duration, find: impl Fn(&mut Lines) -> Option<T>) -> Option<T> {
-        let mut found = None;
-        drop(self.0.1.wait_timeout_while(self.lines(), limit, |lines| {
-            found = find(lines);
-            found.is_none() && lines.open_pipes > 0
-        }));
-        found
+        let mut lines = self.lines();
+        let mut patience = Patience::with(lines.pid, limit);
+        loop {
+            let found = find(&mut lines);
+            if found.is_some() || lines.open_pipes == 0 || !patience.lasts() {
+                return found;
+            }
+            let woken = self.0.1.wait_timeout(lines, Duration::from_secs(1));
+            lines = woken.expect("no reader panics").0;
+        }
     }
 
     /// Waits for a line with the text, after the last awaited one.
@@ -124,6 +130,7 @@ impl Server {
     /// Reads only the streams that the command has piped.
     pub(crate) fn start_as_is(name: &str, command: &mut Command) -> Self {
         let (mut child, output) = (spawn(command), Output::default());
+        output.lines().pid = Some(child.id());
         if let Some(pipe) = child.stdout.take() {
             output.read(pipe);
         }
@@ -217,7 +224,8 @@ impl Server {
     /// Waits for the exit and for the last lines.
     #[track_caller]
     pub(crate) fn until_ends(&mut self) -> ExitStatus {
-        let status = poll(WAIT_MAX, || self.exit_status());
+        let patience = Patience::with(Some(self.pid()), WAIT_MAX);
+        let status = poll_with(patience, || self.exit_status());
         let Some(status) = status else {
             panic!("{} did not end within {WAIT_MAX:?}", self.name);
         };
@@ -262,7 +270,8 @@ pub(crate) fn run(command: &mut Command) -> Ended {
 pub(crate) fn run_as_is(command: &mut Command) -> Ended {
     let mut child = spawn(command);
     let (out, err) = (text_of(child.stdout.take()), text_of(child.stderr.take()));
-    let status = poll(STEP_MAX, || child.try_wait().expect("a child"));
+    let patience = Patience::with(Some(child.id()), STEP_MAX);
+    let status = poll_with(patience, || child.try_wait().expect("a child"));
     // Does nothing if it has ended.
     child.kill().expect("a child can be killed");
     child.wait().expect("a child can be waited for");

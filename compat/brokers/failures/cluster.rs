@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::harness::{
-    Driver, Ended, Kind, Release, Server, Setup, free_port, kraftd, now, release, run, until,
-    until_connects,
+    Driver, Ended, Kind, Release, Server, Setup, free_port, kraftd, now, release, run,
+    until_connects, until_ok,
 };
 
 /// `broker.session.timeout.ms` of the controller.
@@ -330,13 +330,12 @@ impl Cluster {
         wanted: impl Fn(&Row) -> bool,
     ) -> Duration {
         let start = now();
-        let mut last = Ok(Vec::new());
-        let deadline = start + TIMEOUT;
-        until(what, 2 * TIMEOUT, || {
-            last = self.rows(topic);
+        until_ok(TIMEOUT, || {
+            let last = self.rows(topic);
             let is_done = matches!(&last, Ok(rows) if !rows.is_empty() && rows.iter().all(&wanted));
-            assert!(is_done || now() < deadline, "timeout: {what}: {last:?}");
             is_done
+                .then_some(())
+                .ok_or_else(|| format!("{what}: {last:?}"))
         });
         start.elapsed()
     }

@@ -10,7 +10,7 @@ use kraftd::types::{Epoch, Offset, Timestamp};
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use crate::harness::{SCRIPTS, call, connect, is_full, kraftd, now, run, until};
+use crate::harness::{SCRIPTS, call, connect, is_full, kraftd, run, until_ok};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPICS_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
@@ -90,13 +90,8 @@ pub(super) fn status(cluster: &Cluster, more: &[&str]) -> Value {
 
 /// Waits until `check` succeeds; its error describes the state.
 #[track_caller]
-pub(super) fn eventually(mut check: impl FnMut() -> Result<(), String>) {
-    let deadline = now() + TIMEOUT;
-    until("the expected status", 2 * TIMEOUT, || {
-        let result = check();
-        assert!(result.is_ok() || now() < deadline, "{result:?}");
-        result.is_ok()
-    });
+pub(super) fn eventually(check: impl FnMut() -> Result<(), String>) {
+    until_ok(TIMEOUT, check);
 }
 
 #[track_caller]

@@ -8,7 +8,9 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{MetadataRequest, TopicName};
 
 use super::check::{Message, check};
-use crate::harness::{Driver, Kind, Quorum, Server, Voters, call, connect, free_port, now, until};
+use crate::harness::{
+    Driver, Kind, Quorum, Server, Voters, call, connect, free_port, until, until_ok,
+};
 use crate::quorum::recovery::copy;
 
 pub(crate) const BROKERS: [i32; 3] = [100, 101, 102];
@@ -139,9 +141,8 @@ impl Site {
         brokers: &[i32],
         wanted: impl Fn(&Partition) -> bool,
     ) -> Partitions {
-        let start = now();
         let mut first = None;
-        until(what, 2 * TIMEOUT, || {
+        until_ok(TIMEOUT, || {
             for (id, broker) in &mut self.brokers {
                 assert!(broker.is_running(), "broker {id} ended");
             }
@@ -149,8 +150,9 @@ impl Site {
             first = views.next().flatten();
             let is_wanted = first.as_ref().is_some_and(|it| it.values().all(&wanted));
             let is_done = is_wanted && views.all(|it| it == first);
-            assert!(is_done || start.elapsed() < TIMEOUT, "{what}: {first:?}");
             is_done
+                .then_some(())
+                .ok_or_else(|| format!("{what}: {first:?}"))
         });
         first.expect("the wait ended with them")
     }

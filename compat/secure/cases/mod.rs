@@ -9,17 +9,20 @@ use std::fs;
 use std::path::Path;
 use std::sync::Mutex;
 use std::thread;
+use std::time::Duration;
 
 use client::play;
 
 use super::node::Node;
-use crate::harness::Kind;
 use crate::harness::tls::Clients;
+use crate::harness::{Kind, Patience};
 
 /// Cases that run at once: most of their time is a delay.
 const AT_ONCE: usize = 12;
-/// A busy machine can make an answer late.
+/// A busy machine can end a session early.
 const TRIES: usize = 3;
+/// It can also make an answer late, so such a case is repeated for this long.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Answers of kraftd that are meant to differ, by case.
 const ALLOWED: [(&str, &str); 7] = [
@@ -117,7 +120,7 @@ fn filled_in(text: &str, answers: &BTreeMap<&str, String>) -> String {
     text.lines().map(line).collect()
 }
 
-/// Plays each case until its answer is accepted, a few times at most.
+/// Plays each case until its answer is accepted.
 fn play_all<'a>(
     node: &Node,
     cases: &[Case<'a>],
@@ -130,9 +133,12 @@ fn play_all<'a>(
             let next = pending.lock().expect("no player panics").next();
             let Some(case) = next else { return };
             let mut answer = String::new();
-            for _ in 0..TRIES {
+            let mut patience = Patience::new(TIMEOUT);
+            for tries in 1.. {
                 answer = play(node.port(case.listener), case.steps, &clients);
-                if is_accepted(case, &answer) {
+                let on_time = answer.strip_suffix(", late");
+                let waits = on_time.is_some_and(|it| is_accepted(case, it)) && patience.lasts();
+                if is_accepted(case, &answer) || (tries >= TRIES && !waits) {
                     break;
                 }
             }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::server::client::{ClientInfo, Peer};
 use crate::server::closing::Closing;
@@ -22,6 +22,7 @@ const ECHO: i16 = 1;
 const PENDING: i16 = 2;
 const BLOCKING: i16 = 4;
 const HEAVY: i16 = 5;
+/// Throttles for as many milliseconds as its correlation id says.
 const MUTED: i16 = 6;
 const DESCRIBE: i16 = 7;
 const LONG: i16 = 8;
@@ -84,7 +85,7 @@ impl Service for Arc<Fake> {
                 Response::Ready(response(&long.into()))
             }
             MUTED => Response::Pending(Box::pin(std::future::ready(Ok(ResponseFrame {
-                mute_ms: 300,
+                mute_ms: id.unsigned_abs(),
                 ..ResponseFrame::from(response(&frame))
             })))),
             _ => Response::Ready(response(&frame)),
@@ -235,13 +236,14 @@ async fn number_of_pending_requests_is_limited() {
 #[tokio::test]
 async fn throttled_client_gets_its_response_and_has_to_wait() {
     let mut at = harness(|_| {});
-    let began = Instant::now();
-    at.send(&request(MUTED, 1, 0)).await;
-    assert_eq!(at.next().await, 1);
-    assert!(began.elapsed() < Duration::from_millis(300));
+    for ms in [1, 3_600_000] {
+        at.send(&request(MUTED, ms, 0)).await;
+        let response = timeout(Duration::from_secs(600), at.next());
+        assert_eq!(response.await, Ok(ms));
+    }
     at.send(&request(ECHO, 2, 0)).await;
-    assert_eq!(at.next().await, 2);
-    assert!(began.elapsed() >= Duration::from_millis(300));
+    let response = timeout(Duration::from_millis(100), at.next());
+    assert!(response.await.is_err());
 }
 
 #[tokio::test]
