@@ -10,4 +10,4 @@ jvms=(--jobs "${JOBS:-2}")
 python3 -B compat/kafka-suite/test_runner.py --quiet
 exec compat/kafka-suite/run-suite --controller-cmd "$(realpath "$1") {config}" \
   --tests "compat/kafka-suite/$list.txt" --filter "${T:-}" "${jvms[@]}" \
-  --out "${OUT:-target/kafka-suite/$list}" --retry "${RETRY:-5}" --prune
+  --out "${OUT:-target/kafka-suite/$list}" --retry "${RETRY:-1}" --prune

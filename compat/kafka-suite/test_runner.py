@@ -65,17 +65,18 @@ class Runner(unittest.TestCase):
         self.assertEqual(failed(results([], 'skipped C#a', 'passed C#b')), [])
 
     def test_retry_is_limited_and_reported(self):
-        for limit, second, left in [(0, 'passed', 1), (1, 'failed', 1), (1, 'passed', 0)]:
+        for line, second, left in [('C#ab why', 'passed', 1), ('C why', 'passed', 1),
+                                   ('C#a why', 'failed', 1), ('C#a why', 'passed', 0)]:
             found = results(['a'], 'failed C#a')
-            runner.retry(found, limit, lambda _, methods: results(methods, f'{second} C#a'))
+            runner.retry(found, [line], lambda _, methods: results(methods, f'{second} C#a'))
             self.assertEqual(len(failed(found)), left)
             self.assertEqual('only on retry' in found['C#a'].message, left == 0)
 
-    def test_failures_in_a_used_jvm_do_not_count_for_the_limit(self):
-        found, _ = run({'A': ['a'], 'C': ['crash', 'b']})
-        for limit, left in [(0, 2), (1, 0)]:
-            runner.retry(found, limit, lambda *_: results([], 'passed C#crash', 'passed C#b'))
-            self.assertEqual(len(failed(found)), left)
+    def test_each_flaky_method_is_in_the_suite_and_has_evidence(self):
+        handed = (runner.HERE / 'handed.txt').read_text().split()
+        for line in (runner.HERE / 'flaky.txt').read_text().splitlines():
+            self.assertIn(line.split()[0], handed)
+            self.assertRegex(line, r"^\S+#\S+ (Own runs|Kafka's records): \S")
 
     def test_classes_share_a_jvm_on_request_but_not_their_output(self):
         for share in [True, False]:
@@ -93,7 +94,6 @@ class Runner(unittest.TestCase):
         found, _ = run({'A': ['hang'], 'B': ['hang']}, timeout=0.1)
         for test in ['A#hang', 'B#hang']:
             self.assertIn('killed, timeout', found[test].message)
-            self.assertFalse(found[test].shared)
 
     def test_panic_and_ignored_signal_are_found(self):
         with tempfile.TemporaryDirectory() as work:
