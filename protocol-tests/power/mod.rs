@@ -6,6 +6,7 @@
 //!
 //! By default a `sample` of steps is cut. `POWER=FIRST..END` cuts every step of these seeds.
 
+mod choice;
 mod commands;
 mod download;
 mod examiner;

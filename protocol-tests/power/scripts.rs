@@ -10,7 +10,8 @@ use super::process::Cut;
 use super::state::{open, partition};
 
 /// Several segments and two epochs.
-const PAST: &str = "format, start, vote, append, append, append, append, vote, append, append";
+pub(super) const PAST: &str =
+    "format, start, vote, append, append, append, append, vote, append, append";
 
 /// The cuts of the last step after [`PAST`] and `steps`.
 pub(super) fn last_cuts(seed: u64, steps: &str) -> Result<Vec<Cut>, String> {

@@ -11,6 +11,7 @@ use kraftd::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR, open_s
 use kraftd::storage::format::FirstSnapshot;
 use kraftd::storage::store::{Job, Store};
 use kraftd::storage::{MetaProperties, RepairOptions, StorageFault, format, snapshot};
+use kraftd::types::split::Choice;
 use kraftd::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Timestamp, Token, Uuid};
 
 use super::memory::Memory;
@@ -36,6 +37,13 @@ pub(super) fn format(memory: &Memory) -> Result<(), StorageFault> {
 
 /// Starts a voter of a larger quorum, which repairs damage.
 pub(super) fn open(memory: &Memory) -> Result<Opened<Store>, StorageFault> {
+    open_with(memory, None)
+}
+
+pub(super) fn open_with(
+    memory: &Memory,
+    keep_history: Option<Choice>,
+) -> Result<Opened<Store>, StorageFault> {
     let _mounted = memory.mount();
     open_store(&DirectoryOptions {
         node_id: NodeId(1),
@@ -49,7 +57,7 @@ pub(super) fn open(memory: &Memory) -> Result<Opened<Store>, StorageFault> {
             has_peers: true,
             has_certain_peers: true,
             accept_lost_log: false,
-            keep_history: None,
+            keep_history,
         },
     })
 }

@@ -7,7 +7,7 @@ use super::{Plan, aside};
 use crate::raft::{Loss, QuorumState};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::vote_file::VoteFile;
-use crate::storage::fs::{File, atomic};
+use crate::storage::fs::File;
 use crate::storage::log::segment::log_path;
 use crate::types::split::{Choice, Split};
 use crate::types::{Offset, OffsetAndEpoch};
@@ -51,14 +51,11 @@ impl Plan {
         self.record_loss(loss)?;
         // A start deletes a file with this name.
         let empty = log_path(dir, Offset::ZERO).with_extension("repair.deleted");
-        File::create(&empty)
-            .and_then(|it| it.sync_all())
-            .context("create", &empty)?;
+        File::create(&empty).context("create", &empty)?;
         let number = aside::free_number(dir);
         let kept = aside::path(dir, number);
         aside::keep_in(&kept, &self.damaged_files(OffsetAndEpoch::BOOTSTRAP))?;
         aside::replace_with(dir, number, &empty, Offset::ZERO)?;
-        atomic::sync_dir(dir)?;
         tracing::warn!(
             "Moved the log of this node to {}; delete it when you no longer need it",
             kept.display()
