@@ -23,7 +23,7 @@ use serde_json::Value;
 
 use crate::harness::security::Protocol;
 use crate::harness::{
-    CLUSTER_ID, Kind, Patience, Quorum, Release, Server, Voters, call, connect, free_port, kraftd,
+    CLUSTER_ID, Kind, Quorum, Release, Server, Timeout, Voters, call, connect, free_port, kraftd,
     now, rows, run, until,
 };
 
@@ -178,12 +178,12 @@ impl Scene {
                 matches!(it.topics[0].error_code, 0 | TOPIC_EXISTS).then_some(())
             });
             self.expected.push(format!("added {path}"));
-            let mut patience = Patience::new(TIMEOUT);
+            let mut timeout = Timeout::new(TIMEOUT);
             while is_observed && self.get(&format!("image/{path}")).is_none() {
-                assert!(patience.lasts(), "the observer lacks {path}");
+                assert!(timeout.lasts(), "the observer lacks {path}");
                 std::thread::park_timeout(Duration::from_millis(1));
             }
-            self.delays.extend(is_observed.then(|| patience.waited()));
+            self.delays.extend(is_observed.then(|| timeout.waited()));
             if index % 2 == 0 {
                 let delete = DeleteTopicsRequest::default()
                     .with_topic_names(vec![name])

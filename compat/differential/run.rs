@@ -18,7 +18,7 @@ use super::requests::Request;
 use super::side::{Logged, Side};
 use super::step::Step;
 use super::{exceptions, placement};
-use crate::harness::{Kind, Patience, now, until};
+use crate::harness::{Kind, Timeout, now, until};
 
 /// A run continues after differences, up to this number.
 const DIFFERENCES_MAX: usize = 30;
@@ -218,9 +218,9 @@ impl Run {
         };
         let body = step.body(None).expect("a valid request");
         let count = self.generator.image.acls().by_id().len();
-        let mut patience = Patience::new(Duration::from_secs(60));
+        let mut timeout = Timeout::new(Duration::from_secs(60));
         while !self.both_have(count, &step, &body) {
-            assert!(patience.lasts(), "{count} entries are not published");
+            assert!(timeout.lasts(), "{count} entries are not published");
             thread::park_timeout(READS_APART);
             self.write_record();
         }
@@ -265,9 +265,9 @@ impl Run {
             forwarded: None,
         };
         let body = step.body(None).expect("a valid request");
-        let mut patience = Patience::new(Duration::from_secs(60));
+        let mut timeout = Timeout::new(Duration::from_secs(60));
         while error_code(&self.java.again(&step, &body)) == Some(NOT_CONTROLLER) {
-            assert!(patience.lasts(), "Java's controller is not active");
+            assert!(timeout.lasts(), "Java's controller is not active");
             thread::park_timeout(READS_APART);
         }
     }

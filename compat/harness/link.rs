@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::patience::now;
+use super::timeout::now;
 
 /// Bytes that arrive together on a link with a rate limit.
 const PIECE_BYTES: usize = 4096;

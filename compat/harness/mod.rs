@@ -11,8 +11,6 @@ mod link;
 mod machine;
 mod network;
 pub(crate) mod normal;
-#[path = "../../protocol-tests/harness/patience.rs"]
-mod patience;
 mod platform;
 #[path = "../../protocol-tests/harness/ports.rs"]
 mod ports;
@@ -20,6 +18,8 @@ mod process;
 mod quorum;
 pub(crate) mod security;
 pub(crate) mod stores;
+#[path = "../../protocol-tests/harness/timeout.rs"]
+mod timeout;
 pub(crate) mod tls;
 mod tokens;
 mod wait;
@@ -31,11 +31,11 @@ pub(crate) use cluster::{
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::{OLDEST, SCRIPTS, release, run_java, shell, tool_script};
 pub(crate) use link::hold;
-pub(crate) use patience::{Patience, now};
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, run};
 pub(crate) use quorum::{BROKER, Quorum, Voters};
+pub(crate) use timeout::{Timeout, now};
 pub(crate) use wait::{until, until_connects, until_ok};
 
 /// Whether the long form is requested: by `COMPAT=full`, or by the variable of a make target.

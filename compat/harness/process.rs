@@ -4,5 +4,5 @@
 #[path = "../../protocol-tests/harness/process.rs"]
 mod shared;
 
-use super::patience;
+use super::timeout;
 pub(crate) use shared::{Ended, STEP_MAX, Server, run};

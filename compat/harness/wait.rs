@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use super::patience::Patience;
+use super::timeout::Timeout;
 
 /// Polls until the condition holds, and fails the test when it does not within the limit.
 #[track_caller]
@@ -18,10 +18,10 @@ pub(crate) fn until_ok<E: std::fmt::Display>(
     limit: Duration,
     mut check: impl FnMut() -> Result<(), E>,
 ) {
-    let mut patience = Patience::new(limit);
+    let mut timeout = Timeout::new(limit);
     while let Err(what) = check() {
-        let waited = patience.waited();
-        assert!(patience.lasts(), "not within {waited:.0?}: {what}");
+        let waited = timeout.waited();
+        assert!(timeout.lasts(), "not within {waited:.0?}: {what}");
         // Polls cost the servers time, so they are rarer in a long wait.
         let (least, most) = (Duration::from_millis(10), Duration::from_millis(100));
         thread::park_timeout((waited / 8).clamp(least, most));

@@ -3,9 +3,9 @@
 pub(crate) mod controller;
 pub(crate) mod fixture;
 pub(crate) mod node;
-mod patience;
 pub(crate) mod ports;
 #[expect(dead_code, reason = "`compat/` uses the other parts")]
 pub(crate) mod process;
 pub(crate) mod program;
 pub(crate) mod requests;
+mod timeout;

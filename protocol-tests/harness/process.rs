@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::patience::{Patience, now};
+use super::timeout::{Timeout, now};
 
 /// Lines kept for a failure's report and for waits.
 const LINES_MAX: usize = 50_000;
@@ -25,16 +25,16 @@ const LINES_SHOWN: usize = 40;
 /// Repeats `find` until it has a result; `None` if it has none within the limit. The pauses grow
 /// with the wait.
 pub(crate) fn poll<T>(limit: Duration, find: impl FnMut() -> Option<T>) -> Option<T> {
-    poll_with(Patience::new(limit), find)
+    poll_with(Timeout::new(limit), find)
 }
 
-fn poll_with<T>(mut patience: Patience, mut find: impl FnMut() -> Option<T>) -> Option<T> {
+fn poll_with<T>(mut timeout: Timeout, mut find: impl FnMut() -> Option<T>) -> Option<T> {
     loop {
         let found = find();
-        if found.is_some() || !patience.lasts() {
+        if found.is_some() || !timeout.lasts() {
             return found;
         }
-        let pause = patience.waited() / 8;
+        let pause = timeout.waited() / 8;
         thread::park_timeout(pause.clamp(Duration::from_millis(1), Duration::from_millis(50)));
     }
 }
@@ -80,10 +80,10 @@ impl Output {
     /// Waits until `find` has a result, the pipes are closed or the time is over.
     fn wait<T>(&self, limit: Duration, find: impl Fn(&mut Lines) -> Option<T>) -> Option<T> {
         let mut lines = self.lines();
-        let mut patience = Patience::with(lines.pid, limit);
+        let mut timeout = Timeout::with(lines.pid, limit);
         loop {
             let found = find(&mut lines);
-            if found.is_some() || lines.open_pipes == 0 || !patience.lasts() {
+            if found.is_some() || lines.open_pipes == 0 || !timeout.lasts() {
                 return found;
             }
             let woken = self.0.1.wait_timeout(lines, Duration::from_secs(1));
@@ -224,8 +224,8 @@ impl Server {
     /// Waits for the exit and for the last lines.
     #[track_caller]
     pub(crate) fn until_ends(&mut self) -> ExitStatus {
-        let patience = Patience::with(Some(self.pid()), WAIT_MAX);
-        let status = poll_with(patience, || self.exit_status());
+        let timeout = Timeout::with(Some(self.pid()), WAIT_MAX);
+        let status = poll_with(timeout, || self.exit_status());
         let Some(status) = status else {
             panic!("{} did not end within {WAIT_MAX:?}", self.name);
         };
@@ -270,8 +270,8 @@ pub(crate) fn run(command: &mut Command) -> Ended {
 pub(crate) fn run_as_is(command: &mut Command) -> Ended {
     let mut child = spawn(command);
     let (out, err) = (text_of(child.stdout.take()), text_of(child.stderr.take()));
-    let patience = Patience::with(Some(child.id()), STEP_MAX);
-    let status = poll_with(patience, || child.try_wait().expect("a child"));
+    let timeout = Timeout::with(Some(child.id()), STEP_MAX);
+    let status = poll_with(timeout, || child.try_wait().expect("a child"));
     // Does nothing if it has ended.
     child.kill().expect("a child can be killed");
     child.wait().expect("a child can be waited for");

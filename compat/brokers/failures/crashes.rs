@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::cluster::{Cluster, Row};
 use crate::harness::gate::Gate;
-use crate::harness::{Kind, Patience, call, connect, hold, run, until};
+use crate::harness::{Kind, Timeout, call, connect, hold, run, until};
 
 const BROKERS: [i32; 3] = [2, 3, 4];
 const CRASHED: &str = "it has crashed";
@@ -182,10 +182,10 @@ fn kill(cluster: &mut Cluster, id: i32, fences: bool) -> Option<u128> {
             .as_i64()
             .expect("an epoch")
     });
-    let mut patience = Patience::new(Duration::from_secs(60));
+    let mut timeout = Timeout::new(Duration::from_secs(60));
     cluster.broker(id).signal(Signal::KILL);
     while epoch.is_some() && cluster.registration(id)["fenced"] != true {
-        assert!(patience.lasts(), "broker {id} is not fenced");
+        assert!(timeout.lasts(), "broker {id} is not fenced");
         if let Some(epoch) = epoch.filter(|_| fences) {
             let request = BrokerHeartbeatRequest::default()
                 .with_broker_id(BrokerId(id))
@@ -197,7 +197,7 @@ fn kill(cluster: &mut Cluster, id: i32, fences: bool) -> Option<u128> {
         }
         hold(Duration::from_millis(1));
     }
-    let ms = patience.waited().as_millis();
+    let ms = timeout.waited().as_millis();
     cluster.kill_broker(id);
     epoch.map(|_| ms)
 }

@@ -15,7 +15,7 @@ use client::play;
 
 use super::node::Node;
 use crate::harness::tls::Clients;
-use crate::harness::{Kind, Patience};
+use crate::harness::{Kind, Timeout};
 
 /// Cases that run at once: most of their time is a delay.
 const AT_ONCE: usize = 12;
@@ -133,11 +133,11 @@ fn play_all<'a>(
             let next = pending.lock().expect("no player panics").next();
             let Some(case) = next else { return };
             let mut answer = String::new();
-            let mut patience = Patience::new(TIMEOUT);
+            let mut timeout = Timeout::new(TIMEOUT);
             for tries in 1.. {
                 answer = play(node.port(case.listener), case.steps, &clients);
                 let on_time = answer.strip_suffix(", late");
-                let waits = on_time.is_some_and(|it| is_accepted(case, it)) && patience.lasts();
+                let waits = on_time.is_some_and(|it| is_accepted(case, it)) && timeout.lasts();
                 if is_accepted(case, &answer) || (tries >= TRIES && !waits) {
                     break;
                 }

@@ -18,7 +18,7 @@ pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
-pub(crate) struct Patience {
+pub(crate) struct Timeout {
     start: Instant,
     limit: Duration,
     /// Without it, any JVM of this test program counts.
@@ -27,7 +27,7 @@ pub(crate) struct Patience {
     period: Option<(Duration, Ticks)>,
 }
 
-impl Patience {
+impl Timeout {
     pub(crate) fn new(limit: Duration) -> Self {
         Self::with(None, limit)
     }
@@ -88,10 +88,10 @@ mod tests {
     #[test]
     fn wait_goes_on_while_a_jvm_works_but_not_for_ever() {
         let end = |ticks: fn(u64) -> Option<u64>| {
-            let mut patience = Patience::new(Duration::from_secs(60));
+            let mut timeout = Timeout::new(Duration::from_secs(60));
             (0..1_000).find(|second| {
                 let read = || Ticks::from_iter(ticks(*second).map(|it| (7, it)));
-                !patience.lasts_after(Duration::from_secs(*second), read)
+                !timeout.lasts_after(Duration::from_secs(*second), read)
             })
         };
         assert_eq!(end(|_| None), Some(60));
@@ -105,9 +105,9 @@ mod tests {
     fn ticks_of_a_working_child_grow() {
         let mut command = std::process::Command::new("sh");
         let mut child = command.args(["-c", "while :; do :; done"]).spawn().unwrap();
-        let (pid, mut patience) = (child.id(), Patience::new(Duration::from_secs(90)));
+        let (pid, mut timeout) = (child.id(), Timeout::new(Duration::from_secs(90)));
         let has_worked = || children("sh", Some(pid)).get(&pid) > Some(&1);
-        while !has_worked() && patience.lasts() {}
+        while !has_worked() && timeout.lasts() {}
         let found = (has_worked(), children("java", Some(pid)).len());
         child.kill().unwrap();
         child.wait().unwrap();
