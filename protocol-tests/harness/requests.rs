@@ -2,6 +2,7 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
+use std::sync::LazyLock;
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -15,7 +16,11 @@ use kraftd::types::ids::METADATA_TOPIC_ID;
 use uuid::Uuid;
 
 use super::node::CLUSTER;
+use super::ports::free_port;
 use super::process::WAIT_MAX;
+
+/// The controller sends queries to the listeners of brokers, so no other server may have this port.
+static CLOSED_PORT: LazyLock<u16> = LazyLock::new(free_port);
 
 /// Sends one request and returns the response; `None` if kraftd closes the connection.
 pub(crate) fn call<R: Request>(
@@ -79,7 +84,7 @@ pub(crate) fn registration(id: i32) -> BrokerRegistrationRequest {
     let listener = Listener::default()
         .with_name("PLAINTEXT".into())
         .with_host("localhost".into())
-        .with_port(9092);
+        .with_port(*CLOSED_PORT);
     BrokerRegistrationRequest::default()
         .with_broker_id(id.into())
         .with_cluster_id(CLUSTER.into())
