@@ -81,9 +81,9 @@ golden: cargo ## rewrite the scripted traces, tables and recorded outputs; revie
 lint: lint-rest ## format and clippy
 	cargo clippy --all-targets -- -D warnings
 
-OWN_TARGETS := sick::chaos sick::scenes twins:: $(addprefix failures::,drills crashes undo access unseen disks settings)
+OWN_TARGETS := sick::chaos sick::scenes twins:: log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
 # Other tests of the short form cover the same behaviour.
-REPEATED := $(if $(COMPAT)$(T),,quorum::rolling state_matches_metadata_shell state_at_offset_matches_java)
+REPEATED := $(if $(COMPAT)$(T),,quorum::rolling log_ends::files state_matches_metadata_shell state_at_offset_matches_java)
 
 .PHONY: compat
 compat: cargo compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
@@ -282,9 +282,13 @@ package: cargo python ## static binary, Debian package and container image in ta
 	RUSTC_WORKSPACE_WRAPPER= CARGO_PROFILE_RELEASE_LTO=thin python3 packaging/build.py
 
 .PHONY: bench
-bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing heartbeats creates tls logins http answers" or "crash", SCALE=partitions)
+bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing heartbeats creates tls logins http answers", "crash" or "elections", SCALE=partitions)
 ifeq ($(WHAT),crash)
 	KILLS=$(KILLS) SCENES="$(SCENES)" cargo test --test compat -- --nocapture crashes::bench
+else ifeq ($(WHAT),elections)
+	$(if $(KRAFTD),,cargo build --release --bin kraftd)
+	KRAFTD="$(or $(KRAFTD),target/release/kraftd)" SCALE=$(SCALE) cargo test --test compat -- \
+	  --test-threads=1 --nocapture log_ends::bench::$(T)
 else
 	cargo build --release --bin kraftd --example generate
 	@compat/bench/bench.sh
@@ -341,7 +345,7 @@ mutants: cargo cargo-mutants python ## the share of random mutants that tests wi
 	  {caught,missed,timeout,unviable}.txt
 
 .PHONY: fixtures
-fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|manifest)
+fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|manifest)
 	compat/record.sh $(WHAT)
 
 # The two halves of `make test`. Each has a job beside it, so that no core is idle.

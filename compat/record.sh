@@ -15,6 +15,7 @@
 #   compat/record.sh authorizer  only what Java's authorizer decides
 #   compat/record.sh oauth       only the results of OAUTHBEARER logins
 #   compat/record.sh secure      only what Java answers to logins on secure listeners
+#   compat/record.sh log-ends    only what brokers answer about the ends of their logs
 #   compat/record.sh tls         only the chains and stores that Java accepts (needs openssl 3)
 #   compat/record.sh manifest    only the manifest
 set -euo pipefail
@@ -113,6 +114,10 @@ if [ "$what" = all ] || [ "$what" = secure ]; then
   COMPAT_CONTROLLER=java SECURE_CASES=record cargo test --test compat -- secure::cases
 fi
 
+if [ "$what" = all ] || [ "$what" = log-ends ]; then
+  COMPAT=full LOG_ENDS=record cargo test --test compat -- log_ends::files
+fi
+
 if [ "$what" = all ] || [ "$what" = tls ]; then
   compat/jars.sh bouncycastle
   path="$classes:$jars/4.4.0/*:$jars/bouncycastle/*"
@@ -133,6 +138,7 @@ made_by() {
     */oauth/*) echo "the OAUTHBEARER classes of kafka-clients, called by kraftd.compat.OAuthRecorder" ;;
     */tls/*) echo "SslFactory of kafka-clients, called by tls.TlsRecorder" ;;
     */secure/*) echo "kafka.Kafka as the controller, asked by compat/secure/cases" ;;
+    */log-ends.tsv) echo "kafka.Kafka as brokers, asked by compat/brokers/log_ends" ;;
     */levels/*) echo "controllers formatted at each metadata.version, asked by kraftd.compat.LevelRecorder" ;;
     */batches/*) echo "org.apache.kafka.common.record.internal.MemoryRecords, by kraftd.compat.BatchRecorder" ;;
     */traffic/*) echo "kafka.Kafka as controllers and brokers, through kraftd.compat.TrafficRecorder" ;;

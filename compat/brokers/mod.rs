@@ -4,3 +4,5 @@ mod failures;
 mod ladder;
 mod levels;
 mod life;
+mod log_ends;
+pub(crate) mod segments;

@@ -20,6 +20,7 @@ use crate::server::security::Security;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, ReplicaKey, Uuid};
 use crate::wire::frame::HeaderStart;
 
+mod brokers;
 mod calls;
 mod faults;
 mod keeping;

@@ -1,0 +1,155 @@
+//! `make bench WHAT=elections`: all brokers crash, and the last leader returns last. The time runs
+//! from its unfencing until all elections are committed.
+
+use std::io::{Read as _, Write as _};
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+
+use super::client::{TIMEOUT, query, until_led};
+use super::mock::{CUT_EVERY, Mock, connect_patiently};
+use super::pair::{A, B, Pair};
+use crate::brokers::segments;
+use crate::harness::{Kind, Server, Setup, call, free_port, kraftd, now, release, until};
+
+const ACTIVE: &str = "kafka_controller_kafkacontroller_activebrokercount";
+const OFFLINE: &str = "kafka_controller_kafkacontroller_offlinepartitionscount";
+const COMPARED: &str = "kraftd_compared_elections_total";
+const OVERRULED: &str = "kraftd_compared_elections_overruled_total";
+const TOPIC_PARTITIONS: i32 = 1_000;
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|it| !it.is_empty())
+}
+
+/// The number after `name` at the start of a line.
+fn number(text: &str, name: &str) -> i32 {
+    let rest = text.lines().find_map(|it| it.strip_prefix(name));
+    let number = rest.and_then(|it| it.split_whitespace().next()?.parse().ok());
+    number.unwrap_or_else(|| panic!("no {name} in {text}"))
+}
+
+fn metric(http: u16, name: &str) -> i32 {
+    let (mut stream, mut text) = (connect_patiently(http), String::new());
+    let sent = stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n");
+    sent.and_then(|()| stream.read_to_string(&mut text))
+        .expect("a response");
+    number(&text, name)
+}
+
+#[track_caller]
+fn until_metric(http: u16, name: &str, value: i32) {
+    until(&format!("{name} {value}"), 2 * TIMEOUT, || {
+        metric(http, name) == value
+    });
+}
+
+fn memory_kb(server: &Server, name: &str) -> i32 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid()));
+    number(&status.expect("it runs"), name)
+}
+
+/// `KRAFTD` is the binary, and `SCALE` the number of partitions.
+#[test]
+fn mock_brokers() {
+    let partitions = variable("SCALE").map_or(100_000, |it| it.parse().expect("a number"));
+    let topics = (partitions / TOPIC_PARTITIONS).max(1);
+    for hangs in [false, true] {
+        let (mut setup, http) = (Setup::new(), free_port());
+        setup.add_controller_line(&format!("kraftd.http.listener=127.0.0.1:{http}"));
+        setup.format(Kind::Kraftd, &[]);
+        let mut command = variable("KRAFTD").map_or_else(kraftd, Command::new);
+        let mut server = Server::start("kraftd", command.arg(setup.controller_config()));
+        server.until_says("kraftd started");
+        let brokers = crash_all(setup.controller_port, http, topics);
+        brokers[2].hangs.store(hangs, SeqCst);
+        for broker in &brokers {
+            broker.slowest_heartbeat_us.store(0, SeqCst);
+        }
+        let (before, start) = (memory_kb(&server, "VmRSS:"), now());
+        brokers[0].is_ready.store(true, SeqCst);
+        until_metric(http, OFFLINE, 0);
+        let slowest = brokers
+            .each_ref()
+            .map(|it| it.slowest_heartbeat_us.load(SeqCst) / 1_000);
+        let count = topics * TOPIC_PARTITIONS;
+        println!(
+            "{count} partitions, {} of 3 mock brokers hang: elected after {:.2?}; slowest \
+             heartbeat of each {slowest:?} ms; peak memory {} MB higher",
+            u8::from(hangs),
+            start.elapsed(),
+            (memory_kb(&server, "VmHWM:") - before) / 1_024
+        );
+        until_metric(http, COMPARED, count);
+        assert_eq!(metric(http, OVERRULED), count / CUT_EVERY);
+    }
+}
+
+/// Returns the new processes. The first one was the last leader, and is not ready.
+fn crash_all(port: u16, http: u16, topics: i32) -> [Arc<Mock>; 3] {
+    let start = || [1, 2, 3].map(|id| Mock::start(id, port));
+    let brokers = start();
+    brokers
+        .iter()
+        .for_each(|it| it.is_ready.store(true, SeqCst));
+    until_metric(http, ACTIVE, 3);
+    for index in 0..topics {
+        let topic = CreatableTopic::default()
+            .with_name(TopicName(format!("topic-{index}").into()))
+            .with_num_partitions(TOPIC_PARTITIONS)
+            .with_replication_factor(3);
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]);
+        let response = call(&mut connect_patiently(port), 7, &request).expect("a response");
+        assert_eq!(response.topics[0].error_code, 0);
+    }
+    for (left, broker) in (0..3).zip(brokers).rev() {
+        broker.is_ready.store(false, SeqCst);
+        until_metric(http, ACTIVE, left);
+    }
+    let brokers = start();
+    brokers[1..]
+        .iter()
+        .for_each(|it| it.is_ready.store(true, SeqCst));
+    until_metric(http, ACTIVE, 2);
+    until_metric(http, OFFLINE, topics * TOPIC_PARTITIONS);
+    brokers
+}
+
+#[test]
+fn java_brokers() {
+    const COUNT: usize = 2_000;
+    let http = free_port();
+    let listener = format!("kraftd.http.listener=127.0.0.1:{http}");
+    // The deadline must not end the measurement.
+    let lines = [&listener, "kraftd.election.compare.ms=100000"];
+    let mut pair = Pair::start(release(), &lines, &["log.index.size.max.bytes=4096"]);
+    pair.job(
+        "create-assigned",
+        &["many", &vec![format!("{A},{B}"); COUNT].join(";")],
+    );
+    for port in pair.ports.values() {
+        until_led(*port, A, COUNT);
+    }
+    pair.job("produce", &["many", "20000", "plain"]);
+    for (id, left) in [(B, 1), (A, 0)] {
+        pair.brokers.remove(&id);
+        until_metric(http, ACTIVE, left);
+    }
+    segments::cut(&pair.quorum.broker_dir(A).join("many-0"), 0);
+    pair.spawn(B);
+    let (partitions, start) = (until_led(pair.ports[&B], -1, COUNT), now());
+    query(None, pair.ports[&B], &partitions).unwrap();
+    let one = start.elapsed();
+    pair.spawn(A);
+    until_metric(http, ACTIVE, 2);
+    let start = now();
+    until_metric(http, OFFLINE, 0);
+    println!(
+        "{COUNT} partitions, 2 Java brokers: elected after {:.2?}; one query takes {one:.2?}",
+        start.elapsed()
+    );
+    until_metric(http, OVERRULED, 1);
+}

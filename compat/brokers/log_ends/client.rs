@@ -1,0 +1,71 @@
+//! Calls kraftd's query as its commands do.
+
+use std::path::Path;
+use std::time::Duration;
+
+use kafka_protocol::messages::MetadataRequest;
+use kraftd::config::HostPort;
+use kraftd::runtime::{ClientConfig, ClientOptions};
+use kraftd::server::peer::{PeerSettings, log_ends};
+use kraftd::types::PartitionId;
+use kraftd::types::log_end::{LogEnds, QueriedPartition};
+
+use crate::harness::{call, connect, until};
+
+/// For every wait, on a machine that is busy with other tests.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Runs `work` with the settings of a client's file, and the address of `port`.
+pub(super) fn with_client<T>(
+    file: Option<&Path>,
+    port: u16,
+    work: impl AsyncFnOnce(&PeerSettings, &HostPort) -> T,
+) -> T {
+    let address = format!("localhost:{port}");
+    let options = ClientOptions {
+        file,
+        servers: Some(&address),
+        ..ClientOptions::default()
+    };
+    let client = ClientConfig::read(&options).and_then(ClientConfig::load);
+    let mut client = client.expect("a valid file");
+    client.settings.request_timeout = TIMEOUT;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime
+        .expect("a runtime")
+        .block_on(work(&client.settings, &client.servers[0]))
+}
+
+pub(super) fn query(file: Option<&Path>, port: u16, partitions: &[QueriedPartition]) -> LogEnds {
+    with_client(file, port, async |settings, to| {
+        log_ends::query(settings, to, partitions).await
+    })
+}
+
+/// Waits until the broker knows `count` partitions with this leader, and answers for them. Returns
+/// them by name.
+#[track_caller]
+pub(super) fn until_led(port: u16, leader: i32, count: usize) -> Vec<QueriedPartition> {
+    let (request, mut all) = (MetadataRequest::default().with_topics(None), Vec::new());
+    until(&format!("answers with leader {leader}"), TIMEOUT, || {
+        all.clear();
+        let response = connect(port, None).and_then(|mut it| call(&mut it, 12, &request));
+        for topic in response.iter().flat_map(|it| &it.topics) {
+            let led = topic
+                .partitions
+                .iter()
+                .filter(|it| it.leader_id.0 == leader);
+            all.extend(led.map(|it| QueriedPartition {
+                topic: topic.name.as_ref().expect("a name").as_str().into(),
+                topic_id: topic.topic_id,
+                index: PartitionId(it.partition_index),
+                leader_epoch: it.leader_epoch,
+            }));
+        }
+        all.len() == count && query(None, port, &all).is_ok_and(|it| it.iter().all(Result::is_ok))
+    });
+    all.sort_by_key(|it| (it.topic.clone(), it.index));
+    all
+}

@@ -1,0 +1,179 @@
+//! One broker with four listeners and an authorizer, set up by the commands of docs/leaders.md.
+
+use std::fs;
+
+use kraftd::server::peer::Connection;
+use kraftd::types::log_end::{NoLogEnd, QueryFailure};
+
+use super::client::{TIMEOUT, query, until_led, with_client};
+use crate::harness::{Driver, Kind, OLDEST, SCRIPTS, Setup, free_port, release, rows, until};
+
+const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/tls");
+const PASSWORD: &str = "hunter2";
+const AUTHORIZER: &str = "super.users=User:ANONYMOUS;User:CN=client,O=Test\n\
+    authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+struct Site {
+    setup: Setup,
+    driver: Driver,
+    /// Of the listeners with SSL, SASL_PLAINTEXT and SASL_SSL.
+    ports: [u16; 3],
+}
+
+#[test]
+fn documented_access_works_and_each_mistake_is_recognised() {
+    for release in rows(&[release()], &[OLDEST]) {
+        let mut site = Site {
+            setup: Setup::new(),
+            driver: Driver::start_on(release, ""),
+            ports: std::array::from_fn(|_| free_port()),
+        };
+        site.configure();
+        site.setup.format(Kind::Kraftd, &["-r", &release[..3]]);
+        let controller = site.setup.start_controller(Kind::Kraftd).server;
+        let broker = site.setup.start_broker(release).server;
+        let address = site.setup.broker_address();
+        for topic in ["empty", "full"] {
+            site.driver.job(&["create-assigned", &address, topic, "2"]);
+        }
+        until_led(site.setup.broker_port, 2, 2);
+        site.driver.job(&["send", &address, "full", "1", "2"]);
+
+        let commands = site.block(2).replace("\\\n", "");
+        let (user, acl) = commands.split_once('\n').unwrap();
+        site.until_note(Some("QueryRejected"));
+        site.run(user);
+        site.until_note(Some("QueryDenied"));
+        let describe = acl.replace("Read", "Describe");
+        site.run(&describe);
+        site.expect(site.ports[2], "", "denied");
+        site.run(&describe.replace("--add", "--remove --force"));
+        site.run(acl);
+        site.until_note(None);
+        site.try_logins();
+        site.run(&describe.replace("--allow", "--deny"));
+        site.expect(site.ports[2], "", "denied");
+        assert_eq!(controller.lines_with(PASSWORD), [""; 0]);
+        assert_eq!(broker.lines_with("] ERROR "), [""; 0]);
+    }
+}
+
+impl Site {
+    /// A code block of the documentation, with the values of this cluster.
+    fn block(&self, index: usize) -> String {
+        let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/leaders.md"));
+        let page = page.expect("the page");
+        let (_, section) = page
+            .split_once("### Access to the brokers")
+            .expect("the section");
+        let block = section
+            .split("```")
+            .nth(2 * index + 1)
+            .and_then(|it| it.split_once('\n'));
+        block
+            .expect("a block")
+            .1
+            .replace("/etc/kraftd/ca.pem", &format!("{STORES}/ca.pem"))
+            .replace("/etc/kraftd/", &self.setup.path("").display().to_string())
+            .replace("HOST:PORT", &self.setup.broker_address())
+            .replace("admin.properties", "/dev/null")
+            .replace("SECRET", PASSWORD)
+    }
+
+    fn configure(&mut self) {
+        fs::write(self.setup.path("brokers.properties"), self.block(1)).expect("writable");
+        self.setup
+            .add_controller_line(&(self.block(0) + AUTHORIZER));
+        let ([tls, sasl, both], plain) = (self.ports, self.setup.broker_address());
+        let scram = "scram-sha-512.sasl.jaas.config=\
+            org.apache.kafka.common.security.scram.ScramLoginModule required;";
+        self.setup.add_broker_line(&format!(
+            "{AUTHORIZER}\nlisteners=PLAINTEXT://{plain},SSL://localhost:{tls},\
+             SASL://localhost:{sasl},INTERNAL://localhost:{both}\n\
+             listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,\
+             SASL:SASL_PLAINTEXT,INTERNAL:SASL_SSL\nsasl.enabled.mechanisms=SCRAM-SHA-512\n\
+             listener.name.sasl.{scram}\nlistener.name.internal.{scram}\nssl.client.auth=required\n\
+             ssl.keystore.type=PEM\nssl.keystore.location={STORES}/server.pem\n\
+             ssl.truststore.type=PEM\nssl.truststore.location={STORES}/ca.pem"
+        ));
+    }
+
+    fn run(&mut self, command: &str) {
+        let words = Vec::from_iter(command.split_whitespace().map(|it| it.trim_matches('\'')));
+        let (_, main) = SCRIPTS
+            .iter()
+            .find(|it| it.0 == words[0])
+            .expect("a script");
+        let output = self.driver.tool(main, &words[1..]);
+        assert_eq!(output.code, 0, "{command}: {output:?}");
+        self.setup.until_broker_is_current();
+    }
+
+    /// Waits for the result of the controller's own test.
+    #[track_caller]
+    fn until_note(&self, kind: Option<&str>) {
+        until(&format!("the note {kind:?}"), TIMEOUT, || {
+            let view = with_client(None, self.setup.controller_port, async |settings, to| {
+                Connection::open(settings, to)
+                    .await?
+                    .describe_quorum()
+                    .await
+            });
+            let view = format!("{:?}", view.expect("a response").own.expect("a view"));
+            assert!(!view.contains(PASSWORD), "{view}");
+            kind.map_or(!view.contains("Query"), |it| view.contains(it))
+        });
+    }
+
+    /// Queries with the documented file and further `lines`.
+    #[track_caller]
+    fn expect(&self, port: u16, lines: &str, expected: &str) {
+        let file = self.setup.path("client.properties");
+        fs::write(&file, self.block(1) + lines).expect("writable");
+        let ends = query(Some(&file), port, &until_led(self.setup.broker_port, 2, 2));
+        let outcome = match ends.as_deref() {
+            Ok([Ok(empty), Ok(full)]) if (empty.end, full.end) == (0, 2) => "answered",
+            Ok([Err(NoLogEnd::Denied), Err(NoLogEnd::Denied)]) => "denied",
+            Err(QueryFailure::Rejected(why)) if !why.contains(PASSWORD) => why,
+            _ => "",
+        };
+        assert!(outcome.contains(expected), "{lines}: {ends:?}");
+    }
+
+    fn try_logins(&self) {
+        let ([tls, sasl, both], plain) = (self.ports, self.setup.broker_port);
+        let certificate = |name| {
+            format!(
+                "security.protocol=SSL\nssl.keystore.type=PEM\n\
+                 ssl.keystore.location={STORES}/{name}.pem"
+            )
+        };
+        let other_ca = format!("ssl.truststore.location={STORES}/other-ca.pem");
+        for (port, lines, expected) in [
+            (plain, "security.protocol=PLAINTEXT", "answered"),
+            (tls, &certificate("client"), "answered"),
+            (sasl, "security.protocol=SASL_PLAINTEXT", "answered"),
+            (both, "", "answered"),
+            (
+                both,
+                &self.block(1).replace(PASSWORD, "hunter22"),
+                "was refused",
+            ),
+            (both, "sasl.mechanism=SCRAM-SHA-256", "does not offer"),
+            (both, &other_ca, "certificate"),
+            (tls, "security.protocol=SSL", "certificate"),
+            (tls, &certificate("self"), "certificate"),
+            (tls, "security.protocol=PLAINTEXT", "needs TLS"),
+            (plain, "", "has no TLS"),
+            (
+                plain,
+                "security.protocol=SASL_PLAINTEXT",
+                "refused SaslHandshake",
+            ),
+            (sasl, "security.protocol=PLAINTEXT", "needs a SASL login"),
+            (both, "security.protocol=SSL", "needs a SASL login"),
+        ] {
+            self.expect(port, lines, expected);
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Reads and damages the files of a broker's replica.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use bytes::Buf as _;
+
+/// From the header of a batch.
+pub(crate) struct Batch {
+    pub(crate) position: usize,
+    /// The offset after its records.
+    pub(crate) end: i64,
+    pub(crate) epoch: i32,
+}
+
+/// The segments in a replica's folder with their first offsets, in order.
+pub(crate) fn list(folder: &Path) -> Vec<(i64, PathBuf)> {
+    let files = fs::read_dir(folder).expect("a replica").flatten();
+    let mut all = Vec::from_iter(files.filter_map(|it| {
+        let first = it
+            .file_name()
+            .to_str()?
+            .strip_suffix(".log")?
+            .parse()
+            .ok()?;
+        Some((first, it.path()))
+    }));
+    all.sort();
+    all
+}
+
+/// None if the broker has just deleted the segment.
+pub(crate) fn batches(segment: &Path) -> Vec<Batch> {
+    let (bytes, mut position, mut all) = (fs::read(segment).unwrap_or_default(), 0, Vec::new());
+    while let Some(mut header) = bytes.get(position..position + 27) {
+        let (first, length, epoch) = (header.get_i64(), header.get_u32(), header.get_i32());
+        // The version, the checksum and the attributes.
+        header.advance(7);
+        let end = first + i64::from(header.get_i32()) + 1;
+        all.push(Batch {
+            position,
+            end,
+            epoch,
+        });
+        position += 12 + length as usize;
+    }
+    all
+}
+
+/// Cuts the last segment as a power cut does: within the first batch that reaches beyond `end`.
+pub(crate) fn cut(folder: &Path, end: i64) {
+    let (_, segment) = list(folder).pop().expect("a segment");
+    let torn = batches(&segment).into_iter().find(|it| it.end > end);
+    let length = torn.expect("a longer log").position as u64 + 30;
+    let file = fs::File::options().write(true).open(segment);
+    file.and_then(|it| it.set_len(length))
+        .expect("a writable file");
+}

@@ -1,0 +1,143 @@
+//! Queries for log ends: the recorded traffic of Java brokers, and brokers that misbehave.
+
+use kafka_protocol::protocol::Decodable as _;
+
+use super::*;
+use crate::config::HostPort;
+use crate::records::testing::hex;
+use crate::types::PartitionId;
+use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure};
+
+const BROKER: [(i16, i16, i16); 2] = [(1, 4, 17), (2, 1, 9)];
+
+impl Server {
+    async fn query(&self, settings: PeerSettings, partitions: &[QueriedPartition]) -> LogEnds {
+        let (host, port) = (self.peer().host, self.address.port());
+        log_ends::query(&settings, &HostPort { host, port }, partitions).await
+    }
+}
+
+fn partitions(count: i32) -> Vec<QueriedPartition> {
+    Vec::from_iter((0..count).map(|index| QueriedPartition {
+        topic: "orders".into(),
+        topic_id: Uuid::from_u128(7),
+        index: PartitionId(index),
+        leader_epoch: 3,
+    }))
+}
+
+#[tokio::test]
+async fn recorded_brokers_report_what_their_files_had() {
+    for release in ["3.9.2", "4.4.0"] {
+        let root = env!("CARGO_MANIFEST_DIR");
+        let text = std::fs::read_to_string(format!("{root}/fixtures/{release}/log-ends.tsv"));
+        for scene in text.unwrap().split("\n#") {
+            let lines = |kind| scene.lines().filter_map(move |it| it.strip_prefix(kind));
+            let logs = Vec::from_iter(lines("log\t").map(|it| Vec::from_iter(it.split('\t'))));
+            let partitions = Vec::from_iter(logs.iter().map(|it| QueriedPartition {
+                topic: it[0].into(),
+                topic_id: it[1].parse().unwrap(),
+                index: PartitionId(0),
+                leader_epoch: it[2].parse().unwrap(),
+            }));
+            let server = Server::new().await;
+            let replayed = replay(&server, lines(">\t").zip(lines("<\t")));
+            let (ends, ()) = tokio::join!(server.query(settings(), &partitions), replayed);
+            let ends = ends.unwrap().into_iter().map(|end| match end {
+                Ok(it) => format!("{} {} {}", it.start, it.end, it.last_epoch.unwrap_or(-1)),
+                Err(_) => "-".to_owned(),
+            });
+            assert_eq!(
+                Vec::from_iter(ends),
+                Vec::from_iter(logs.iter().map(|it| it[3]))
+            );
+        }
+    }
+}
+
+async fn replay(server: &Server, exchanges: impl Iterator<Item = (&str, &str)>) {
+    let mut serving = server.accept().await;
+    for (request, response) in exchanges {
+        let [mut request, response] = [request, response].map(|it| Bytes::from(hex(it)));
+        let recorded = HeaderStart::parse(&mut request).unwrap();
+        let (header, rest) = serving.request().await;
+        assert_eq!(
+            (header.api_key, header.version),
+            (recorded.api_key, recorded.version)
+        );
+        // ApiVersions names the release of kraftd.
+        assert!(header.api_key == 18 || rest == request, "record it again");
+        if header.api_key == 1 {
+            let fetched =
+                m::FetchResponse::decode(&mut response.slice(5..), header.version).unwrap();
+            let partitions = fetched.responses.iter().flat_map(|it| &it.partitions);
+            assert!(partitions.flat_map(|it| &it.records).all(Bytes::is_empty));
+            assert_eq!(fetched.session_id, 0);
+        }
+        serving
+            .reply(header.correlation_id, false, &response[4..])
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn omitted_partitions_are_unavailable_in_each_batch() {
+    let (server, partitions) = (Server::new().await, partitions(4_001));
+    let broker = async {
+        let mut serving = server.accept().await;
+        serving.versions(&BROKER).await;
+        for _ in 0..6 {
+            let (header, _) = serving.request().await;
+            serving
+                .reply(header.correlation_id, true, &[0, 0, 0, 0, 1, 0])
+                .await;
+        }
+    };
+    let (ends, ()) = tokio::join!(server.query(settings(), &partitions), broker);
+    assert_eq!(ends, Ok(vec![Err(NoLogEnd::Unavailable); 4_001]));
+}
+
+#[tokio::test]
+async fn nonsense_and_silence_are_failures() {
+    let (server, partitions) = (Server::new().await, partitions(1));
+    let huge_count = [0, 0, 0, 13, 0, 0, 0, 1, 0, 0, 0, 0, 0, 255, 255, 255, 127];
+    for (bytes, words) in [
+        (&[0, 32, 0, 0][..], "too large"),
+        (&[0, 0, 0, 4, 0, 0, 0, 9], "without a request"),
+        (&huge_count, "Topics"),
+    ] {
+        let broker = async {
+            let mut serving = server.accept().await;
+            serving.versions(&BROKER).await;
+            serving.request().await;
+            serving.write(bytes).await;
+        };
+        let (ends, ()) = tokio::join!(server.query(settings(), &partitions), broker);
+        assert!(
+            matches!(&ends, Err(QueryFailure::Failed(it)) if it.contains(words)),
+            "{ends:?}"
+        );
+    }
+    let ends = server.query(short_timeout(), &partitions).await;
+    assert!(matches!(ends, Err(QueryFailure::Failed(it)) if it.contains("in time")));
+}
+
+#[tokio::test]
+async fn broker_that_closes_connections_has_rejected_nothing() {
+    let (server, partitions) = (Server::new().await, partitions(1));
+    for has_versions in [false, true] {
+        let broker = async {
+            loop {
+                let mut serving = server.accept().await;
+                if has_versions {
+                    serving.versions(&BROKER).await;
+                }
+            }
+        };
+        let ends = tokio::select! {
+            ends = server.query(settings(), &partitions) => ends,
+            never = broker => never,
+        };
+        assert!(matches!(ends, Err(QueryFailure::Failed(_))), "{ends:?}");
+    }
+}
