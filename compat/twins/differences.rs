@@ -3,7 +3,7 @@
 use super::play;
 use super::steps::Step::*;
 use super::terms::Fate::{Erased, Kept, Offline};
-use super::terms::{A, ALL, B, NEWEST, SESSION};
+use super::terms::{A, ALL, B, C, NEWEST, SESSION};
 
 const UNCLEAN: &str = "unclean.leader.election.enable=true";
 
@@ -22,17 +22,19 @@ fn last_replica_in_sync_returns_on_an_empty_disk() {
     }
 }
 
-/// The wait of `strict` is an exception that docs/differences.md lists.
+/// The wait for the other replica is an exception that docs/differences.md lists.
 #[test]
 #[rustfmt::skip]
 fn last_replica_in_sync_returns_on_a_copied_disk() {
     play(1, NEWEST, &[
-        Start(&[A, B]), Create("strict", &[A, B], &[]), Create("unclean", &[A, B], &[UNCLEAN]),
-        Write, Stop(A), Write, Stop(B), CopyDisk(B), Start(&[B]), Start(&[A]),
+        Start(ALL), Create("strict", &[A, B], &[]), Create("unclean", &[A, B], &[UNCLEAN]),
+        Create("alone", &[C, B], &[]),
+        Write, Stop(A), Stop(C), Write, Stop(B), CopyDisk(B), Start(&[B]), Start(&[A]),
         Expect("unclean", [Kept, Kept]),
-        Expect("strict", [Kept, Offline]),
-        Trust(B),
         Expect("strict", [Kept, Kept]),
+        Expect("alone", [Kept, Offline]),
+        Trust(B),
+        Expect("alone", [Kept, Kept]),
     ]);
 }
 

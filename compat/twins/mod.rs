@@ -3,6 +3,7 @@
 //!
 //! A new scene is a list of [`Step`]s in `differences.rs` or `everyday.rs`.
 
+mod copies;
 mod differences;
 mod elections;
 mod everyday;

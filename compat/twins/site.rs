@@ -191,6 +191,21 @@ impl Site {
         assert_eq!(fate, expected);
     }
 
+    pub(super) fn count(&mut self, topic: &'static str) {
+        let wait = self.time_to_leaders(topic, TIMEOUT).expect("a leader");
+        self.outcome.waits.push(Some(wait));
+        self.until_in_sync(Some(topic));
+        let (read, written) = (self.run("read", &[topic]), &self.written[topic]);
+        let (kept, all) = (
+            written.iter().filter(|it| read.contains(it)).count(),
+            written.len(),
+        );
+        self.print(&format!(
+            "{topic}: a leader after {wait:.1?}, {kept} of {all} messages"
+        ));
+        self.outcome.kept.insert(topic, kept);
+    }
+
     pub(super) fn finish(mut self) -> Outcome {
         until("all partitions have a leader", TIMEOUT, || {
             self.are_led(None, |_, _, _| true)

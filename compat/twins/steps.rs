@@ -1,13 +1,17 @@
 //! What operators and failures do in a scene.
 
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
+use kraftd::records::batch::BatchBuilder;
+use kraftd::types::{Epoch, Offset, Timestamp};
 use rustix::process::Signal;
 
 use super::job::{Job, PARTITIONS, TOPICS};
 use super::site::{Site, minor};
 use super::terms::{Fate, NEWEST, TIMEOUT};
+use crate::brokers::segments;
 use crate::harness::{Kind, hold, until};
 
 const QUORUM_TOOL: &str = "MetadataQuorumCommand";
@@ -25,12 +29,19 @@ pub(super) enum Step {
     EmptyDisk(i32),
     /// All files move to a newly formatted disk.
     CopyDisk(i32),
+    /// The replica of a topic is missing from the disk.
+    Remove(i32, &'static str),
+    /// Only so many messages of the topic had reached the disk.
+    CutTail(i32, &'static str, i64),
+    /// The leader had so many further messages, which no follower has fetched.
+    AddTail(i32, &'static str, usize),
     /// The time between two events of the scene.
     Seconds(u64),
     /// A topic of one partition, with its replicas and settings.
     Create(&'static str, Brokers, &'static [&'static str]),
     /// Fifty messages to each of these topics.
     Write,
+    WriteTo(&'static str),
     /// The topics of the copy job.
     CreateJob(Brokers),
     StartJob,
@@ -38,6 +49,7 @@ pub(super) enum Step {
     /// Begins to move the topics of the job.
     Reassign(Brokers),
     ElectUnclean,
+    ElectUncleanOf(&'static str),
     /// Sets `kraftd.trusted.disk.brokers`, which Java ignores.
     Trust(i32),
     /// For each broker's next start.
@@ -55,6 +67,8 @@ pub(super) enum Step {
     InSync,
     /// The fate of a topic under Java's controller and under kraftd.
     Expect(&'static str, [Fate; 2]),
+    /// Notes how many acknowledged messages the topic has left.
+    Count(&'static str),
     /// See [`Job::expect_exactly_once`].
     ExactlyOnce,
 }
@@ -62,6 +76,7 @@ pub(super) enum Step {
 impl Step {
     pub(super) fn play(self, site: &mut Site) {
         let disk = |id| site.quorum.broker_dir(id);
+        let folder = |id, topic| disk(id).join(format!("{topic}-0"));
         match self {
             Self::Start(ids) => site.start_brokers(ids),
             Self::Stop(id) => drop(site.retire(id).stop()),
@@ -71,12 +86,16 @@ impl Step {
             Self::CopyDisk(id) => {
                 fs::remove_file(disk(id).join("meta.properties")).expect("a disk")
             }
+            Self::Remove(id, topic) => fs::remove_dir_all(folder(id, topic)).expect("a replica"),
+            Self::CutTail(id, topic, end) => segments::cut(&folder(id, topic), end),
+            Self::AddTail(id, topic, count) => add_tail(&folder(id, topic), count),
             Self::Seconds(seconds) => hold(Duration::from_secs(seconds)),
             Self::Create(topic, ids, settings) => {
                 create(site, topic, &replicas(ids, 0), settings);
                 site.written.insert(topic, Vec::new());
             }
-            Self::Write => write(site),
+            Self::Write => site.written.clone().keys().for_each(|it| write(site, it)),
+            Self::WriteTo(topic) => write(site, topic),
             Self::CreateJob(ids) => {
                 let lists = Vec::from_iter((0..PARTITIONS).map(|it| replicas(ids, it)));
                 for topic in TOPICS {
@@ -88,10 +107,8 @@ impl Step {
             }
             Self::EndJob => site.job = None,
             Self::Reassign(ids) => reassign(site, ids),
-            Self::ElectUnclean => {
-                let words = "--election-type unclean --all-topic-partitions";
-                site.tool("LeaderElectionCommand", words);
-            }
+            Self::ElectUnclean => elect(site, "--all-topic-partitions"),
+            Self::ElectUncleanOf(topic) => elect(site, &format!("--topic {topic} --partition 0")),
             Self::Trust(id) => {
                 let setting = format!("kraftd.trusted.disk.brokers={id}");
                 site.run("alter", &["BROKER", "", &setting]);
@@ -115,6 +132,7 @@ impl Step {
             Self::Expect(topic, fates) => {
                 site.expect(topic, fates[usize::from(site.kind == Kind::Kraftd)])
             }
+            Self::Count(topic) => site.count(topic),
             Self::ExactlyOnce => {
                 let report = site.job.as_mut().expect("started").expect_exactly_once();
                 site.print(&report);
@@ -134,13 +152,32 @@ fn create(site: &mut Site, topic: &str, lists: &str, settings: &[&str]) {
     site.until_in_sync(Some(topic));
 }
 
-fn write(site: &mut Site) {
-    for (topic, mut written) in site.written.clone() {
-        let values = Vec::from_iter((written.len()..).take(50).map(|it| it.to_string()));
-        let args = [topic].into_iter().chain(values.iter().map(String::as_str));
-        written.extend(site.run("send", &Vec::from_iter(args)));
-        site.written.insert(topic, written);
+fn write(site: &mut Site, topic: &'static str) {
+    let values = Vec::from_iter(
+        (site.written[topic].len()..)
+            .take(50)
+            .map(|it| it.to_string()),
+    );
+    let args = [topic].into_iter().chain(values.iter().map(String::as_str));
+    let sent = site.run("send", &Vec::from_iter(args));
+    site.written.entry(topic).or_default().extend(sent);
+}
+
+fn add_tail(folder: &Path, count: usize) {
+    let (_, segment) = segments::list(folder).pop().expect("a segment");
+    let last = segments::batches(&segment).pop().expect("a batch");
+    let mut batch = BatchBuilder::data(Offset(last.end), Epoch(last.epoch), Timestamp(0));
+    for _ in 0..count {
+        batch.push(None, Some(b"unacknowledged"));
     }
+    let mut bytes = fs::read(&segment).expect("a segment");
+    bytes.extend(batch.build().into_bytes());
+    fs::write(segment, bytes).expect("a writable file");
+}
+
+fn elect(site: &mut Site, partitions: &str) {
+    let words = format!("--election-type unclean {partitions}");
+    site.tool("LeaderElectionCommand", &words);
 }
 
 fn reassign(site: &mut Site, ids: Brokers) {

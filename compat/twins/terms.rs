@@ -1,5 +1,6 @@
 //! The nodes, times and outcomes of scenes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::harness::{Kind, Release};
@@ -35,6 +36,8 @@ pub(super) enum Fate {
 pub(super) struct Outcome {
     /// For each step `Expect`, the time until all partitions had a leader.
     pub(super) waits: Vec<Option<Duration>>,
+    /// For each step `Count`, the acknowledged messages that are left.
+    pub(super) kept: BTreeMap<&'static str, usize>,
     /// In the logs of the brokers.
     pub(super) lines: usize,
 }

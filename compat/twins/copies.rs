@@ -1,0 +1,56 @@
+//! The table of surviving messages in docs/leaders.md. Each scene is a topic of one cluster.
+
+use super::play;
+use super::steps::Step::{self, *};
+use super::terms::Fate::{Erased, Offline};
+use super::terms::{A, ALL, B, C, NEWEST};
+use crate::harness::{OLDEST, Release};
+
+const TWO: &[&str] = &["min.insync.replicas=2"];
+/// In the order of the table's rows.
+const TOPICS: [&str; 5] = ["cut", "tails", "diverged", "empty", "copied"];
+
+#[rustfmt::skip]
+const STEPS: &[Step] = &[
+    Start(ALL), Create("cut", ALL, TWO), Create("tails", ALL, TWO), Write,
+    Create("diverged", &[C, A, B], TWO), Write,
+    Crash(C), Fenced(C), AddTail(C, "diverged", 200), WriteTo("diverged"),
+    // One by one, so that both controllers have the same last leader.
+    Crash(B), Fenced(B), Crash(A),
+    CutTail(A, "cut", 50),
+    CutTail(A, "tails", 40), CutTail(B, "tails", 60), CutTail(C, "tails", 80),
+    Start(&[B, C]), Fenced(A), ElectUncleanOf("diverged"), Count("diverged"),
+    Start(&[A]), Count("cut"), Count("tails"),
+
+    Create("empty", &[A, B], &[]), WriteTo("empty"), WriteTo("empty"),
+    Create("copied", &[A, B], &[]), WriteTo("copied"), Stop(B), WriteTo("copied"),
+    Stop(A), CopyDisk(A), Remove(A, "empty"), Start(&[A, B]),
+    Count("copied"), Expect("empty", [Erased, Offline]),
+    Stop(A), ElectUnclean, Count("empty"),
+];
+
+/// `column` is that of Java's controller; kraftd's follows it.
+fn check_table(release: Release, column: usize) {
+    let outcomes = play(1, release, STEPS);
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/leaders.md"));
+    let page = page.expect("the page");
+    let mut rows = page
+        .lines()
+        .skip_while(|it| !it.starts_with("| messages left"))
+        .skip(2);
+    for topic in TOPICS {
+        let cells = Vec::from_iter(rows.next().expect("a row").split('|').map(str::trim));
+        let kept = outcomes.each_ref().map(|it| it.kept[topic].to_string());
+        assert_eq!(cells[column..column + 2], kept, "{topic}");
+    }
+}
+
+#[test]
+fn best_copy_wins_with_elr() {
+    check_table(NEWEST, 2);
+}
+
+#[test]
+fn best_copy_wins_without_elr() {
+    check_table(OLDEST, 4);
+}
