@@ -39,7 +39,11 @@ pub async fn query(
     let mut connection = match Connection::open_limited(settings, to, RESPONSE_BYTES_MAX).await {
         Ok(connection) => connection,
         Err(error) if error.is_rejection || Instant::now() >= deadline => return Err(error.into()),
-        Err(error) => return Err(tls_mismatch(settings, to).await.unwrap_or(error.into())),
+        Err(error) => {
+            return Err(tls_mismatch(settings, to)
+                .await
+                .unwrap_or_else(|| error.into()));
+        }
     };
     let mut ends = Vec::with_capacity(partitions.len());
     for batch in partitions.chunks(BATCH_MAX) {
@@ -48,7 +52,9 @@ pub async fn query(
             Err(error) if error.fault != CallFault::Closed => return Err(error.into()),
             Err(error) => {
                 drop(connection);
-                return Err(missing_login(settings, to).await.unwrap_or(error.into()));
+                return Err(missing_login(settings, to)
+                    .await
+                    .unwrap_or_else(|| error.into()));
             }
         }
     }
