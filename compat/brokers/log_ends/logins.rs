@@ -121,7 +121,7 @@ impl Site {
             });
             let view = format!("{:?}", view.expect("a response").own.expect("a view"));
             assert!(!view.contains(PASSWORD), "{view}");
-            kind.map_or(!view.contains("Query"), |it| view.contains(it))
+            kind.map_or_else(|| !view.contains("Query"), |it| view.contains(it))
         });
     }
 
