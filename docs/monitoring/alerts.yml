@@ -95,7 +95,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: '{{ $value }} partitions of {{ $labels.job }} have no leader'
-          description: Start their brokers. The status page lists the partitions.
+          description: Start their brokers. The status page lists the partitions, and kraftd elect compares their replicas.
 
       - alert: KraftPartitionsBelowMinIsr
         expr: max by (job) (kraftd_partitions{state="underMinIsr"}) > 0

@@ -199,7 +199,7 @@ impl Report {
             (0, None) => "Every partition has a leader.".to_owned(),
             (0, Some(topic)) => format!("Every partition of {topic} has a leader."),
             _ if self.is_executed => {
-                let verb = form(led, "has", "have");
+                let verb = form(if led == 0 { self.cases.len() } else { led }, "has", "have");
                 format!("{} of {all} {verb} a leader now.", number(led))
             }
             _ => format!("{planned} of {all} can get a leader with --execute."),

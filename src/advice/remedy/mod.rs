@@ -152,7 +152,7 @@ impl Remedy {
             }
             Action::AwaitComparison => format!(
                 "Wait: the controller elects the best log within {COMPARE_MS}. Messages that only \
-                 a silent replica has are then lost."
+                 a silent replica has are then lost, so start missing brokers now."
             ),
             Action::ElectUnclean(..) if self.may_lose == MayLose::All => {
                 "Only new replicas run, so an election can lose all messages. `kraftd elect` takes \
