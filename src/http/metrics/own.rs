@@ -85,26 +85,7 @@ fn node(out: &mut Text, facts: &Facts) {
         "Brokers that this node fenced at once",
     )
     .set(status.counters.crashed_brokers);
-    let tally = status.counters.comparisons;
-    for (name, help, count) in [
-        (
-            "compared_elections_total",
-            "Leaders that this node elected after comparing the replicas",
-            tally.compared,
-        ),
-        (
-            "compared_elections_overruled_total",
-            "Compared elections that replaced Kafka's choice",
-            tally.overruled,
-        ),
-        (
-            "compared_elections_incomplete_total",
-            "Compared elections in which a replica had not answered",
-            tally.incomplete,
-        ),
-    ] {
-        out.metric(name, help).set(count);
-    }
+    comparisons(out, status);
     let demoted = facts.subject().demoted().ids().count();
     out.metric(
         "demoted_brokers",
@@ -127,6 +108,29 @@ fn node(out: &mut Text, facts: &Facts) {
         "Time from its start to its end",
     )
     .by("listener", lifetimes);
+}
+
+fn comparisons(out: &mut Text, status: &Status) {
+    let tally = status.counters.comparisons;
+    for (name, help, count) in [
+        (
+            "compared_elections_total",
+            "Leaders that this node elected after comparing the replicas",
+            tally.compared,
+        ),
+        (
+            "compared_elections_overruled_total",
+            "Compared elections that replaced Kafka's choice",
+            tally.overruled,
+        ),
+        (
+            "compared_elections_incomplete_total",
+            "Compared elections in which a replica had not answered",
+            tally.incomplete,
+        ),
+    ] {
+        out.metric(name, help).set(count);
+    }
 }
 
 fn findings(out: &mut Text, facts: &Facts) {
