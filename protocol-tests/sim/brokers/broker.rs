@@ -63,6 +63,8 @@ pub(crate) struct Session {
     pub registers_again: bool,
     /// The controller does not know this incarnation, so the operator must restart it.
     pub is_stale: bool,
+    /// Its metadata has shown its first unfencing.
+    pub has_open_ports: bool,
 }
 
 pub(crate) struct Broker {
@@ -147,6 +149,7 @@ impl Broker {
             proposed: BTreeMap::new(),
             registers_again: false,
             is_stale: false,
+            has_open_ports: false,
         });
     }
 
@@ -209,6 +212,15 @@ impl Broker {
         (self.metadata, self.clean_epoch) = (Metadata::default(), -1);
     }
 
+    /// The broker is down, and gets new disks with copies of its replicas.
+    pub(crate) fn copy_disks(&mut self, rng: &mut SplitMix) {
+        for directory in &mut self.directories {
+            let old = std::mem::replace(directory, rng.uuid());
+            let within = self.replicas.values_mut().filter(|it| it.directory == old);
+            within.for_each(|it| it.directory = *directory);
+        }
+    }
+
     /// A broker that it wants to add to an ISR.
     pub(crate) fn joining(&self) -> Option<i32> {
         self.replicas
@@ -239,6 +251,7 @@ impl Broker {
         let level = image.features().metadata_version();
         let has_directories = level.is_some_and(|it| it.directory_assignment());
         let own = image.broker(NodeId(self.id));
+        session.has_open_ports |= own.is_some_and(|it| it.epoch.0 == session.epoch && !it.fenced);
         session.registers_again =
             has_directories && own.is_some_and(|it| it.directories.is_empty());
         session.unassigned.clear();

@@ -13,6 +13,8 @@
 //!   elects the last known leader after all members have left. That in turn needs as many unclean
 //!   stops as `min.insync.replicas`, a change of this setting or of the replicas, or an earlier
 //!   unclean election, which empties the ELR until the ISR has its minimum again.
+//! * A replica that has answered a query can take the place of such a leader, also on a new disk.
+//!   `best_copy_wins.rs` judges that election.
 //!
 //! The law counts such stops and changes over the whole run, and a request for the whole epoch of
 //! its controller. It starts anew after a loss of committed metadata.
@@ -22,6 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd::controller::levels::elr_enabled;
 use kraftd::image::{ConfigResource, Image, Partition};
 use kraftd::records::Record;
+use kraftd::types::log_end::LogAnswer;
 use kraftd::types::{Epoch, NodeId, PartitionId, Uuid};
 
 use crate::brokers::replica::{Key, Message, is_unclean_allowed, life_of, min_isr};
@@ -51,6 +54,8 @@ struct Truth {
     is_reconfigured: bool,
     /// The ISR has been below its minimum since an allowed unclean election.
     lacks_elr: bool,
+    /// The leader epochs and brokers of the answers to queries.
+    answers: BTreeSet<(i32, i32)>,
 }
 
 #[derive(Default)]
@@ -100,6 +105,23 @@ impl Law {
         self.replica_lost(key, broker, life);
         let truth = self.partitions.entry(key).or_default();
         truth.unflushed.extend(kept.is_empty().then_some(broker));
+    }
+
+    pub(crate) fn answered(&mut self, LogAnswer { query, ends }: &LogAnswer) {
+        let results = query.partitions.iter().zip(ends.iter().flatten());
+        for (it, _) in results.filter(|it| it.1.is_ok()) {
+            let truth = self
+                .partitions
+                .entry((it.topic_id, it.index.0))
+                .or_default();
+            truth.answers.insert((it.leader_epoch, query.broker.0));
+        }
+    }
+
+    pub(crate) fn has_answered(&self, key: Key, leader_epoch: i32, broker: i32) -> bool {
+        self.partitions[&key]
+            .answers
+            .contains(&(leader_epoch, broker))
     }
 
     pub(crate) fn stopped_uncleanly(&mut self, broker: i32) {
@@ -208,13 +230,15 @@ impl Law {
         let stops = old.replicas().iter();
         let stops = stops.filter(|id| self.unclean_stops.contains(id)).count();
         let has_cause = !has_lost || truth.is_reconfigured || stops >= min_isr(before, name, old);
+        let is_last = old.last_known_elr() == [only];
         law!(
-            old.last_known_elr() == [only] && (has_cause || truth.lacks_elr),
+            (is_last || truth.is_compared(old, only)) && (has_cause || truth.lacks_elr),
             "{name}-{} has an unclean election after {stops} unclean stops: {old:?} to {new:?}",
             key.1
         );
         Some(match has_cause {
-            true => "last known leader elected",
+            true if is_last => "last known leader elected",
+            true => "better replica elected with unclean elections off",
             false => EXCUSED,
         })
     }
@@ -270,6 +294,10 @@ impl Law {
 }
 
 impl Truth {
+    fn is_compared(&self, old: Partition<'_>, broker: i32) -> bool {
+        old.leader() < 0 && self.answers.contains(&(old.leader_epoch(), broker))
+    }
+
     /// A replica that got a new directory while the partition had no leader does not become the
     /// leader while another one has messages in a registered directory, unless the operator trusts
     /// it or the topic allowed unclean elections at that time.
@@ -307,7 +335,7 @@ impl Truth {
             self.blank.extend(old.replicas().iter().filter(is_blank));
         }
         law!(
-            !self.blank.contains(&new.leader()),
+            !self.blank.contains(&new.leader()) || self.is_compared(old, new.leader()),
             "a replaced disk leads {key:?}: {old:?} to {new:?}"
         );
     }

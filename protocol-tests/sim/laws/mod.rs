@@ -4,6 +4,7 @@
 pub(crate) mod advice_followed;
 pub(crate) mod answered_once;
 pub(crate) mod audit_records;
+pub(crate) mod best_copy_wins;
 pub(crate) mod commit_monotonic;
 pub(crate) mod committed_never_lost;
 pub(crate) mod committed_on_a_majority;
@@ -49,6 +50,7 @@ pub(crate) struct Laws {
     pub losses: loss_admitted::Law,
     pub messages: messages_never_lost::Law,
     pub numbers: numbers_unique::Law,
+    pub promise: best_copy_wins::Law,
     pub sick: works_while_sick::Law,
     pub stable: epoch_stable::Law,
     pub voter_sets: consensus::voter_sets::History,

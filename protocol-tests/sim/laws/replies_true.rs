@@ -79,6 +79,9 @@ pub(crate) fn holds(request: &Request, reply: &Reply, images: &[Image]) {
             let end = reply.producer_id_start.0 + i64::from(reply.producer_id_len);
             images.show(reply, |image| image.next_producer_id() == end);
         }
+        (Request::ElectLeaders(it), Reply::ElectLeaders(reply)) if it.election_type == 1 => {
+            elected(&images, reply)
+        }
         (_, Reply::AlterPartition(reply)) => partitions(&images, reply),
         _ => {}
     }
@@ -96,6 +99,26 @@ fn created(images: &Images<'_>, reply: &km::CreateTopicsResponse) {
                 images.show(it, |image| image.topic_by_name(&it.name).is_some());
             }
             _ => {}
+        }
+    }
+}
+
+/// As in Kafka, an unclean election also succeeds with a change that brings no leader.
+fn elected(images: &Images<'_>, reply: &km::ElectLeadersResponse) {
+    for topic in &reply.replica_election_results {
+        for it in &topic.partition_result {
+            let state = |image: &Image| {
+                let found = image
+                    .topic_by_name(&topic.topic)?
+                    .partition(PartitionId(it.partition_id))?;
+                Some((found.leader(), found.partition_epoch()))
+            };
+            images.show(it, |image| match ErrorCode::of(it.error_code) {
+                ErrorCode::None => state(image) != state(&images.0[0]),
+                ErrorCode::ElectionNotNeeded => state(image).is_some_and(|it| it.0 >= 0),
+                ErrorCode::EligibleLeadersNotAvailable => state(image).is_some_and(|it| it.0 < 0),
+                code => code == ErrorCode::UnknownTopicOrPartition,
+            });
         }
     }
 }

@@ -34,6 +34,7 @@ impl World {
         if let Some(ledger) = self.watches[at].as_mut().and_then(|it| it.ledger.as_mut()) {
             let mut context = Context {
                 log: &self.laws.images,
+                promise: &self.laws.promise,
                 settings: &self.settings,
                 has_guard: self.laws.guard.is_on(),
                 counts: &mut self.counts,
@@ -88,6 +89,7 @@ impl World {
                 ticket,
                 answer: Answer::Controller(reply),
             } => self.ledger(at, |it, context| it.replied(context, (*ticket, now), reply)),
+            Effect::Query(query) => self.ledger(at, |it, _| it.queried(query.clone(), now)),
             Effect::Reply { .. } | Effect::Send { .. } | Effect::Disk(_) => {
                 self.witness(at, |(watch, mut process, history, open)| {
                     let request = match effect {

@@ -175,7 +175,7 @@ impl World {
                     None => self.at(1, Event::Reply(Caller::Controller(at, life), None)),
                 }
             }
-            Effect::Query(query) => drop(query),
+            Effect::Query(query) => self.query(at, query),
             Effect::Knock(knock) => self.knock(at, *knock),
             Effect::Hangup(name) => self.hang_up(at, name, None),
             Effect::KeepOpen(peers) => self.keep_open(at, peers),

@@ -28,10 +28,11 @@ impl World {
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),
             Edge::SlowSurvivor => self.leave_a_slow_voter_alone(),
+            Edge::Comparison(scene) => self.comparison(scene),
         }
     }
 
-    fn until_counted(&mut self, event: &'static str) {
+    pub(super) fn until_counted(&mut self, event: &'static str) {
         self.reach(event, |it| it.counts.contains_key(event));
     }
 
@@ -42,14 +43,14 @@ impl World {
     }
 
     /// Starts all brokers, and leaves time for heartbeats and messages.
-    fn until_in_sync(&mut self) {
+    pub(super) fn until_in_sync(&mut self) {
         let count = self.brokers.len();
         (0..count).for_each(|at| self.bring_back(at));
         self.until_partition("a full ISR", |it| it.isr().len() == count);
         self.wait(1_000);
     }
 
-    fn bring_back(&mut self, at: usize) {
+    pub(super) fn bring_back(&mut self, at: usize) {
         self.brokers[at].troubles.stays_down = false;
         self.start_broker(at);
     }
@@ -134,7 +135,7 @@ impl World {
         self.until_in_sync();
     }
 
-    fn set_unclean_elections(&mut self, value: Option<&str>) {
+    pub(super) fn set_unclean_elections(&mut self, value: Option<&str>) {
         let topic = ConfigResource::topic(SPARED);
         let (version, request) = admin::change(&topic, [(admin::UNCLEAN, value)]);
         self.administer(version, request);

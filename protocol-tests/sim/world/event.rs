@@ -4,9 +4,11 @@ use kraftd::disk::Completion;
 use kraftd::node::{Answer, PeerAnswer};
 use kraftd::raft::{CallFault, PeerName, Request};
 use kraftd::storage::store::JobKind;
+use kraftd::types::log_end::LogQuery;
 use kraftd::types::{CallId, OffsetAndEpoch};
 
 use super::link::{Call, Caller, SentRequest};
+use crate::brokers::answers::Answered;
 
 /// A future event. Many name a node and the number of its process.
 #[derive(Debug)]
@@ -55,6 +57,11 @@ pub(crate) enum Event {
     Resume(usize),
     /// A sign of a broker reaches a process.
     Sign(usize, u64, Box<kraftd::controller::brokers::crashes::Sign>),
+    /// The query of a process reaches its broker.
+    Query(usize, u64, Box<LogQuery>),
+    LogEnds(usize, u64, Box<Answered>),
+    /// A fault that causes or disturbs doubtful elections.
+    Doubt,
     BrokerStart(usize),
     BrokerTick(usize, u64),
     /// The network fault with this number ends.

@@ -8,6 +8,7 @@ mod brokers;
 mod calls;
 mod clients;
 mod commits;
+mod comparisons;
 mod copies;
 mod damage;
 mod decisions;
@@ -31,6 +32,7 @@ mod own_draws;
 mod paper;
 mod ports;
 mod process;
+mod queries;
 mod recovery;
 mod rot;
 mod run;
@@ -52,6 +54,7 @@ use kraftd::types::{Epoch, NodeId, Offset, SplitMix, Ticket};
 use crate::brokers::FIRST;
 use crate::brokers::broker::Broker;
 use crate::config::{Config, Kind, guard_ms, has_audit_records};
+use crate::edges::Edge;
 use crate::host::Host;
 use crate::laws::Laws;
 use crate::log::Trace;
@@ -62,7 +65,7 @@ use crate::shared::requests::Requests;
 use event::{Client, Event};
 use illness::Sickness;
 use link::{Caller, Link, OpenRequest};
-use own_draws::{FileFaults, WallClock};
+use own_draws::{FileFaults, Queries, WallClock};
 
 /// One random generator for each purpose, so that they do not influence each other.
 pub(super) struct Generators {
@@ -73,6 +76,21 @@ pub(super) struct Generators {
     hostile: SplitMix,
     node: SplitMix,
     brokers: SplitMix,
+}
+
+impl Generators {
+    fn new(root: &mut SplitMix) -> Self {
+        let mut split = || SplitMix::new(root.next_u64());
+        Self {
+            disk: split(),
+            network: split(),
+            workload: split(),
+            faults: split(),
+            hostile: split(),
+            node: split(),
+            brokers: split(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +111,7 @@ pub(crate) struct World {
     rng: Generators,
     file_faults: FileFaults,
     wall_clock: WallClock,
+    queries: Queries,
     /// The nodes with `kraftd.leadership=avoid` in their files.
     avoiders: Vec<usize>,
     /// The same with `prefer`.
@@ -142,22 +161,18 @@ impl World {
     pub(crate) fn new(seed: u64, script: Option<Scenario>, print: bool) -> Self {
         let mut root = SplitMix::new(seed);
         let script = script.or_else(|| Mishap::of_seed(seed).map(Scenario::Mishap));
-        let config = Config::draw(&mut root, script);
-        let mut split = || SplitMix::new(root.next_u64());
-        let mut rng = Generators {
-            disk: split(),
-            network: split(),
-            workload: split(),
-            faults: split(),
-            hostile: split(),
-            node: split(),
-            brokers: split(),
-        };
+        let mut config = Config::draw(&mut root, script);
+        if let Some(Scenario::Edge(Edge::Comparison(_))) = script {
+            config.cluster.has_elr = seed % 2 == 1;
+        }
+        let queries = Queries::new(seed, &config);
+        let mut rng = Generators::new(&mut root);
         let nodes = config.nodes();
         let ids = (FIRST..).take(config.cluster.brokers);
         let brokers = ids.map(|id| Broker::new(id, &mut rng.brokers)).collect();
         let mut settings = Settings {
             has_audit_records: has_audit_records(seed),
+            compare_ms: queries.compare_ms,
             ..config.cluster.settings()
         };
         let mut laws = Laws::new(&config);
@@ -178,6 +193,7 @@ impl World {
             avoiders: own_draws::avoiders(seed, &config),
             preferrers: own_draws::preferrers(seed, &config),
             wall_clock: WallClock::new(seed, &config),
+            queries,
             trace: Trace::new(print),
             laws,
             hosts: (0..nodes).map(|at| Host::new(at, &config)).collect(),
@@ -227,6 +243,7 @@ impl World {
             self.change_health();
             self.at(1, Event::FileFault);
             self.at(1, Event::WallStep);
+            self.cause_doubt();
         }
     }
 
@@ -313,6 +330,9 @@ impl World {
             Event::Loaded(at, life, id) => self.snapshot_loaded(at, life, id),
             Event::SpaceFreed(at) => self.hosts[at].disk.free_space(),
             Event::Sign(at, life, sign) => self.sign_arrived(at, life, sign),
+            Event::Query(at, life, query) => self.query_arrived(at, life, *query),
+            Event::LogEnds(at, life, answered) => self.log_ends_arrived(at, life, answered),
+            Event::Doubt => self.cause_doubt(),
             Event::BrokerStart(at) => self.start_broker(at),
             Event::BrokerTick(at, life) => self.broker_tick(at, life),
             Event::Start(at) => self.start(at),
@@ -346,6 +366,7 @@ impl World {
             | Event::Gathered(at, _)
             | Event::JobDone(at, ..)
             | Event::Sign(at, ..)
+            | Event::LogEnds(at, ..)
             | Event::Reply(Caller::Controller(at, _), _)
             | Event::Loaded(at, ..) => Some(*at),
             Event::Request(request) => Some(request.to),
@@ -368,6 +389,8 @@ impl World {
             | Event::Resume(_)
             | Event::CutEnds(_)
             | Event::Fault(_)
+            | Event::Query(..)
+            | Event::Doubt
             | Event::Settle
             | Event::FileFault
             | Event::StopReplaced(_)

@@ -2,8 +2,10 @@
 
 use kraftd::types::SplitMix;
 
-use crate::chance::{Chance, rate};
+use crate::chance::{Chance, pick, rate};
 use crate::config::{Config, Kind};
+use crate::edges::Edge;
+use crate::scenarios::Scenario;
 
 /// See `file_faults.rs`.
 pub(super) struct FileFaults {
@@ -53,6 +55,36 @@ impl WallClock {
             rng,
             wrong,
             has_stepped: false,
+        }
+    }
+}
+
+/// See `queries.rs`.
+pub(super) struct Queries {
+    pub rng: SplitMix,
+    /// `kraftd.election.compare.ms` in the files.
+    pub compare_ms: u64,
+    /// A query or an answer that is late, lost, doubled or refused.
+    pub fault: Chance,
+    pub has_refusals: bool,
+    /// The mean time between two causes of doubt; 0: none.
+    pub doubt_every: u64,
+}
+
+impl Queries {
+    pub(super) fn new(seed: u64, config: &Config) -> Self {
+        let mut rng = SplitMix::new(seed ^ u64::from_be_bytes(*b"log ends"));
+        let is_random = u64::from(config.kind == Kind::Random && config.cluster.brokers > 0);
+        Self {
+            compare_ms: match config.kind {
+                Kind::Script(Scenario::Edge(Edge::Comparison(_))) => 8_000,
+                Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
+                _ => pick(&mut rng, &[0, 300, 1_000, 2_500, 5_000]),
+            },
+            fault: Chance(is_random * pick(&mut rng, &[0, 30, 150])),
+            has_refusals: Chance(400).hits(&mut rng),
+            doubt_every: rate(&mut rng, is_random * 400, 400),
+            rng,
         }
     }
 }

@@ -11,17 +11,19 @@
 //! session. After its interval without changes, no periodic election is possible.
 //!
 //! As in Kafka, a replica that an unfenced broker gets, or that comes online there, waits for a
-//! periodic election. A replica whose hold has ended does not.
+//! periodic election. A replica whose hold has ended does not. `logs_compared.rs` has the laws of
+//! the elections that wait for a comparison.
 
 use kraftd::controller::{Request, Settings};
 use kraftd::image::Image;
 use kraftd::records::{PartitionChangeRecord, Record};
 
 use super::brokers_registered::{has_lost_records, is_record_of};
+use super::doubts::Doubts;
 use super::elections_requested::is_needed;
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Election, applied};
-use super::{Decision, Soft};
+use super::{Decision, Soft, logs_compared};
 
 /// The time between two checks of the sessions.
 const CHECK_MS: u64 = 100;
@@ -69,7 +71,11 @@ fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChange
             Request::BrokerRegistration(request) if members.contains(&request.broker_id.0) => {
                 let has_lost = has_lost_records(it.before, (*version, request));
                 allowed.push(found.left_by(request.broker_id.0, has_lost));
-                allowed.extend(found.pinned(request.broker_id.0, &request.log_dirs));
+                allowed.extend(
+                    found
+                        .pinned(request.broker_id.0, &request.log_dirs)
+                        .map(Into::into),
+                );
             }
             Request::ElectLeaders(it) if it.election_type == 1 => elections.push(Election::Unclean),
             _ => {}
@@ -78,8 +84,16 @@ fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChange
     elections.retain(|election| is_needed(&found, *election));
     elections.extend(found.is_demoted(old.leader).then_some(Election::Preferred));
     allowed.extend(elections.into_iter().map(|it| found.elected(it)));
+    let is_sure = allowed.iter().all(|it| it.java != new);
+    let causes = allowed
+        .iter()
+        .filter(|due| due.accept(it, &found, &new, is_sure))
+        .count();
+    if causes == 0 && old.leader == NO_LEADER && new.leader != NO_LEADER {
+        return logs_compared::holds(it, soft, &found, &new);
+    }
     law!(
-        new != *old && allowed.contains(&new),
+        new != *old && causes > 0,
         "at offset {at}, {}-{} goes from {old:?} to {new:?} instead of {allowed:?}",
         found.topic.name(),
         found.key.1
@@ -135,7 +149,12 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft) {
 }
 
 /// The controller has committed all its records, and its next timer is at `wakeup`.
-pub(super) fn is_done(image: &Image, settings: &Settings, soft: &mut Soft, times: (u64, u64)) {
+pub(super) fn is_done(
+    image: &Image,
+    settings: &Settings,
+    (soft, doubts): (&mut Soft, &mut Doubts),
+    times: (u64, u64),
+) {
     let (now, wakeup) = times;
     if now >= soft.next_session_check {
         soft.next_session_check = now + CHECK_MS;
@@ -169,25 +188,28 @@ pub(super) fn is_done(image: &Image, settings: &Settings, soft: &mut Soft, times
         let is_due = interval_ms.is_some_and(|ms| ms == 0 || now > soft.changed_at + ms);
         if is_due && soft.idle_checks >> bit & 1 == 0 {
             soft.idle_checks |= 1 << bit;
-            check_leaders(image, soft, election);
+            check_leaders(image, soft, doubts, election);
             soft.released.clear();
         }
     }
+    logs_compared::is_in_time(image, settings, doubts, now);
 }
 
-fn check_leaders(image: &Image, soft: &Soft, election: Election) {
+fn check_leaders(image: &Image, soft: &Soft, doubts: &mut Doubts, election: Election) {
     let stops = |id: i32| matches!(soft.shutdowns.get(&id), Some(Some(_)));
     let all = Found::all(image, |it| match election {
         Election::Preferred => it.replicas().first() != Some(&it.leader()),
         _ => it.leader() == NO_LEADER || stops(it.leader()),
     });
     for found in all {
-        let leader = found.elected(election).leader;
+        let due = found.elected(election);
+        let leader = due.java.leader;
         let may_wait = match election {
             Election::Clean => soft.moved.contains(&leader) && !soft.released.contains(&found.key),
             Election::Preferred => false,
             Election::Unclean => !found.allows_unclean(),
         };
+        let may_wait = may_wait || logs_compared::may_wait(doubts, &found, &due);
         law!(
             (leader == found.old.leader || may_wait) && !stops(found.old.leader),
             "the controller is idle, but {election:?} elects {leader} in {}-{}: {:?}",

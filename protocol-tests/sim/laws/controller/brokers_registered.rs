@@ -89,12 +89,14 @@ fn error(it: &Decision<'_>, soft: &Soft, request: &Registration) -> Option<Verdi
     ])
 }
 
-/// Whether the replicas of the old incarnation must leave the ELR.
-pub(super) fn has_lost_records(image: &Image, (version, request): (i16, &Registration)) -> bool {
+fn is_clean(image: &Image, (version, request): (i16, &Registration)) -> bool {
     let old = model::broker(image, request.broker_id.0);
-    let is_clean =
-        old.is_some_and(|it| version >= 3 && it.epoch.0 == request.previous_broker_epoch);
-    model::has_elr(image) && !is_clean
+    old.is_some_and(|it| version >= 3 && it.epoch.0 == request.previous_broker_epoch)
+}
+
+/// Whether the replicas of the old incarnation must leave the ELR.
+pub(super) fn has_lost_records(image: &Image, request: (i16, &Registration)) -> bool {
+    model::has_elr(image) && !is_clean(image, request)
 }
 
 /// Returns false if the request needs further steps.
@@ -120,6 +122,8 @@ pub(super) fn registration(
     );
     let mut plan = Plan::default();
     if model::broker(it.before, id).is_none_or(|old| old.incarnation != request.incarnation_id) {
+        it.doubts
+            .registers(it.after, id, is_clean(it.before, (version, request)));
         let is_member =
             |it: Partition<'_>| it.isr().contains(&id) || (has_lost && it.elr().contains(&id));
         for found in Found::all(it.before, is_member) {
@@ -161,6 +165,10 @@ pub(super) fn is_record_of(
         None if has_lost => "broker registered after an unclean stop",
         None => "broker registered",
     });
+    if same.is_none() && (record.broker_id, record.incarnation_id) == (id, request.incarnation_id) {
+        it.doubts
+            .registers(it.after, id, is_clean(it.before, (version, request)));
+    }
     let is_eligible = || it.after.partitions().any(|it| it.2.elr().contains(&id));
     error(it, soft, request).is_none()
         && (record.broker_id, record.incarnation_id) == (id, request.incarnation_id)

@@ -76,7 +76,8 @@ fn leave_partitions(it: &mut Decision<'_>, soft: &Soft, id: i32, witnesses: &BTr
     };
     let mut plan = Plan::default();
     for found in Found::all(it.before, |it| it.isr().contains(&id)) {
-        let (old, new) = (&found.old, found.left_by(id, false));
+        let due = found.left_by(id, false);
+        let (old, new) = (&found.old, &due.java);
         let is_clean =
             new.leader < 0 || old.isr.contains(&new.leader) || old.elr.contains(&new.leader);
         law!(
@@ -87,7 +88,7 @@ fn leave_partitions(it: &mut Decision<'_>, soft: &Soft, id: i32, witnesses: &BTr
             old.isr == [id] || old.isr.iter().any(is_alive),
             "the crash of {id} leaves no living member in {old:?}"
         );
-        plan.add(&found, new);
+        plan.add(&found, due);
     }
     let is_done = it
         .records()

@@ -7,7 +7,8 @@ use kraftd::image::Image;
 use kraftd::records::{Record, VersionedRecord};
 use kraftd::types::{ApiError, ErrorCode, Now, Ticket};
 
-use crate::laws::Counts;
+use super::doubts::Doubts;
+use crate::laws::{Counts, best_copy_wins};
 
 /// An error code with its reason, which is also the event that the simulation counts.
 pub(super) type Verdict = (ErrorCode, &'static str);
@@ -28,6 +29,8 @@ pub(super) struct Decision<'a> {
     pub kraft_version: i16,
     pub settings: &'a Settings,
     pub has_guard: bool,
+    pub doubts: &'a mut Doubts,
+    pub promise: &'a best_copy_wins::Law,
     pub counts: &'a mut Counts,
 }
 

@@ -7,18 +7,13 @@ use std::collections::BTreeMap;
 
 use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 use kraftd::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
-use kraftd::types::{ErrorCode as Code, PartitionId, Uuid};
+use kraftd::types::{ErrorCode as Code, Uuid};
 
 use super::model::{self, Found, State};
 use super::partitions_changed::{Election, Plan, Wish};
 use super::{Decision, Soft};
 
 impl Found<'_> {
-    fn is_online(&self, id: i32) -> bool {
-        let place = model::broker(self.image, id).zip(self.old.directory(id));
-        place.is_some_and(|(broker, directory)| model::is_online(broker, directory))
-    }
-
     fn is_guarded_from(&self, id: i32) -> bool {
         !self.allows_unclean() && !self.is_listed("kraftd.trusted.disk.brokers", id)
     }
@@ -39,13 +34,7 @@ impl Found<'_> {
 
     /// `messages_never_lost` checks with the brokers' logs that no blank replica has messages.
     fn must_hold(&self, id: i32, directory: Uuid) -> bool {
-        let index = PartitionId(self.key.1);
-        let found = (
-            self.topic,
-            index,
-            self.topic.partition(index).expect("it exists"),
-        );
-        let has_kept = |it: &i32| self.is_online(*it) && !self.image.is_blank(found, *it);
+        let has_kept = |it: &i32| self.is_online(*it) && !self.is_blank(*it);
         self.may_hold(id, directory) && self.old.replicas.iter().any(has_kept)
     }
 
@@ -174,8 +163,11 @@ pub(super) fn holds(
     for (found, directory) in offline.values() {
         let mut new = found.left_by(id, false);
         // Only the end of a reassignment lists the directories again.
-        if let Some(directory) = directory.filter(|_| new.replicas != found.old.replicas) {
-            new.set_directory(id, directory);
+        if let Some(directory) = directory.filter(|_| new.java.replicas != found.old.replicas) {
+            new.java.set_directory(id, directory);
+            new.deferred
+                .iter_mut()
+                .for_each(|it| it.1.set_directory(id, directory));
         }
         plan.add(found, new);
     }

@@ -2,6 +2,8 @@
 //! does not lead, an unclean one for those without a leader, whatever the topic allows. Each such
 //! partition changes if it can, and otherwise gets the error of that type. A request for all
 //! partitions leaves out those that need no election.
+//!
+//! The reply to an unclean election waits for its comparisons. A preferred one does not.
 
 use kafka_protocol::messages::ElectLeadersRequest;
 use kraftd::controller::Reply;
@@ -10,6 +12,8 @@ use kraftd::types::ErrorCode as Code;
 use super::model::{Found, NO_LEADER};
 use super::partitions_changed::{Election, Plan};
 use super::{Decision, Outcome, Verdict, code_of};
+
+const NO_PREFERRED_LEADER: Verdict = (Code::PreferredLeaderNotAvailable, "no preferred leader");
 
 pub(super) fn is_needed(found: &Found<'_>, election: Election) -> bool {
     match election {
@@ -25,9 +29,7 @@ fn elect(plan: &mut Plan, found: Option<&Found<'_>>, election: Election) -> Opti
             Some((Code::ElectionNotNeeded, "election not needed"))
         }
         Some(found) if plan.add(found, found.elected(election)) => None,
-        Some(_) if election == Election::Preferred => {
-            Some((Code::PreferredLeaderNotAvailable, "no preferred leader"))
-        }
+        Some(_) if election == Election::Preferred => Some(NO_PREFERRED_LEADER),
         Some(_) => Some((Code::EligibleLeadersNotAvailable, "no unclean leader")),
     }
 }
@@ -63,6 +65,11 @@ pub(super) fn holds(
     }
     let is_whole = named.is_some() || it.is_whole();
     plan.holds(it, is_whole);
+    let deferred = Vec::from_iter(it.doubts.deferred.iter().map(|it| it.0));
+    let waits = election == Election::Unclean && !deferred.is_empty();
+    if waits {
+        it.count("requested election waits");
+    }
     let Some(Ok(Reply::ElectLeaders(reply))) = outcome.filter(|_| is_whole) else {
         return false;
     };
@@ -71,12 +78,19 @@ pub(super) fn holds(
             let key = (topic.topic.as_str(), result.partition_id);
             let at = due.iter().position(|it| (it.0, it.1) == key);
             law!(at.is_some(), "{result:?} of {key:?} for {request:?}");
-            let verdict = at.and_then(|at| due.remove(at).2);
+            let mut verdict = at.and_then(|at| due.remove(at).2);
+            let [old, new] =
+                [it.before, it.after].map(|it| Found::new(it, it.topic_by_name(key.0), key.1));
+            match old.zip(new).filter(|it| deferred.contains(&it.0.key)) {
+                Some(_) if waits => continue,
+                Some((old, new)) if old.old == new.old => verdict = Some(NO_PREFERRED_LEADER),
+                _ => {}
+            }
             if it.expect(verdict, result.error_code, &(key, request)) {
                 it.count("leader elected on request");
             }
         }
     }
     law!(due.is_empty(), "no results for {due:?}");
-    true
+    !waits
 }

@@ -139,6 +139,7 @@ pub(super) fn holds(
     let step = step(it, soft, (old, is_ready), (request, reply));
     refused(it, soft, request);
     soft.heard.insert(id);
+    it.doubts.heard(it.before, id);
     check_directories(it, soft, request, &failed);
     if soft.shutdowns.get(&id) == Some(&None) {
         soft.leaving.insert(id);

@@ -83,8 +83,9 @@ pub(super) fn holds(
             let mut wish = found.wish();
             wish.state.isr = members.iter().map(|it| it.0).collect();
             wish.state.is_recovering = wanted.leader_recovery_state == 1;
-            let new = found.next(wish);
-            let is_change = plan.add(found, new.clone());
+            let due = found.next(wish);
+            let new = due.states(it, found).remove(0);
+            let is_change = plan.add(found, due);
             changed.extend(is_change.then_some(found.key));
             let moved = (Code::NewLeaderElected, "ISR that elects another leader");
             let moved = (new.leader != found.old.leader).then_some(moved);

@@ -14,9 +14,11 @@ mod configs_altered;
 mod crashes_fenced;
 mod decision;
 mod directories_assigned;
+mod doubts;
 mod elections_requested;
 mod heartbeats_answered;
 mod isrs_altered;
+mod logs_compared;
 mod model;
 mod partitions_changed;
 mod records_permitted;
@@ -28,9 +30,11 @@ use std::collections::VecDeque;
 
 use kraftd::controller::brokers::crashes::Sign;
 use kraftd::controller::{Reply, Request, Settings};
+use kraftd::types::log_end::LogQuery;
 use kraftd::types::{ApiError, Epoch, ErrorCode, Now, Offset, Ticket};
 
-use super::{Counts, images_equal};
+use super::{Counts, best_copy_wins, images_equal};
+use crate::brokers::answers::Answered;
 use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
 
 pub(crate) enum Cause {
@@ -38,6 +42,8 @@ pub(crate) enum Cause {
     /// With its version.
     Request(Ticket, i16, Box<Request>),
     Sign(Box<Sign>),
+    Query(Box<LogQuery>),
+    LogEnds(Box<Answered>),
     /// Periodic work, or a further step of a request.
     Background,
     /// A request with several steps has got its reply.
@@ -56,6 +62,7 @@ struct Entry {
 /// What the laws need beside the ledger.
 pub(crate) struct Context<'a> {
     pub log: &'a images_equal::Law,
+    pub promise: &'a best_copy_wins::Law,
     pub settings: &'a Settings,
     pub has_guard: bool,
     pub counts: &'a mut Counts,
@@ -67,6 +74,7 @@ pub(crate) struct Ledger {
     end: Offset,
     entries: VecDeque<Entry>,
     soft: Soft,
+    doubts: doubts::Doubts,
 }
 
 impl Ledger {
@@ -76,6 +84,7 @@ impl Ledger {
             end,
             entries: VecDeque::new(),
             soft: Soft::default(),
+            doubts: doubts::Doubts::default(),
         }
     }
 
@@ -91,6 +100,10 @@ impl Ledger {
                 is_refused: false,
             });
         }
+    }
+
+    pub(crate) fn queried(&mut self, query: Box<LogQuery>, now: Now) {
+        self.called(Cause::Query(query), self.end, now, 0);
     }
 
     /// Replies leave in the order of their decisions, after the commit.
@@ -125,7 +138,12 @@ impl Ledger {
         let (now, wakeup) = times;
         if self.end == end && now < wakeup {
             let image = context.log.at(end);
-            background_work::is_done(image, context.settings, &mut self.soft, times);
+            background_work::is_done(
+                image,
+                context.settings,
+                (&mut self.soft, &mut self.doubts),
+                times,
+            );
         }
     }
 
@@ -133,6 +151,7 @@ impl Ledger {
         let entry = self.entries.pop_front().expect("an entry");
         let (begin, end) = entry.offsets;
         if let Cause::End(ticket) = entry.cause {
+            self.doubts.requests.remove(&ticket);
             return drop(self.soft.works.remove(&ticket));
         }
         // A reply does not wait for records of the quorum, which change no image.
@@ -148,11 +167,16 @@ impl Ledger {
             kraft_version: entry.kraft_version,
             settings: context.settings,
             has_guard: context.has_guard,
+            doubts: &mut self.doubts,
+            promise: context.promise,
             counts: context.counts,
         };
         let soft = &mut self.soft;
         match entry.cause {
-            Cause::Activation => heartbeats_answered::activated(it, soft),
+            Cause::Activation => {
+                heartbeats_answered::activated(it, soft);
+                it.doubts.activated(it.after);
+            }
             Cause::Request(_, _, request) if entry.is_refused => {
                 if let Request::BrokerHeartbeat(request) = &*request {
                     heartbeats_answered::refused(it, soft, request);
@@ -161,17 +185,24 @@ impl Ledger {
             Cause::Request(ticket, version, request) => {
                 records_permitted::of_request(it, &request, outcome);
                 if !check_request(it, soft, (version, &request), outcome) {
-                    law!(!it.is_whole(), "{request:?} is not finished in one step");
+                    let waits = logs_compared::requested(it, ticket, &request);
+                    law!(
+                        waits || !it.is_whole(),
+                        "{request:?} is not finished in one step"
+                    );
                     it.count("request with several steps");
                     soft.works.insert(ticket, (version, *request));
                 }
             }
             Cause::Sign(sign) => crashes_fenced::holds(it, soft, &sign),
+            Cause::Query(query) => return logs_compared::queried(it, &query),
+            Cause::LogEnds(answered) => logs_compared::answered(it, *answered),
             Cause::Background => background_work::holds(it, soft),
             Cause::End(_) => {}
         }
         records_permitted::holds(it);
         brokers_registered::note_records(it, soft);
+        logs_compared::note(it, soft);
     }
 }
 

@@ -208,6 +208,17 @@ impl<'a> Found<'a> {
         list.is_some_and(|it| it.split(',').any(|it| it == id.to_string()))
     }
 
+    pub(super) fn is_online(&self, id: i32) -> bool {
+        let place = broker(self.image, id).zip(self.old.directory(id));
+        place.is_some_and(|(broker, directory)| is_online(broker, directory))
+    }
+
+    /// The replica has got a new directory since the last leader.
+    pub(super) fn is_blank(&self, id: i32) -> bool {
+        let found = self.image.partition(self.key.0, PartitionId(self.key.1));
+        found.is_some_and(|it| self.image.is_blank(it, id))
+    }
+
     pub(super) fn is_demoted(&self, id: i32) -> bool {
         self.is_listed("kraftd.demoted.brokers", id)
     }

@@ -13,6 +13,7 @@
 //! 4. An unclean leader is alone in its ISR, and recovers.
 //! 5. The leader epoch rises with a new leader or a removed replica, and below 3.6-IV0 with a
 //!    smaller ISR. A partition remembers its last leader while it has none.
+//! 6. While an election waits (`doubts.rs`), the partition changes as if no replica could lead.
 //!
 //! A decision must write exactly the changes that follow, and no record without a change.
 
@@ -20,6 +21,7 @@ use kraftd::records::{PartitionChangeRecord, Record};
 use kraftd::types::Uuid;
 
 use super::Decision;
+use super::doubts::{Choice, Waiting};
 use super::model::{self, Found, Key, NO_LEADER, State, contains_all, sorted, without};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -39,6 +41,58 @@ pub(super) struct Wish {
     pub(super) leaving: Option<(i32, bool)>,
     /// A broker that the same decision unfences.
     pub(super) coming: Option<i32>,
+    /// A comparison has left this replica as the only one that may lead.
+    pub(super) only: Option<i32>,
+}
+
+/// The result of a wish.
+#[derive(Debug)]
+pub(super) struct Due {
+    pub(super) java: State,
+    /// If Java elects a new leader: the state while that election waits.
+    pub(super) deferred: Option<(Choice, State)>,
+}
+
+impl From<State> for Due {
+    fn from(java: State) -> Self {
+        Self {
+            java,
+            deferred: None,
+        }
+    }
+}
+
+impl Due {
+    pub(super) fn choice(&self) -> Option<Choice> {
+        self.deferred.as_ref().map(|it| it.0)
+    }
+
+    /// The states that are allowed.
+    pub(super) fn states(&self, it: &Decision<'_>, found: &Found<'_>) -> Vec<State> {
+        let Some((choice, deferred)) = &self.deferred else {
+            return vec![self.java.clone()];
+        };
+        match it.doubts.waiting(it.settings, found, *choice) {
+            Waiting::Forbidden => vec![self.java.clone()],
+            Waiting::Allowed => vec![self.java.clone(), deferred.clone()],
+            Waiting::Required => vec![deferred.clone()],
+        }
+    }
+
+    /// Whether `new` is allowed. If it defers the election, a wait begins, or may begin.
+    pub(super) fn accept(
+        &self,
+        it: &mut Decision<'_>,
+        found: &Found<'_>,
+        new: &State,
+        is_sure: bool,
+    ) -> bool {
+        let is_allowed = self.states(it, found).contains(new);
+        if let Some(choice) = self.choice().filter(|_| is_allowed && *new != self.java) {
+            it.doubts.deferred.push((found.key, choice.id, is_sure));
+        }
+        is_allowed
+    }
 }
 
 impl Found<'_> {
@@ -53,24 +107,25 @@ impl Found<'_> {
             directory: None,
             leaving: None,
             coming: None,
+            only: None,
         }
     }
 
-    pub(super) fn elected(&self, election: Election) -> State {
+    pub(super) fn elected(&self, election: Election) -> Due {
         self.next(Wish {
             election,
             ..self.wish()
         })
     }
 
-    pub(super) fn left_by(&self, id: i32, has_lost_records: bool) -> State {
+    pub(super) fn left_by(&self, id: i32, has_lost_records: bool) -> Due {
         let mut wish = self.wish();
         wish.state.isr.retain(|it| *it != id);
         wish.leaving = Some((id, has_lost_records));
         self.next(wish)
     }
 
-    pub(super) fn next(&self, wish: Wish) -> State {
+    pub(super) fn next(&self, wish: Wish) -> Due {
         let (old, mut new) = (&self.old, wish.state.clone());
         let has_elr = model::has_elr(self.image);
         end_reassignment(&mut new);
@@ -80,6 +135,19 @@ impl Found<'_> {
             new.elr.retain(|id| wish.leaving != Some((*id, true)));
         }
         let (leader, is_unclean) = self.leader(&wish, &new);
+        let choice = Choice {
+            id: leader,
+            is_unclean,
+        };
+        let deferred = || (choice, self.led_by((NO_LEADER, false), &wish, new.clone()));
+        Due {
+            deferred: (leader != old.leader && leader != NO_LEADER).then(deferred),
+            java: self.led_by((leader, is_unclean), &wish, new),
+        }
+    }
+
+    fn led_by(&self, (leader, is_unclean): (i32, bool), wish: &Wish, mut new: State) -> State {
+        let (old, has_elr) = (&self.old, model::has_elr(self.image));
         new.leader = leader;
         if leader != old.leader && is_unclean {
             (new.isr, new.elr) = (vec![leader], Vec::new());
@@ -114,10 +182,12 @@ impl Found<'_> {
     /// The leader, and whether it may lack records.
     fn leader(&self, wish: &Wish, new: &State) -> (i32, bool) {
         let may_lead = |id: &&i32| {
-            let place = model::broker(self.image, **id).zip(self.old.directory(**id));
+            if let Some(only) = wish.only {
+                return only == **id;
+            }
             (model::is_active(self.image, **id) || wish.coming == Some(**id))
                 && wish.leaving.is_none_or(|it| it.0 != **id)
-                && place.is_some_and(|(broker, directory)| model::is_online(broker, directory))
+                && self.is_online(**id)
         };
         let complete = if new.isr.is_empty() {
             &new.elr
@@ -163,12 +233,13 @@ fn end_reassignment(it: &mut State) {
 
 /// The changes that are due. All start from the state before the decision.
 #[derive(Debug, Default)]
-pub(super) struct Plan(Vec<(Key, State)>);
+pub(super) struct Plan(Vec<(Key, Due)>);
 
 impl Plan {
-    /// Returns whether `new` is a change.
-    pub(super) fn add(&mut self, found: &Found<'_>, new: State) -> bool {
-        let is_change = new != found.old;
+    /// Returns whether Java writes a change.
+    pub(super) fn add(&mut self, found: &Found<'_>, new: impl Into<Due>) -> bool {
+        let new = new.into();
+        let is_change = new.java != found.old;
         self.0.extend(is_change.then_some((found.key, new)));
         is_change
     }
@@ -183,7 +254,7 @@ impl Plan {
             let due = self
                 .0
                 .iter()
-                .position(|it| it.0 == found.key && it.1 == new);
+                .position(|due| due.0 == found.key && due.1.accept(it, &found, &new, true));
             let others = self.0.iter().filter(|it| it.0 == found.key);
             law!(
                 due.is_some(),
@@ -196,6 +267,10 @@ impl Plan {
             );
             due.into_iter().for_each(|at| drop(self.0.swap_remove(at)));
         }
+        self.0.retain(|(key, due)| {
+            let found = Found::new(it.before, it.before.topic_by_id(key.0), key.1);
+            !found.is_some_and(|found| due.accept(it, &found, &found.old, is_complete))
+        });
         law!(
             self.0.is_empty() || !is_complete,
             "at offset {}, changes are left out: {self:?}",

@@ -1,0 +1,161 @@
+//! What a controller knows of doubtful elections, as the laws derive it from its inputs.
+//!
+//! An unclean election must wait for a comparison. So must that of a replica which has stayed in
+//! the ISR through a crash or a failover, or has got a new directory since the last leader. No other
+//! election may wait, and none with the rule off or with fewer than two replicas to query.
+//!
+//! The controller remembers a crash for the whole broker, until a heartbeat finds that broker in no
+//! ISR without a leader. Until then, its other elections may wait too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kraftd::controller::Settings;
+use kraftd::image::{ConfigResource, Image};
+use kraftd::types::Ticket;
+
+use super::model::{self, Found, Key, NO_LEADER};
+use crate::brokers::replica::Message;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Waiting {
+    Forbidden,
+    Allowed,
+    Required,
+}
+
+/// The replica that Java's controller elects.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Choice {
+    pub id: i32,
+    pub is_unclean: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Answer {
+    pub broker_epoch: i64,
+    pub log: Vec<Message>,
+    /// It has arrived during the current wait.
+    pub must_count: bool,
+}
+
+/// One leader epoch without a leader. A controller can begin a wait without a record, so the laws
+/// know only bounds for its start.
+#[derive(Debug, Default)]
+pub(super) struct Wait {
+    pub leader_epoch: i32,
+    /// Java's choices before `since`.
+    pub choices: BTreeSet<i32>,
+    /// Java's choices whose new directories are on hold.
+    pub held: BTreeSet<i32>,
+    pub earliest_end: Option<u64>,
+    /// Java would have elected by now.
+    pub is_due: bool,
+    /// The wait has begun by this time.
+    pub since: Option<u64>,
+    /// A choice has stopped or a setting has changed, so the wait may have begun anew.
+    pub is_disturbed: bool,
+    /// The time of that change, until the controller must have noticed it.
+    pub unnoticed: Option<u64>,
+    pub is_inherited: bool,
+    pub is_denied: bool,
+    pub answers: BTreeMap<i32, Answer>,
+}
+
+#[derive(Default)]
+pub(super) struct Doubts {
+    /// Brokers that may have crashed, and whether this controller has seen that.
+    suspects: BTreeMap<i32, bool>,
+    /// Their replicas that were in an ISR without a leader at that time, and still are.
+    pub cut: BTreeSet<(Key, i32)>,
+    /// Replicas that this controller has given a new directory since their last leader.
+    pub blank: BTreeSet<(Key, i32)>,
+    /// Brokers with the epoch in which they reject the login.
+    pub rejections: BTreeSet<(i32, i64)>,
+    /// Brokers that have denied a right.
+    pub deniers: BTreeSet<i32>,
+    pub waits: BTreeMap<Key, Wait>,
+    /// The choices that the current decision may have deferred, and whether it surely has.
+    pub deferred: Vec<(Key, i32, bool)>,
+    /// The open requests for unclean elections, with the end of their wait.
+    pub requests: BTreeMap<Ticket, u64>,
+}
+
+pub(super) fn wait_ms(image: &Image, settings: &Settings) -> u64 {
+    let all = image.config(&ConfigResource::all_brokers());
+    let value = all.and_then(|it| it.get("kraftd.election.compare.ms")?.parse().ok());
+    value.unwrap_or(settings.compare_ms)
+}
+
+fn left_in_sync(image: &Image, id: i32) -> impl Iterator<Item = (Key, i32)> {
+    let all = Found::all(image, |it| {
+        it.leader() == NO_LEADER && it.isr().contains(&id)
+    });
+    all.into_iter().map(move |it| (it.key, id))
+}
+
+impl Doubts {
+    pub(super) fn activated(&mut self, image: &Image) {
+        for found in Found::all(image, |it| it.leader() == NO_LEADER) {
+            let wait = self.waits.entry(found.key).or_default();
+            (wait.leader_epoch, wait.is_inherited) = (found.old.leader_epoch, true);
+        }
+        for id in image.brokers().keys().filter(|_| !self.waits.is_empty()) {
+            self.suspects.insert(id.0, false);
+            self.cut.extend(left_in_sync(image, id.0));
+        }
+    }
+
+    /// A step of the registration of a new process has led to `image`.
+    pub(super) fn registers(&mut self, image: &Image, id: i32, is_clean: bool) {
+        if !is_clean {
+            self.suspects.insert(id, true);
+            self.cut.extend(left_in_sync(image, id));
+        } else if self.suspects.get(&id) == Some(&false) {
+            self.suspects.remove(&id);
+            self.cut.retain(|it| it.1 != id);
+        }
+    }
+
+    pub(super) fn heard(&mut self, image: &Image, id: i32) {
+        if self.suspects.contains_key(&id)
+            && model::is_active(image, id)
+            && left_in_sync(image, id).next().is_none()
+        {
+            self.suspects.remove(&id);
+        }
+    }
+
+    pub(super) fn can_query(&self, image: &Image, id: i32) -> bool {
+        model::broker(image, id).is_some_and(|it| {
+            it.endpoints.iter().any(|it| it.security_protocol == 0)
+                && !self.rejections.contains(&(id, it.epoch.0))
+        })
+    }
+
+    /// As [`Self::waiting`], if the controller can compare.
+    pub(super) fn doubt(&self, found: &Found<'_>, Choice { id, is_unclean }: Choice) -> Waiting {
+        let replica = (found.key, id);
+        let is_suspect = self.suspects.contains_key(&id) && found.old.isr.contains(&id);
+        if is_unclean || self.cut.contains(&replica) || self.blank.contains(&replica) {
+            Waiting::Required
+        } else if found.old.leader == NO_LEADER && (is_suspect || found.is_blank(id)) {
+            Waiting::Allowed
+        } else {
+            Waiting::Forbidden
+        }
+    }
+
+    pub(super) fn waiting(
+        &self,
+        settings: &Settings,
+        found: &Found<'_>,
+        choice: Choice,
+    ) -> Waiting {
+        let replicas = found.old.replicas.iter();
+        let sources = replicas.filter(|id| self.can_query(found.image, **id));
+        match wait_ms(found.image, settings) > 0 && sources.count() > 1 {
+            true => self.doubt(found, choice),
+            false => Waiting::Forbidden,
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Scenes in which a careless comparison of the logs elects the wrong replica.
+
+use kraftd::image::Partition;
+use kraftd::types::NodeId;
+
+use super::World;
+use crate::brokers::FIRST;
+use crate::brokers::replica::{Key, Message, Replica, Role};
+use crate::clients::admin;
+use crate::edges::Comparison;
+use crate::laws::best_copy_wins;
+
+/// The brokers of the only partition, in the order of its replicas. The first one leads.
+type Order = [usize; 3];
+
+impl World {
+    pub(super) fn comparison(&mut self, scene: Comparison) {
+        let order = [0, 1, 2].map(|at| (self.partition().1.replicas()[at] - FIRST) as usize);
+        let messages = self.acknowledge_more(order[0]);
+        match scene {
+            Comparison::CutTail => self.fail_over_during_a_wait(order),
+            Comparison::DivergedLeader => self.diverge(order),
+            Comparison::OutdatedAnswer => self.restart_after_an_answer(order),
+            Comparison::LateStarter => self.start_during_a_wait(order),
+            Comparison::NewDisks => self.return_on_new_disks(order),
+            Comparison::LateAcknowledgement => self.acknowledge_after_a_newer_write(order),
+        }
+        self.until_in_sync();
+        let log = &self.replica(order[0]).log;
+        law!(
+            log.starts_with(&messages),
+            "{log:?} lacks some of {messages:?}"
+        );
+    }
+
+    fn partition(&self) -> (Key, Partition<'_>) {
+        let found = admin::partitions(self.laws.images.newest()).next();
+        let (topic, index, partition) = found.expect("a partition");
+        ((topic.id(), index.0), partition)
+    }
+
+    fn replica(&mut self, at: usize) -> &mut Replica {
+        self.brokers[at]
+            .replicas
+            .values_mut()
+            .next()
+            .expect("a replica")
+    }
+
+    fn until_leading(&mut self, at: usize) {
+        self.until_cluster("the expected leader", |it| {
+            let mut replicas = it.brokers[at].replicas.values();
+            replicas.any(|it| matches!(it.role, Role::Leader(_)))
+        });
+    }
+
+    /// Returns all acknowledged messages.
+    fn acknowledge_more(&mut self, leader: usize) -> Vec<Message> {
+        self.until_leading(leader);
+        let (key, end) = (self.partition().0, self.replica(leader).log.len() + 2);
+        self.until_cluster("messages", |it| it.laws.messages.count(key) >= end);
+        self.replica(leader).log[..end].to_vec()
+    }
+
+    /// No producer of the model has a negative id.
+    fn append_at(&mut self, leader: usize, count: i64) {
+        for id in 0..count {
+            let id = id - 1_000 * self.now as i64;
+            law!(
+                self.replica(leader).produce(id),
+                "{leader} takes no message"
+            );
+        }
+    }
+
+    fn until_fenced(&mut self, at: usize, is_fenced: bool) {
+        self.until_cluster("a change of the fencing", |it| {
+            let broker = it.laws.images.newest().broker(NodeId(it.brokers[at].id));
+            broker.is_some_and(|it| it.fenced == is_fenced)
+        });
+    }
+
+    fn crash_in_turn(&mut self, brokers: &[usize]) {
+        for &at in brokers {
+            self.brokers[at].troubles.stays_down = true;
+            self.stop_broker(at, -1);
+            self.until_fenced(at, true);
+        }
+    }
+
+    fn start_in_turn(&mut self, brokers: &[usize]) {
+        for &at in brokers {
+            self.bring_back(at);
+            self.until_fenced(at, false);
+        }
+    }
+
+    fn cut_tail(&mut self, at: usize, end: usize) {
+        self.replica(at).truncate(end);
+        let (key, broker) = (self.partition().0, &self.brokers[at]);
+        self.laws
+            .messages
+            .tail_lost(key, broker.id, broker.life, &broker.replicas[&key].log);
+    }
+
+    fn until_answered(&mut self, at: usize) {
+        let (key, epoch) = (self.partition().0, self.partition().1.leader_epoch());
+        self.until_cluster("an answer", |it| {
+            it.laws.messages.has_answered(key, epoch, it.brokers[at].id)
+        });
+    }
+
+    /// The last leader is back without its tail, and the election waits for the third replica.
+    fn begin_a_wait(&mut self, [first, second, third]: Order) {
+        self.crash_in_turn(&[third, second, first]);
+        self.cut_tail(first, 1);
+        self.start_in_turn(&[second, first]);
+        self.until_answered(second);
+    }
+
+    fn fail_over_during_a_wait(&mut self, order: Order) {
+        self.begin_a_wait(order);
+        self.kill(self.leader_now());
+        self.until_leading(order[1]);
+    }
+
+    fn restart_after_an_answer(&mut self, order: Order) {
+        self.begin_a_wait(order);
+        self.crash_in_turn(&[order[1]]);
+        self.cut_tail(order[1], 0);
+        self.start_in_turn(&order[1..]);
+    }
+
+    fn diverge(&mut self, [first, second, third]: Order) {
+        self.append_at(first, 200);
+        self.crash_in_turn(&[first]);
+        self.acknowledge_more(second);
+        self.crash_in_turn(&[third, second]);
+        self.start_in_turn(&[first, third, second]);
+        self.until_counted("longer log loses a comparison");
+    }
+
+    /// The first replica is empty and never answers.
+    fn start_during_a_wait(&mut self, order @ [first, second, _]: Order) {
+        self.crash_in_turn(&order);
+        self.cut_tail(first, 0);
+        self.set_unclean_elections(Some("true"));
+        self.brokers[first].rejected_until = u64::MAX;
+        self.start_in_turn(&[second, first]);
+        self.until_leading(second);
+    }
+
+    fn return_on_new_disks(&mut self, [first, second, third]: Order) {
+        self.crash_in_turn(&[third, second, first]);
+        self.brokers[first].copy_disks(&mut self.queries.rng);
+        self.start_in_turn(&[second, first]);
+        self.wait(self.settings.compare_ms + 1_000);
+        self.until_in_sync();
+        self.until_counted("held disk elected after a comparison");
+        self.crash_in_turn(&[third, second, first]);
+        self.brokers[first].lose_disks(&mut self.queries.rng, &mut self.laws.messages);
+        self.start_in_turn(&[third, second, first]);
+        self.until_answered(first);
+        self.wait(1_000);
+        self.administer(2, admin::elect(true));
+    }
+
+    /// The second leader lacks a message that the third one then acknowledges.
+    fn acknowledge_after_a_newer_write(&mut self, [first, second, third]: Order) {
+        self.brokers[second].apart_until = u64::MAX;
+        self.append_at(first, 1);
+        let (key, end) = (self.partition().0, self.replica(first).log.len());
+        self.reach("a fetch", |it| {
+            it.brokers[third].replicas[&key].log.len() >= end
+        });
+        self.crash_in_turn(&[first]);
+        self.until_leading(second);
+        self.append_at(second, 1);
+        self.crash_in_turn(&[second]);
+        self.start_in_turn(&[first]);
+        self.until_cluster("messages", |it| it.laws.messages.count(key) >= end);
+        self.crash_in_turn(&[first, third]);
+        self.cut_tail(first, end);
+        self.cut_tail(third, end);
+        self.brokers[second].apart_until = 0;
+        self.start_in_turn(&[second, first, third]);
+        self.until_counted(best_copy_wins::EXCUSED);
+    }
+}

@@ -1,0 +1,115 @@
+//! The controller's queries for log ends, their faults, and faults that make elections doubtful.
+
+use kraftd::controller::Request;
+use kraftd::image::ConfigResource;
+use kraftd::keys::COMPARE_MS;
+use kraftd::node;
+use kraftd::types::features::METADATA_VERSION;
+use kraftd::types::log_end::{LogQuery, QueryFailure};
+
+use super::{Event, Phase, World};
+use crate::brokers::answers::Answered;
+use crate::chance::{Span, pick};
+use crate::clients::admin;
+use crate::cluster::DYNAMIC_LEVEL;
+use crate::laws::controller::Cause;
+
+/// Enough for a restart of the broker, or for another leader.
+const LATE_MS: Span = Span(10, 3_000);
+
+impl World {
+    fn has_query_fault(&mut self) -> bool {
+        self.phase == Phase::Faults && self.queries.fault.hits(&mut self.queries.rng)
+    }
+
+    fn query_delay(&mut self) -> u64 {
+        match self.has_query_fault() {
+            true => LATE_MS.draw(&mut self.queries.rng),
+            false => self.config.network.delay.draw(&mut self.queries.rng),
+        }
+    }
+
+    pub(super) fn query(&mut self, at: usize, query: Box<LogQuery>) {
+        let delay = self.query_delay();
+        self.at(delay, Event::Query(at, self.hosts[at].lives, query));
+    }
+
+    pub(super) fn query_arrived(&mut self, at: usize, life: u64, query: LogQuery) {
+        if self.has_query_fault() {
+            return self.count("query lost");
+        }
+        let [is_rejected, is_denied] =
+            [(); 2].map(|()| self.queries.has_refusals && self.has_query_fault());
+        let broker = self.brokers.iter().find(|it| {
+            it.id == query.broker.0
+                && it.session.as_ref().is_some_and(|it| it.has_open_ports)
+                && it.cut_until.max(it.rejected_until) <= self.now
+        });
+        let answered = match broker {
+            None => Answered::failure(query, QueryFailure::Failed("no connection".into())),
+            Some(_) if is_rejected => {
+                Answered::failure(query, QueryFailure::Rejected("wrong password".into()))
+            }
+            Some(broker) => broker.answer(query, is_denied),
+        };
+        if self.has_query_fault() {
+            self.count("answer to a query doubled");
+            let late = LATE_MS.draw(&mut self.queries.rng);
+            self.at(late, Event::LogEnds(at, life, Box::new(answered.clone())));
+        }
+        let delay = self.query_delay();
+        self.at(delay, Event::LogEnds(at, life, Box::new(answered)));
+    }
+
+    pub(super) fn log_ends_arrived(&mut self, at: usize, life: u64, answered: Box<Answered>) {
+        if !self.is_life(at, life) {
+            return;
+        }
+        let answer = Box::new(answered.answer.clone());
+        self.laws.messages.answered(&answer);
+        if let Some(watch) = &mut self.watches[at] {
+            watch.cause = Some(Cause::LogEnds(answered));
+        }
+        self.input(at, node::Event::LogEnds(answer));
+    }
+
+    pub(super) fn cause_doubt(&mut self) {
+        if self.phase != Phase::Faults || self.queries.doubt_every == 0 {
+            return;
+        }
+        let (rng, image) = (&mut self.queries.rng, self.laws.images.newest());
+        let after = rng.below(2 * self.queries.doubt_every);
+        let at = rng.below(self.brokers.len() as u64) as usize;
+        let is_offline = image.leaderless_count() > 0;
+        let has_ids = image.features().level(METADATA_VERSION) >= DYNAMIC_LEVEL;
+        match rng.below(8) {
+            _ if !self.counts.contains_key("message acknowledged") => {}
+            0 => {
+                let value = pick(rng, &[None, Some("0"), Some("200"), Some("2000")]);
+                let (version, request) =
+                    admin::change(&ConfigResource::all_brokers(), [(COMPARE_MS, value)]);
+                self.administer(version, request);
+                self.count("wait for comparisons changed");
+            }
+            1 if has_ids && self.brokers[at].failed.is_none() => {
+                self.stop_broker(at, -1);
+                self.brokers[at].copy_disks(&mut self.queries.rng);
+                self.count("disks of a broker copied");
+            }
+            2 | 3 if is_offline => {
+                let mut request = admin::elect(true);
+                if let Request::ElectLeaders(it) = &mut request {
+                    it.timeout_ms = pick(rng, &[400, 2_000, 60_000]);
+                }
+                self.administer(2, request);
+            }
+            4 if is_offline => self.at(0, Event::CrashOnce(self.leader_now())),
+            5.. if !is_offline => {
+                (0..self.brokers.len()).for_each(|at| self.crash_machine(at));
+                self.count("power cut of all brokers");
+            }
+            _ => {}
+        }
+        self.at(after, Event::Doubt);
+    }
+}
