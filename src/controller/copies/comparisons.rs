@@ -208,7 +208,7 @@ impl Comparisons {
             let Some(key) = self.unchecked.pop_front() else {
                 break;
             };
-            let is_left = has_requests && self.is_requested(key);
+            let is_left = has_requests && self.is_requested(key, Instant::NEVER);
             records.extend(self.check(judge, key, !is_left));
         }
         if self.unchecked.is_empty() && !self.waits.is_empty() {
@@ -219,9 +219,10 @@ impl Comparisons {
         records
     }
 
-    /// Whether the partition waits for an election that a client has requested.
-    pub(in crate::controller) fn is_requested(&self, key: Key) -> bool {
-        self.waits.get(&key).is_some_and(|it| it.is_requested)
+    /// Whether the partition waits for a requested election that ends by this time.
+    pub(in crate::controller) fn is_requested(&self, key: Key, end: Instant) -> bool {
+        let wait = self.waits.get(&key);
+        wait.is_some_and(|it| it.is_requested && it.deadline <= end)
     }
 
     /// Notes the answers that a wait lacks. If the wait is over and `may_end`, returns its record.

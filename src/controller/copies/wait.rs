@@ -119,13 +119,22 @@ impl<'a> Judge<'a> {
         copies: &Copies,
     ) -> Verdict {
         let (now, is_first) = (self.view.now.instant, wait.choice.claim == Claim::First);
-        let is_forbidden = is_first && !wait.is_requested && !self.configs.allows_unclean(found.0);
-        if is_forbidden || found.2.leader_epoch() != wait.leader_epoch {
+        let is_requested = wait.is_requested;
+        let allows_unclean = || is_requested || self.configs.allows_unclean(found.0);
+        if (is_first && !allows_unclean()) || found.2.leader_epoch() != wait.leader_epoch {
             return Verdict::Void;
         }
         if self.rules.has_online_replica(found.2, wait.choice.broker) {
             // An operator can shorten a long wait.
             wait.deadline = wait.deadline.min(now.plus_ms(self.wait_ms));
+            // Java's next election is now, so a broker that starts later must not win that one.
+            if !copies.choice.can_lead
+                && let Verdict::Elect(broker) = copies.verdict(true, false)
+                && self.rules.may_lead(found.2, broker)
+                && allows_unclean()
+            {
+                (wait.choice.broker, wait.choice.claim) = (broker, Claim::First);
+            }
             return copies.verdict(wait.deadline <= now, is_first && wait.is_inherited);
         }
         if self.wait_ms == 0 || wait.is_requested {

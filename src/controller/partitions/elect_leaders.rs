@@ -60,10 +60,7 @@ pub(in crate::controller) fn decide(
     let elections = Elections::new(view, kind);
     let mut records = Vec::new();
     for requested in topics {
-        let topic = view.image.topic_by_name(&requested.topic).ok_or_else(|| {
-            let name = topic_names::shown(&requested.topic);
-            text(&format!("No such topic as {name}"))
-        });
+        let topic = find_topic(view, &requested.topic);
         let mut partitions = Vec::with_capacity(requested.partitions.len());
         for index in requested.partitions {
             partitions.push(match find(&topic, index) {
@@ -89,6 +86,11 @@ pub(in crate::controller) fn decide(
 
 fn reply(results: Vec<ReplicaElectionResult>) -> Reply {
     Reply::ElectLeaders(ElectLeadersResponse::default().with_replica_election_results(results))
+}
+
+fn find_topic<'a>(view: &View<'a>, name: &str) -> Result<TopicRef<'a>, StrBytes> {
+    let topic = view.image.topic_by_name(name);
+    topic.ok_or_else(|| text(&format!("No such topic as {}", topic_names::shown(name))))
 }
 
 /// The requested partition, or the error message for it.
@@ -152,7 +154,7 @@ pub(in crate::controller) fn compare(
         if records.len() < view.settings.slice && !soft.handovers.pending() {
             records.extend(soft.comparisons.check(&judge, *key, true));
         }
-        soft.comparisons.is_requested(*key)
+        soft.comparisons.is_requested(*key, results.deadline)
     });
     if !records.is_empty() || !results.waiting.is_empty() {
         return Decision::unfinished(records, reply(Vec::new()), results);
@@ -160,13 +162,11 @@ pub(in crate::controller) fn compare(
     for listed in &mut results.topics {
         let compared = listed.partition_result.iter_mut();
         for it in compared.filter(|it| it.error_code == WAITS.code()) {
-            let (topic, id) = (
-                view.image.topic_by_name(&listed.topic),
-                PartitionId(it.partition_id),
-            );
-            *it = match topic.and_then(|it| it.partition(id)) {
-                Some(partition) if partition.leader() >= 0 => result(id.0, ErrorCode::None, None),
-                _ => not_available(ElectionType::Unclean, id),
+            let index = it.partition_id;
+            *it = match find(&find_topic(view, &listed.topic), index) {
+                Ok(found) if found.2.leader() >= 0 => result(index, ErrorCode::None, None),
+                Ok(found) => not_available(ElectionType::Unclean, found.1),
+                Err(message) => result(index, ErrorCode::UnknownTopicOrPartition, Some(message)),
             };
         }
     }

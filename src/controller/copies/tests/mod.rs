@@ -8,6 +8,7 @@ use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, BROKER_CLIENT_LISTENER, COMPARE_MS};
 use crate::records::rpc::BrokerHeartbeatRequest;
+use crate::records::{Record, RemoveTopicRecord};
 use crate::types::log_end::{LogAnswer, LogEnd, LogQuery, NoLogEnd, QueryFailure};
 use crate::types::{BrokerEpoch, NoteKind, Ticket, Uuid};
 
@@ -142,6 +143,45 @@ fn requested_election_fails_if_all_replicas_stop_meanwhile() {
     world.request_elections(false, 60_000);
     (1..=2).for_each(|id| world.change(id, |it| it.fenced = 1));
     assert_eq!(world.response(answering), [83; 5]);
+}
+
+#[test]
+fn requested_election_reports_a_topic_that_was_deleted_meanwhile() {
+    let mut world = offline();
+    world.request_elections(false, 60_000);
+    let removal = RemoveTopicRecord {
+        topic_id: Uuid::from_u128(0x70),
+        ..Default::default()
+    };
+    world.replay(&Record::from(removal).at(0));
+    assert_eq!(world.response(answering), [3; 5]);
+}
+
+#[test]
+fn request_does_not_wait_for_the_comparison_of_a_later_one() {
+    let mut world = offline();
+    world.request_elections(false, 1_000);
+    world.change(1, |it| it.fenced = 1);
+    world.request_elections(false, 60_000);
+    assert_eq!(world.response(answering), [83; 5]);
+}
+
+#[test]
+fn replica_that_is_as_good_follows_a_stopped_choice() {
+    let mut world = offline();
+    world.broker(4, &[dir(4)]);
+    world.change(4, |it| it.fenced = 1);
+    let partitions = vec![partition(&[4, 1, 2, 3], &[3], -1)];
+    world.topic("u", Uuid::from_u128(0x71), partitions);
+    world.config(BROKER, "", UNCLEAN, "true");
+    world.soft.handovers.elect_later();
+    (0..20).for_each(|_| drop(world.advance(answering)));
+    world.change(1, |it| it.fenced = 1);
+    (0..20).for_each(|_| drop(world.advance(answering)));
+    world.change(4, |it| it.fenced = -1);
+    world.soft.handovers.elect_later();
+    (0..461).for_each(|_| drop(world.advance(|_| None)));
+    assert_eq!(world.led_by(2), 6);
 }
 
 #[test]
