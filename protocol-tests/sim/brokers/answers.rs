@@ -1,11 +1,9 @@
 //! What a broker answers to the controller's query for the ends of its logs.
 
-use kraftd::types::log_end::{
-    LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure,
-};
+use kraftd::types::log_end::{LogAnswer, LogEnd, LogQuery, NoLogEnd, QueryFailure};
 
 use super::broker::Broker;
-use super::replica::{Message, Role};
+use super::replica::{Key, Message, Role};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Answered {
@@ -30,30 +28,39 @@ impl Answered {
 impl Broker {
     /// The request names no broker epoch, so a later process answers too.
     pub(crate) fn answer(&self, query: LogQuery, is_denied: bool) -> Answered {
-        let logs = Vec::from_iter(query.partitions.iter().map(|it| self.queried_log(it)));
-        let ends = logs.iter().map(|log| match log {
-            _ if is_denied => Err(NoLogEnd::Denied),
-            None => Err(NoLogEnd::Unavailable),
-            Some(log) => Ok(LogEnd {
-                start: 0,
-                end: log.len() as i64,
-                last_epoch: log.last().map(|it| it.leader_epoch),
-            }),
+        let results = query.partitions.iter().map(|it| {
+            let key = (it.topic_id, it.index.0);
+            match self.log_end(key, it.leader_epoch) {
+                _ if is_denied => (Err(NoLogEnd::Denied), Vec::new()),
+                Ok(end) => (Ok(end), self.replicas[&key].log.clone()),
+                error => (error, Vec::new()),
+            }
         });
-        let ends = Ok(ends.collect());
+        let (ends, logs) = results.unzip();
         Answered {
-            answer: LogAnswer { query, ends },
-            logs: logs.into_iter().map(Option::unwrap_or_default).collect(),
+            answer: LogAnswer {
+                query,
+                ends: Ok(ends),
+            },
+            logs,
         }
     }
 
-    fn queried_log(&self, named: &QueriedPartition) -> Option<Vec<Message>> {
-        let replica = self.replicas.get(&(named.topic_id, named.index.0))?;
-        let epoch = match &replica.role {
-            Role::Offline => return None,
-            Role::Follower { epoch, .. } => *epoch,
-            Role::Leader(leader) => leader.epoch,
-        };
-        (epoch == named.leader_epoch).then(|| replica.log.clone())
+    pub(crate) fn has_open_ports(&self) -> bool {
+        self.session.as_ref().is_some_and(|it| it.has_open_ports)
+    }
+
+    pub(crate) fn log_end(&self, key: Key, leader_epoch: i32) -> Result<LogEnd, NoLogEnd> {
+        let replica = self.replicas.get(&key).filter(|it| match &it.role {
+            Role::Offline => false,
+            Role::Follower { epoch, .. } => *epoch == leader_epoch,
+            Role::Leader(leader) => leader.epoch == leader_epoch,
+        });
+        let log = &replica.ok_or(NoLogEnd::Unavailable)?.log;
+        Ok(LogEnd {
+            start: 0,
+            end: log.len() as i64,
+            last_epoch: log.last().map(|it| it.leader_epoch),
+        })
     }
 }

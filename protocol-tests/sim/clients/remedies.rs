@@ -18,7 +18,6 @@ use super::admin::{self, text};
 /// Each with its version; none for an action that is no command.
 pub(crate) fn requests(action: &Action, image: &Image) -> Vec<(i16, Request)> {
     vec![match action {
-        Action::ElectUnclean(it, _) => elect_unclean(it),
         Action::ElectPreferred => (2, admin::elect(false)),
         Action::Abandon(it, ids) => {
             let moved = || reassign(&it.topic, it.index, ids);
@@ -59,7 +58,7 @@ pub(crate) fn requests(action: &Action, image: &Image) -> Vec<(i16, Request)> {
     }]
 }
 
-fn reassign(topic: &str, index: i32, ids: &[i32]) -> (i16, Request) {
+pub(crate) fn reassign(topic: &str, index: i32, ids: &[i32]) -> (i16, Request) {
     (
         1,
         admin::reassign(
@@ -87,7 +86,7 @@ fn drain(image: &Image, id: i32) -> Vec<(i16, Request)> {
         .collect()
 }
 
-fn elect_unclean(partition: &PartitionName) -> (i16, Request) {
+pub(crate) fn elect_unclean(partition: &PartitionName) -> (i16, Request) {
     let topic = elected::TopicPartitions::default()
         .with_topic(km::TopicName(text(&partition.topic)))
         .with_partitions(vec![partition.index]);

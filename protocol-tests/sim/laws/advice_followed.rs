@@ -5,6 +5,7 @@
 //! | no harm | no message is lost unless a remedy said so, and the safest remedy comes first |
 //! | a way out | every problem has a remedy, and following the remedies ends all problems |
 //! | accepted | the controller accepts each request of a remedy, a plan or an undo |
+//! | elect | `kraftd elect` gets no worse leader than its choice, and restores each list |
 //! | yes | after a yes of `can-stop`, enough replicas run, whatever crashed before the question |
 //! | blame | a finding names a broken broker, at least among the brokers to inspect |
 //! | undo | an undo reaches the old values, and no third value on the way |
@@ -12,6 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::advice::Finding;
+use kraftd::advice::elect::{Case, Outcome, Restored};
 use kraftd::advice::remedy::{Action, MayLose, Remedy};
 use kraftd::image::Image;
 use kraftd::node::Answer;
@@ -70,6 +72,16 @@ pub(crate) fn accepted(action: &Action, answer: &Answer) {
     let is_accepted =
         matches!(answer, Answer::Controller(Ok(_))) && codes.all(|it| HARMLESS.contains(&it));
     law!(is_accepted, "accepted: {action:?} gets {text}");
+}
+
+pub(crate) fn elected(cases: &[Case], restored: &Restored) {
+    let is_worse = cases
+        .iter()
+        .any(|it| matches!(it.outcome, Outcome::Worse(_)));
+    law!(
+        !is_worse && restored.foreign.is_empty(),
+        "elect: {cases:?} with {restored:?}"
+    );
 }
 
 /// `dead` are the brokers whose registered process ended before the question.

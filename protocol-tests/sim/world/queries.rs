@@ -42,7 +42,7 @@ impl World {
             [(); 2].map(|()| self.queries.has_refusals && self.has_query_fault());
         let broker = self.brokers.iter().find(|it| {
             it.id == query.broker.0
-                && it.session.as_ref().is_some_and(|it| it.has_open_ports)
+                && it.has_open_ports()
                 && it.cut_until.max(it.rejected_until) <= self.now
         });
         let answered = match broker {

@@ -1,6 +1,7 @@
 //! An operator who breaks a healed cluster, asks kraftd, and does exactly what the first possible
 //! remedy says. `laws/advice_followed.rs` has the laws.
 
+mod elect;
 mod remedies;
 mod stops;
 mod troubles;

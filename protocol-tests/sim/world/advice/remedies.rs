@@ -161,7 +161,17 @@ impl World {
         self.trace
             .line(self.now, "operator", format_args!("{action:?}"));
         self.count(action.name());
-        for (key, remedy) in report.offline.iter().filter(|it| it.1.action == *action) {
+        let own = report
+            .offline
+            .iter()
+            .filter(|it| match (&it.1.action, action) {
+                // One command serves the whole topic.
+                (Action::ElectUnclean(one, _), Action::ElectUnclean(other, _)) => {
+                    one.topic == other.topic
+                }
+                (one, other) => one == other,
+            });
+        for (key, remedy) in own.clone() {
             let is_empty = match *action {
                 Action::StartBroker(id) | Action::RepairDirectory(id) => {
                     self.troubles(id).wiped.contains(key)
@@ -197,6 +207,12 @@ impl World {
                 let has_found = it.crashes_at.take().is_some() | it.is_slow | it.is_unreachable;
                 (it.is_slow, it.is_unreachable) = (false, false);
                 return if has_found { EFFECT_MS } else { 0 };
+            }
+            Action::ElectUnclean(ref it, _) => {
+                let mut remedies = own.map(|it| &it.1);
+                let names_flag =
+                    remedies.any(|it| it.action == *action && it.may_lose == MayLose::All);
+                self.run_elect(action, &it.topic, names_flag);
             }
             _ => self.command(action),
         }
