@@ -1,7 +1,8 @@
 //! `can-stop` is true in the committed images in which a broker's state changes, for each broker
 //! and each pair: the controller then fences them on a copy. A yes leaves each partition with an
 //! online replica on them with its leader and its writes, without an unclean election. For a single
-//! broker, every leader and ISR is the one of the forecast, and it lists no other harm.
+//! broker, every leader and ISR is the one of the forecast, and it lists no other harm. An
+//! unclean election may wait instead: the forecast names Java's choice.
 //!
 //! A partition whose ISR a replica has yet to leave is checked only for a wrong yes: the order
 //! decides who stays. The questions have no voters and no silent brokers.
@@ -16,7 +17,7 @@ use kraftd::types::{NodeId, Now, Offset};
 use serde_json::json;
 
 use crate::brokers::FIRST;
-use crate::brokers::replica::min_isr;
+use crate::brokers::replica::{is_unclean_allowed, min_isr};
 use crate::clients::admin;
 
 /// Returns the number of answers that are yes, and of the others.
@@ -82,8 +83,13 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         let forecast = forecast.cloned().unwrap_or_else(|| state(known));
         let is_settled = known == old && old.isr().iter().all(|id| rules.may_lead(old, *id));
         let is_exact = is_settled && matches!(ids, [id] if old.isr().contains(id));
+        let is_unclean = |id| !old.isr().contains(&id) && !old.elr().contains(&id);
+        let choice = forecast["leader"].as_i64();
+        let waits = new.leader() < 0
+            && is_unclean_allowed(image, topic.name())
+            && choice.is_some_and(|id| is_unclean(id as i32) && rules.may_lead(new, id as i32));
         law!(
-            !is_exact || forecast == state(new),
+            !is_exact || waits || forecast == state(new),
             "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"
         );
         let is_listed = ["losesData", "goesOffline", "stopsWrites"]
