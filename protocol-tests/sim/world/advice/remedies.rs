@@ -115,6 +115,8 @@ impl World {
             };
             if !tried.contains(next) {
                 let wait_ms = self.follow_remedy(next, &report);
+                // An election responds only after its comparison.
+                healthy_since = self.now;
                 awaited = Some((next.clone(), self.now + wait_ms));
                 tried.push(next.clone());
             }
