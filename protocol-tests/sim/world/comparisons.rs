@@ -138,15 +138,19 @@ impl World {
         self.crash_in_turn(&[third, second]);
         self.start_in_turn(&[first, third, second]);
         self.until_counted("longer log loses a comparison");
+        // After clean shutdowns, the crashes no longer cause a wait.
+        self.until_in_sync();
+        (0..3).for_each(|at| self.shut_down(at));
     }
 
-    /// The first replica is empty and never answers.
+    /// The first replica is empty and never answers. A request shortens the wait.
     fn start_during_a_wait(&mut self, order @ [first, second, _]: Order) {
         self.crash_in_turn(&order);
         self.cut_tail(first, 0);
         self.set_unclean_elections(Some("true"));
         self.brokers[first].rejected_until = u64::MAX;
         self.start_in_turn(&[second, first]);
+        self.request_unclean_elections(2_000);
         self.until_leading(second);
     }
 
@@ -162,7 +166,7 @@ impl World {
         self.start_in_turn(&[third, second, first]);
         self.until_answered(first);
         self.wait(1_000);
-        self.administer(2, admin::elect(true));
+        self.request_unclean_elections(60_000);
     }
 
     /// The second leader lacks a message that the third one then acknowledges.

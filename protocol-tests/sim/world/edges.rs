@@ -61,7 +61,7 @@ impl World {
         broker.session.as_mut().expect("a process").stage = Stage::ShuttingDown;
     }
 
-    fn shut_down(&mut self, at: usize) {
+    pub(super) fn shut_down(&mut self, at: usize) {
         self.begin_shutdown(at);
         self.reach("a shutdown", |it| it.brokers[at].session.is_none());
     }

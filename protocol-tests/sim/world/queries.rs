@@ -73,6 +73,14 @@ impl World {
         self.input(at, node::Event::LogEnds(answer));
     }
 
+    pub(super) fn request_unclean_elections(&mut self, timeout_ms: i32) {
+        let mut request = admin::elect(true);
+        if let Request::ElectLeaders(it) = &mut request {
+            it.timeout_ms = timeout_ms;
+        }
+        self.administer(2, request);
+    }
+
     pub(super) fn cause_doubt(&mut self) {
         if self.phase != Phase::Faults || self.queries.doubt_every == 0 {
             return;
@@ -97,11 +105,8 @@ impl World {
                 self.count("disks of a broker copied");
             }
             2 | 3 if is_offline => {
-                let mut request = admin::elect(true);
-                if let Request::ElectLeaders(it) = &mut request {
-                    it.timeout_ms = pick(rng, &[400, 2_000, 60_000]);
-                }
-                self.administer(2, request);
+                let timeout_ms = pick(rng, &[400, 2_000, 60_000]);
+                self.request_unclean_elections(timeout_ms);
             }
             4 if is_offline => self.at(0, Event::CrashOnce(self.leader_now())),
             5.. if !is_offline => {

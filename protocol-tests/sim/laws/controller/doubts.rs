@@ -1,8 +1,8 @@
 //! What a controller knows of doubtful elections, as the laws derive it from its inputs.
 //!
 //! An unclean election must wait for a comparison. So must that of a replica which has stayed in
-//! the ISR through a crash or a failover, or has got a new directory since the last leader. No other
-//! election may wait, and none with the rule off or with fewer than two replicas to query.
+//! the ISR through a crash or a failover, or has got a new directory since the last leader. No
+//! other election may wait, and none with the rule off or with fewer than two replicas to query.
 //!
 //! The controller remembers a crash for the whole broker, until a heartbeat finds that broker in no
 //! ISR without a leader. Until then, its other elections may wait too.
@@ -48,6 +48,8 @@ pub(super) struct Wait {
     /// Java's choices whose new directories are on hold.
     pub held: BTreeSet<i32>,
     pub earliest_end: Option<u64>,
+    /// A request has shortened the running wait to this time.
+    pub requested_end: Option<u64>,
     /// Java would have elected by now.
     pub is_due: bool,
     /// The wait has begun by this time.

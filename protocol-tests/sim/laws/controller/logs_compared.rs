@@ -3,7 +3,7 @@
 //! | law | |
 //! |---|---|
 //! | not early | all replicas have answered, a query was refused, or the wait is over |
-//! | not late | an idle controller has no wait that is over, and no request beyond half its timeout |
+//! | not late | an idle controller has no expired wait, and no request beyond half its timeout |
 //! | choice | only Java's choice leads without an answer. The choice is fixed while it runs |
 //! | tie | another replica needs an answer of the choice, and a message that the choice lacks |
 //! | hold | a choice on a replaced disk needs the answers of all replicas |
@@ -60,7 +60,7 @@ impl Wait {
 
     fn disturb(&mut self, now: u64) {
         (self.is_disturbed, self.unnoticed) = (true, Some(now));
-        (self.is_due, self.since) = (false, None);
+        (self.is_due, self.since, self.requested_end) = (false, None, None);
         self.answers
             .values_mut()
             .for_each(|it| it.must_count = false);
@@ -170,6 +170,11 @@ pub(super) fn requested(it: &mut Decision<'_>, ticket: Ticket, request: &Request
             it.doubts
                 .requests
                 .insert(ticket, it.now.instant.0 + wait_ms);
+            for wait in it.doubts.waits.values_mut() {
+                if wait.since.is_some() && request.topic_partitions.is_none() {
+                    wait.requested_end.get_or_insert(it.now.instant.0 + wait_ms);
+                }
+            }
             !it.doubts.deferred.is_empty()
         }
         _ => false,
@@ -333,7 +338,8 @@ pub(super) fn is_in_time(image: &Image, settings: &Settings, doubts: &mut Doubts
         }
         law!(
             wait.since
-                .is_none_or(|it| now <= it + wait_ms(image, settings)),
+                .is_none_or(|it| now <= it + wait_ms(image, settings))
+                && wait.requested_end.is_none_or(|it| now <= it + CHECK_MS),
             "not late: at {now}, {key:?} still has {wait:?}"
         );
     }

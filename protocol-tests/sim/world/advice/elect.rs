@@ -1,10 +1,13 @@
 //! The operator runs `kraftd elect --execute`, with the product's choice and steps.
 
 use kraftd::advice::PartitionName;
-use kraftd::advice::elect::{Admin, Case, Options, Refusals, Reorder, Restored, execute};
+use kraftd::advice::elect::{
+    Admin, Case, Obstacle, Options, Outcome, Refusals, Reorder, Restored, execute,
+};
 use kraftd::advice::remedy::Action;
 use kraftd::controller::Request;
-use kraftd::image::Image;
+use kraftd::image::{ConfigResource, Image};
+use kraftd::keys::DEMOTED;
 use kraftd::types::{Failure, NodeId};
 
 use crate::brokers::FIRST;
@@ -75,5 +78,13 @@ impl World {
         execute(&mut Command(self, action), &then, &mut cases, &mut restored)
             .expect("no request fails");
         advice_followed::elected(&cases, &restored);
+        // The command names this remedy itself.
+        let is_demoted = |it: &Case| matches!(it.outcome, Outcome::Skipped(Obstacle::Demoted(_)));
+        if cases.iter().any(is_demoted) {
+            self.command(&Action::DeleteConfigs(
+                ConfigResource::all_brokers(),
+                vec![DEMOTED.into()],
+            ));
+        }
     }
 }
