@@ -62,6 +62,9 @@ impl WorkQueue {
     pub const COUNT_MAX: usize = 64;
     /// Limit of elections among them: each collects a response about all partitions.
     const ELECTIONS_MAX: usize = 2;
+    /// Limit of unclean elections that wait for a comparison. A broker with a short
+    /// `controller.socket.timeout.ms` forwards one request several times meanwhile.
+    const WAITING_MAX: usize = 16;
 
     pub(super) fn pending(&self) -> bool {
         !self.queue.is_empty()
@@ -94,12 +97,15 @@ impl WorkQueue {
         let has_slot = self.queue.len() < Self::COUNT_MAX;
         match request {
             Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => has_slot,
-            Request::ElectLeaders(body) if body.topic_partitions.is_none() => {
-                has_slot && self.elections().filter(|it| it.is_of_all).count() < Self::ELECTIONS_MAX
-            }
-            // Half of the slots stay free for the brokers that such elections wait for.
-            Request::ElectLeaders(body) if body.election_type == 1 => {
-                self.elections().count() < Self::COUNT_MAX / 2
+            Request::ElectLeaders(body) => {
+                let scans = self
+                    .queue
+                    .iter()
+                    .filter(|it| matches!(it.1.0, Kind::Elect(_)));
+                let may_scan = has_slot && scans.count() < Self::ELECTIONS_MAX;
+                let may_wait = self.elections().count() < Self::WAITING_MAX;
+                (body.topic_partitions.is_some() || may_scan)
+                    && (body.election_type != 1 || may_wait)
             }
             _ => true,
         }
@@ -147,7 +153,6 @@ pub(in crate::controller) struct Electing {
 pub(in crate::controller) struct Results {
     /// For all partitions, the response lists every topic as in Java, in no particular order.
     pub(super) topics: Vec<ReplicaElectionResult>,
-    pub(super) is_of_all: bool,
     /// The partitions that wait for a comparison, and the latest end of that wait.
     pub(super) waiting: Vec<Key>,
     pub(super) deadline: Instant,

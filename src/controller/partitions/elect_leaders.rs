@@ -50,7 +50,6 @@ pub(in crate::controller) fn decide(
     let wait_ms = u64::try_from(request.timeout_ms / 2).unwrap_or(0);
     let mut results = Results {
         topics: Vec::new(),
-        is_of_all: request.topic_partitions.is_none(),
         waiting: Vec::new(),
         deadline: view.now.instant.plus_ms(wait_ms.min(WAIT_MS_MAX)),
     };

@@ -138,6 +138,19 @@ fn requested_election_responds_after_the_comparison_and_within_its_timeout() {
 }
 
 #[test]
+fn repeated_request_for_all_partitions_can_wait_too() {
+    let mut world = offline();
+    let request = ElectLeadersRequest::default().with_election_type(1);
+    let request = Request::ElectLeaders(request.with_topic_partitions(None));
+    for _ in 0..16 {
+        assert!(world.soft.works.has_slot(&request));
+        world.request_elections(true, 60_000);
+        assert_eq!(world.advance(answering), None);
+    }
+    assert!(!world.soft.works.has_slot(&request));
+}
+
+#[test]
 fn requested_election_fails_if_all_replicas_stop_meanwhile() {
     let mut world = offline();
     world.request_elections(false, 60_000);
