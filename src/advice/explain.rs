@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::candidates::{change, elected, guess, is_compared, is_new, numbers};
 use super::condition::Condition;
 use super::counts::Load;
-use super::remedy::{Action, Bootstrap, MayLose, Remedy};
+use super::remedy::{Action, MayLose, Remedy};
 use super::subject::Subject;
 use super::survey::{Listed, PartitionName};
 use super::timeline::{BrokerEvent, Since};
@@ -33,24 +33,6 @@ pub struct Explanation {
     pub replicas: Vec<(i32, String)>,
     /// The safest first.
     pub remedies: Vec<Remedy>,
-}
-
-impl Explanation {
-    /// Each remedy's sentence and command. A command for the whole topic is `shown` only once.
-    pub fn steps(
-        &self,
-        at: Bootstrap<'_>,
-        shown: &mut BTreeSet<String>,
-    ) -> Vec<(String, Option<String>)> {
-        let steps = self.remedies.iter().map(|it| match it.command(at) {
-            Some(command) if !shown.insert(command.clone()) => (
-                it.sentence() + " The command above includes this partition.",
-                None,
-            ),
-            command => (it.sentence(), command),
-        });
-        steps.collect()
-    }
 }
 
 /// `None` for a partition that needs no attention.
@@ -218,6 +200,9 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
         Some(MayLose::Nothing) if phase == ReplicaPhase::Down(BrokerPhase::Fenced) => {
             " It was in sync to the end, so it can lead; a crash may have cost its last messages."
         }
+        Some(MayLose::Nothing) if phase == ReplicaPhase::DirectoryOffline => {
+            " It was in sync to the end, so it can lead if that directory returns."
+        }
         Some(MayLose::Nothing) => " It was in sync to the end, so it can lead.",
         Some(MayLose::LastMessages) => {
             " It led last, so it can lead, but it may have lost messages."
@@ -262,8 +247,7 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
                 needs_data: partition.replicas().len() > 1,
             },
         });
-    let useful = repairs.filter(|it| it.may_lose != MayLose::Messages || !has_old || is_compared);
-    let mut remedies = Vec::from_iter(useful);
+    let mut remedies = Vec::from_iter(repairs);
     remedies.sort_by_key(|it| it.may_lose as u8);
     let name = PartitionName::of(topic, index);
     let is_given_up = |id| {

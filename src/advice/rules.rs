@@ -87,7 +87,7 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     );
     let compared = subject.notes(NoteKind::ComparedOnHold);
     let numbers = compared.filter(|it| brokers.contains(&it.broker.0));
-    let numbers = String::from_iter(numbers.map(|it| format!("For {}. ", it.sentence)));
+    let numbers = String::from_iter(numbers.map(|it| format!("One example is {}. ", it.sentence)));
     let advice = format!(
         "{numbers}Bring the old disk back, or elect another replica with `kraftd elect`. Do not \
          enable unclean elections for the topic: unless the other replicas answer the controller \
@@ -275,8 +275,8 @@ fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
             QueryDenied => (
                 format!("denied the controller access to the topic {detail}"),
                 format!(
-                    "Allow READ on all topics to the user of {BROKER_CLIENT_CONFIG}, or set that \
-                     key"
+                    "Allow READ on all topics to the controller's user (User:ANONYMOUS without \
+                     {BROKER_CLIENT_CONFIG})"
                 ),
             ),
             _ => (
@@ -290,8 +290,8 @@ fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
             brokers_have(&brokers)
         );
         let advice = format!(
-            "{cure}; see docs/leaders.md#access-to-the-brokers. The controller \
-             names at most 10 brokers. {COMPARE_MS}=0 turns its queries off."
+            "{cure}; see docs/leaders.md#access-to-the-brokers. A controller reads these keys and \
+             that file only at its start. {COMPARE_MS}=0 turns its queries off."
         );
         Some(Finding {
             brokers,

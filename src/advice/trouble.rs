@@ -82,6 +82,9 @@ fn mention_election(
     }
 }
 
+const REFILLED: &str = "A leader fills such a replica. An offline partition needs the old disk or \
+    `kraftd elect`: do not enable unclean elections, and see `kraftd status` without --topic.";
+
 fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     let mut offline = subject.partitions(&lists[Condition::Offline as usize]);
     let is_waiting = offline.all(|it| is_compared(subject, it));
@@ -91,7 +94,7 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
             Check::DirectoryOffline,
             Some(id),
             format!("Broker {id} has replicas on a disk that was replaced"),
-            "Each gets its messages from the leader, once its partition has one.".to_owned(),
+            REFILLED.to_owned(),
         ),
         Cause::Directory(id) => (
             Check::DirectoryOffline,
@@ -306,9 +309,9 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
         finding.remedies = vec![Action::StopBroker(id).into()];
         finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
     }
-    finding.advice += " On a new disk it would lead with empty replicas, and the other replicas \
-                       would delete all their messages: if its data is lost, elect another replica \
-                       first.";
+    finding.advice += " On a new disk it can lead with empty replicas, unless a kraftd controller \
+                       holds them back. The other replicas would then delete all their messages: \
+                       if its data is lost, elect another replica first.";
 }
 
 fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {

@@ -19,7 +19,7 @@ use crate::runtime::{Client, ClientOptions};
 use crate::server::peer::{Changes, Connection};
 use crate::tools::elect::answers::{self, Listener};
 use crate::tools::elect::saved::{self, Saved};
-use crate::types::{ErrorCode, Failure, FailureKind};
+use crate::types::{ErrorCode, Failure, FailureKind, PartitionId};
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -52,12 +52,18 @@ pub(super) struct ElectArgs {
     /// Only the partitions of this topic.
     #[arg(long, value_name = "TOPIC", allow_hyphen_values = true)]
     topic: Option<String>,
+    /// Only this partition of --topic.
+    #[arg(long, value_name = "N", requires = "topic")]
+    partition: Option<i32>,
     /// Elect. The other replicas then delete the messages that the new leader lacks.
     #[arg(long)]
     execute: bool,
-    /// Also elect if a running replica has not answered, or only a new, empty one has.
+    /// Also elect if a running replica has not answered.
     #[arg(long)]
     allow_unanswered: bool,
+    /// Also elect an empty replica while another one, which may have messages, is down.
+    #[arg(long)]
+    allow_empty: bool,
     /// Remove unregistered brokers from the replica lists whose order must change.
     #[arg(long)]
     drop_unregistered: bool,
@@ -111,6 +117,7 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
         restored,
         is_executed: args.execute,
         topic: args.topic.clone(),
+        partition: args.partition,
         file,
     };
     let text = match args.json {
@@ -151,6 +158,13 @@ fn compare(args: &ElectArgs, past: &Past, quorum: &QuorumView) -> Result<Vec<Cas
     }
     let mut offline = Vec::from_iter(image.partitions_without_leader());
     offline.retain(|it| topic.is_none_or(|name| name == it.0.name()));
+    if let Some((name, index)) = topic.zip(args.partition.map(PartitionId)) {
+        let found = image.topic_by_name(name).and_then(|it| it.partition(index));
+        found.ok_or_else(|| {
+            FailureKind::NotFound.with(format!("{name} has no partition {index}"))
+        })?;
+        offline.retain(|it| it.1 == index);
+    }
     offline.sort_unstable_by_key(|it| (it.0.name(), it.1));
     let client = remote.broker_client()?;
     let named = remote
@@ -163,6 +177,7 @@ fn compare(args: &ElectArgs, past: &Past, quorum: &QuorumView) -> Result<Vec<Cas
     let answers = with_client(client, timeout, query)?;
     let options = Options {
         allows_unanswered: args.allow_unanswered,
+        allows_empty: args.allow_empty,
         drops_unregistered: args.drop_unregistered,
     };
     let cases = offline.into_iter().map(|it| {

@@ -1,7 +1,5 @@
 //! A verdict for a terminal: the answer, the other problems, explanations, then advice.
 
-use std::collections::BTreeSet;
-
 use crate::advice::explain::Explanation;
 use crate::advice::remedy::{Bootstrap, Connection};
 use crate::advice::stop::survival;
@@ -57,10 +55,9 @@ pub(super) fn text(
     }
     lines.extend(fine.map(|it| format!("  {it}")));
     let shown = subject.map_or(0, Subject::examples_max);
-    let mut commands = BTreeSet::new();
     for explanation in verdict.explanations.iter().take(shown) {
         lines.push(String::new());
-        lines.extend(explained(explanation, bootstrap, &mut commands));
+        lines.extend(explained(explanation, bootstrap));
     }
     if verdict.explanations.len() > shown {
         let first = count(shown, "partition");
@@ -119,12 +116,12 @@ fn details(
     lines.iter().map(|it| format!("{indent}{it}")).collect()
 }
 
-fn explained(it: &Explanation, at: Bootstrap<'_>, shown: &mut BTreeSet<String>) -> Vec<String> {
+fn explained(it: &Explanation, at: Bootstrap<'_>) -> Vec<String> {
     let mut lines = vec![it.text.clone()];
     lines.extend(it.replicas.iter().map(|(_, text)| format!("  {text}")));
-    for (number, (sentence, command)) in (1..).zip(it.steps(at, shown)) {
-        lines.push(format!("  {number}. {sentence}"));
-        lines.extend(command.map(|it| format!("       {it}")));
+    for (number, remedy) in (1..).zip(&it.remedies) {
+        lines.push(format!("  {number}. {}", remedy.sentence()));
+        lines.extend(remedy.command(at).map(|it| format!("       {it}")));
     }
     lines
 }

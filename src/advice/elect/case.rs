@@ -20,6 +20,7 @@ pub type Answer = Result<Result<LogEnd, NoLogEnd>, Arc<str>>;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     pub allows_unanswered: bool,
+    pub allows_empty: bool,
     pub drops_unregistered: bool,
 }
 
@@ -57,14 +58,14 @@ impl Replica {
 pub enum Obstacle {
     NoReplica,
     Unanswered(i32),
-    /// The best replica is new and empty, and another one has not answered.
+    /// The best replica is empty, perhaps on a new disk, and another one has not answered.
     Empty(i32),
     /// The best log is in a directory that the metadata does not have.
     OnNewDisk(i32),
     /// Kafka elects this worse replica in any order.
     Preferred(i32),
-    /// The same, but the controller is about to overrule that choice.
-    Comparing,
+    /// The same, but the controller may overrule that choice.
+    Comparing(i32),
     Demoted(i32),
     /// Controllers refuse each list with this broker.
     Unregistered(i32),
@@ -129,8 +130,8 @@ impl Case {
             (case.outcome, case.reorder) =
                 match checked.and_then(|()| arrange(rules, found, choice, options)) {
                     Ok(reorder) => (Outcome::Planned, reorder),
-                    Err(Obstacle::Preferred(_)) if is_compared(subject, found) => {
-                        (Outcome::Skipped(Obstacle::Comparing), None)
+                    Err(Obstacle::Preferred(id)) if is_compared(subject, found) => {
+                        (Outcome::Skipped(Obstacle::Comparing(id)), None)
                     }
                     Err(obstacle) => (Outcome::Skipped(obstacle), None),
                 };
@@ -172,13 +173,14 @@ impl Case {
         if let Some(it) = replicas().find(|it| !it.can_lead && self.beats(it.broker, choice)) {
             return Err(Obstacle::OnNewDisk(it.broker));
         }
-        let is_empty = is_new && self.log_of(choice).is_some_and(|it| it.end == 0);
-        match replicas().find(|it| it.is_silent()) {
-            _ if options.allows_unanswered => Ok(()),
+        let answers = replicas().filter(|it| it.log().is_some()).count();
+        // Two old replicas without messages confirm each other.
+        let is_empty = (is_new || answers == 1)
+            && answers < self.replicas.len()
+            && self.log_of(choice).is_some_and(|it| it.end == 0);
+        match replicas().find(|it| it.is_silent() && !options.allows_unanswered) {
             Some(it) => Err(Obstacle::Unanswered(it.broker)),
-            None if is_empty && replicas().any(|it| it.log().is_none()) => {
-                Err(Obstacle::Empty(choice))
-            }
+            None if is_empty && !options.allows_empty => Err(Obstacle::Empty(choice)),
             None => Ok(()),
         }
     }

@@ -18,6 +18,7 @@ pub struct Report {
     pub restored: Restored,
     pub is_executed: bool,
     pub topic: Option<String>,
+    pub partition: Option<i32>,
     /// Of the saved lists.
     pub file: String,
 }
@@ -30,7 +31,7 @@ impl Obstacle {
             Self::Empty(_) => "empty",
             Self::OnNewDisk(_) => "held",
             Self::Preferred(_) => "last-leader",
-            Self::Comparing => "comparing",
+            Self::Comparing(_) => "comparing",
             Self::Demoted(_) => "demoted",
             Self::Unregistered(_) => "unregistered",
         }
@@ -40,23 +41,29 @@ impl Obstacle {
         match self {
             Self::NoReplica => "No replica can lead. `kraftd status` has the remedies.".to_owned(),
             Self::Unanswered(id) => format!(
-                "Broker {id} may have the best log, but has not answered. Try again, or name \
-                 another listener and login with --bootstrap-server and --broker-config. \
+                "Broker {id} may have the best log, but has not answered. Mend the cause in its \
+                 line, such as a missing right, and try again. --bootstrap-server and \
+                 --broker-config name another listener and login. As a last resort, \
                  --allow-unanswered elects without the answer."
             ),
             Self::Empty(id) => format!(
-                "The replica on broker {id} is new and empty. Start another replica, or give up \
-                 all messages with --allow-unanswered."
+                "The replica on broker {id} is empty. Start another replica, or give up the \
+                 messages of the others with --allow-empty."
             ),
             Self::OnNewDisk(id) => format!(
-                "Broker {id} has the best log, but in a new directory. If `kraftd status` reports \
-                 disk-replaced, set {TRUSTED_DISKS}={id} for all brokers. Then try again."
+                "Broker {id} has the best log, but in a new directory. Start the other replicas, \
+                 then try again. If one cannot return, and only if you copied the files of all \
+                 partitions, set {TRUSTED_DISKS}={id} for all brokers. That key also lets each \
+                 empty replica of broker {id} lead, and erase those that do not answer."
             ),
             Self::Preferred(id) => format!(
                 "Kafka elects broker {id} in any order of the replicas, because it was the last \
                  leader. Stop broker {id}, then try again."
             ),
-            Self::Comparing => "The controller compares the logs, and elects by itself.".to_owned(),
+            Self::Comparing(id) => format!(
+                "The controller compares the logs. Unless it reaches the best replica too, broker \
+                 {id} leads with a worse log. To be safe, stop broker {id} now, then try again."
+            ),
             Self::Demoted(id) => {
                 format!("Broker {id} has the best log. Remove it from {DEMOTED}, then try again.")
             }
@@ -197,7 +204,10 @@ impl Report {
         let planned = number(self.count_of(|it| *it == Outcome::Planned));
         match (self.cases.len(), &self.topic) {
             (0, None) => "Every partition has a leader.".to_owned(),
-            (0, Some(topic)) => format!("Every partition of {topic} has a leader."),
+            (0, Some(topic)) => match self.partition {
+                Some(index) => format!("{topic}-{index} has a leader."),
+                None => format!("Every partition of {topic} has a leader."),
+            },
             _ if self.is_executed => {
                 let verb = form(if led == 0 { self.cases.len() } else { led }, "has", "have");
                 format!("{} of {all} {verb} a leader now.", number(led))
@@ -232,7 +242,7 @@ impl Report {
         lines.extend(unseen.into_iter().map(|(id, partitions)| {
             format!(
                 "The old logs of broker {id} are unknown for {}. After the election, messages \
-                 that only those logs have are lost, even if they return.",
+                 that only those logs have are lost, even if their brokers return.",
                 count(partitions, "partition")
             )
         }));

@@ -67,9 +67,7 @@ impl Remedy {
                 return Ok(vec![file, execute, elect, at.execute()?]);
             }
             Action::CompareReplicas => at.tool("kraftd elect", &[])?,
-            Action::ElectUnclean(it, _) => {
-                at.tool("kraftd elect", &["--topic", &it.topic, "--execute"])?
-            }
+            Action::ElectUnclean(it, _) => at.elect_best(it)?,
             Action::ElectPreferred => at.tool(
                 ELECT,
                 &["--election-type", "preferred", "--all-topic-partitions"],
@@ -206,6 +204,12 @@ impl Bootstrap<'_> {
             CommandLine::write_file(PLAN_FILE, &plan),
             self.execute()?,
         ])
+    }
+
+    fn elect_best(self, partition: &PartitionName) -> Result<CommandLine> {
+        let (topic, index) = (&*partition.topic, partition.index.to_string());
+        let options = ["--topic", topic, "--partition", &index, "--execute"];
+        self.tool("kraftd elect", &options)
     }
 
     fn elect_unclean(self, partition: &PartitionName) -> Result<CommandLine> {

@@ -54,7 +54,7 @@ pub enum Action {
     CompareReplicas,
     /// Until the controller has compared the logs, and has elected.
     AwaitComparison,
-    /// Elects the best log of each offline partition of the topic. The broker is a guess of it.
+    /// Elects the best log of the partition. The broker is a guess of it.
     ElectUnclean(PartitionName, i32),
     ElectPreferred,
     /// Each partition with its present replicas.
@@ -156,7 +156,7 @@ impl Remedy {
             ),
             Action::ElectUnclean(..) if self.may_lose == MayLose::All => {
                 "Only new replicas run, so an election can lose all messages. `kraftd elect` takes \
-                 an empty one only with --allow-unanswered."
+                 an empty one only with --allow-empty."
                     .to_owned()
             }
             Action::ElectUnclean(_, id) => format!(

@@ -11,6 +11,7 @@ use crate::types::{BrokerNote, Failure, NoteKind, PartitionId};
 
 const ALL_FLAGS: Options = Options {
     allows_unanswered: true,
+    allows_empty: true,
     drops_unregistered: true,
 };
 /// The calls of one batch with a new order.
@@ -154,6 +155,7 @@ impl Scene {
             restored,
             is_executed: true,
             topic: None,
+            partition: None,
             file: "F".into(),
         })
     }
@@ -209,7 +211,7 @@ fn best_log_leads_and_the_report_names_the_cost() {
             "  Broker 2 has a log that ends at offset 100 in epoch 0.",
             "  Broker 3 has a log that ends at offset 1000 in epoch 0.",
             "The old logs of broker 1 are unknown for 1 partition. After the election, messages \
-             that only those logs have are lost, even if they return.",
+             that only those logs have are lost, even if their brokers return.",
             "Restored the order of 1 replica list.",
         ]
     );
@@ -282,7 +284,8 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
         })
     };
     let demote: Event = |it| it.note(-1, NoteKind::Setting, "kraftd.demoted.brokers=3");
-    let rows: [(Event, _, _, _); 10] = [
+    let rows: [(Event, _, _, _); 11] = [
+        (|it| it.change_broker(3, 1, 0), [0; 4], Empty(2), Some(2)),
         (|_| (), [0, 5, -1, 0], Unanswered(3), Some(2)),
         (|_| (), [0, 0, -2, 0], Unanswered(3), Some(3)),
         (|_| (), [-3; 4], Unanswered(2), Some(3)),
@@ -430,16 +433,8 @@ fn status_guesses_the_last_replica_in_sync_and_never_a_new_one() {
             it.remedies
                 .iter()
                 .any(|it| it.action == Action::StartBroker(3)),
-            id == 4
+            id != 3
         );
-        let mut shown = Default::default();
-        let mut command = || {
-            it.steps(remedy::Bootstrap::Variable, &mut shown)
-                .pop()
-                .unwrap()
-                .1
-        };
-        assert!(command().is_some() && command().is_none());
         cluster.change_broker(id, 1, 0);
     }
 }
@@ -459,7 +454,7 @@ fn status_shows_the_comparisons_of_the_controller() {
     );
     assert_eq!(cluster.commands("comparing-replicas"), [""; 0]);
     assert_eq!(cluster.last_remedy().action, Action::AwaitComparison);
-    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Comparing));
+    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Comparing(1)));
 
     let mut cluster = Scene::new().cluster;
     cluster.return_on_new_disk();

@@ -94,9 +94,10 @@ fn offline_partition_lists_the_safest_remedy_first() {
             "Broker 3 is fenced. It was in sync to the end, so it can lead; a crash may have cost \
              its last messages.",
             "Start broker 3 with its data; its last messages may be lost.",
+            "Start broker 2 with its data for an unclean election, which can lose messages.",
             "As a last resort, let `kraftd elect` find and elect the best log; a guess from the \
              metadata is broker 1. Messages that it lacks are lost.",
-            "kraftd elect --bootstrap-server b1:9092 --topic t --execute",
+            "kraftd elect --bootstrap-server b1:9092 --topic t --partition 0 --execute",
         ]
     );
     assert_eq!(cluster.verdict(Scope::Cluster).findings[0].brokers, [3]);
@@ -164,7 +165,7 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     cluster.take_offline("t", &[1], 1);
     cluster.change_broker(1, 1, 0);
     let advice = |cluster: &Cluster| cluster.finding("broker-down").advice;
-    assert!(advice(&cluster).starts_with("Start broker 1. On a new disk it would lead with empty"));
+    assert!(advice(&cluster).starts_with("Start broker 1. On a new disk it can lead with empty"));
     cluster.register(1, '-', 29);
     assert!(cluster.explained("t")[3].starts_with("Wait until broker 1"));
     cluster.add(RegisterBrokerRecord {

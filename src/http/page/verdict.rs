@@ -1,7 +1,5 @@
 //! The banner and the findings, in the sentences of `kraftd status`.
 
-use std::collections::BTreeSet;
-
 use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
@@ -135,7 +133,6 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
         ..page.facts.subject()
     };
     let verdict = page.facts.verdict(&subject);
-    let mut commands = BTreeSet::new();
     html! {
         (problems(page, verdict.problems()))
         @if !verdict.explanations.is_empty() {
@@ -143,7 +140,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
                 summary { b { "Why, replica by replica, and all remedies" } }
                 ul.findings {
                     @for it in verdict.explanations.iter().take(EXAMPLES_MAX) {
-                        (explained(page, it, &mut commands))
+                        (explained(page, it))
                     }
                     @if verdict.explanations.len() > EXAMPLES_MAX {
                         li.dim { code { "kraftd status --topic NAME --all" } " explains all." }
@@ -194,16 +191,15 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     }
 }
 
-fn explained(page: &Page<'_>, it: &Explanation, shown: &mut BTreeSet<String>) -> Markup {
-    let steps = it.steps(Bootstrap::of(page.image), shown);
+fn explained(page: &Page<'_>, it: &Explanation) -> Markup {
     html! {
         li {
             p { (state(Severity::of(it.condition), &it.text)) }
             div.details {
                 @for (_, text) in &it.replicas { p { (text) } }
-                @for (number, (sentence, line)) in (1..).zip(&steps) {
-                    p.remedy { (format!("{number}. {sentence}")) }
-                    @if let Some(text) = line {
+                @for (number, remedy) in (1..).zip(&it.remedies) {
+                    p.remedy { (format!("{number}. {}", remedy.sentence())) }
+                    @if let Some(text) = &remedy.command(Bootstrap::of(page.image)) {
                         (command(text))
                     }
                 }

@@ -55,6 +55,8 @@ impl World {
     pub(super) fn run_elect(&mut self, action: &Action, topic: &str, allows_unanswered: bool) {
         let options = Options {
             allows_unanswered,
+            // The command names this flag itself.
+            allows_empty: true,
             ..Options::default()
         };
         let mut cases = self.with_subject(|world, subject| {

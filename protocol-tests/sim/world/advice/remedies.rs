@@ -167,7 +167,7 @@ impl World {
             .offline
             .iter()
             .filter(|it| match (&it.1.action, action) {
-                // One command serves the whole topic.
+                // The operator leaves out `--partition`, so one command serves the whole topic.
                 (Action::ElectUnclean(one, _), Action::ElectUnclean(other, _)) => {
                     one.topic == other.topic
                 }
