@@ -358,6 +358,11 @@ impl Rehearsal {
         let (Some(open), Some(change)) = (&mut self.open, change_of(record)) else {
             return false;
         };
+        // After a comparison, another leader follows the unfencing in a decision of its own.
+        let is_later = open.has_paused && matches!(open.cause, Cause::Unfence(_));
+        if is_later && change.leader >= 0 && open.expected.get(&key_of(change)) != Some(record) {
+            return false;
+        }
         let own = open.expected.swap_remove(&key_of(change));
         let old = partition_of(self.replayer.image(), key_of(change));
         let concerns = |old| {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::causes::{Cause, RANDOM, UNKNOWN};
 use super::logged::{Key, change_of, key_of, partition_of};
 use crate::controller::levels::metadata_version;
+use crate::controller::partitions::partition_change::Rules;
 use crate::image::Image;
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::{ErrorCode, NodeId, Offset, PartitionId, Timestamp};
@@ -194,6 +195,16 @@ fn waits(image: &Image, log: Option<&PartitionChangeRecord>, own: &PartitionChan
     log.is_none_or(|it| it.leader < 0) && (returns || is_unclean(image, own))
 }
 
+/// Whether the log has a valid unclean election of another replica than such a one.
+fn overrules(image: &Image, log: &PartitionChangeRecord, own: &PartitionChangeRecord) -> bool {
+    let old = partition_of(image, key_of(log));
+    old.is_some_and(|old| Rules::of(image).may_lead(old, log.leader))
+        && log.leader != own.leader
+        && log.isr.as_deref() == Some(&[log.leader])
+        && is_unclean(image, log)
+        && waits(image, None, own)
+}
+
 /// The value of a configuration may be a password.
 fn without_secrets(record: &VersionedRecord) -> VersionedRecord {
     let mut record = record.clone();
@@ -241,8 +252,7 @@ impl Report {
     ) {
         let (written, counts) = (log.and_then(change_of), &mut self.counts);
         counts.changes += u64::from(written.is_some());
-        let is_unclean = written.is_some_and(|it| is_unclean(image, it));
-        counts.unclean += u64::from(is_unclean);
+        counts.unclean += u64::from(written.is_some_and(|it| is_unclean(image, it)));
         if own == Ok(log) {
             counts.equal += 1;
             return;
@@ -265,8 +275,10 @@ impl Report {
             }
             _ if written.is_some_and(|it| self.with_old_elr.contains(&key_of(it))) => Some(OLD_ELR),
             _ if written.is_some_and(|it| ends_replacement(image, it)) => Some(REASSIGNMENT_END),
-            (Cause::Elect | Cause::Unfence(_), _)
-                if is_unclean && decided.is_some_and(|it| waits(image, None, it)) =>
+            (Cause::Elect, _)
+                if written
+                    .zip(decided)
+                    .is_some_and(|it| overrules(image, it.0, it.1)) =>
             {
                 Some(BEST_COPY)
             }

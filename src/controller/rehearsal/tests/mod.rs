@@ -110,7 +110,9 @@ fn wait_and_better_replica_of_a_comparison_are_known() {
     let (unfence, pause) = (fence(&world, 1, -1), Record::NoOp(Default::default()).at(0));
     let log = [unfence, pause, elect];
     assert_eq!(rehearse(&world, &[&log[..1], &log[1..]]), [1, 2, 0]);
-    assert_eq!(rehearse(&world, &[&log[..1], &log[2..]]), [1, 1, 0]);
+    assert_eq!(rehearse(&world, &[&log[..1], &log[2..]]), [1, 2, 0]);
+    let at_once = [log[0].clone(), log[2].clone()];
+    assert_eq!(rehearse(&world, &[&at_once]), [1, 0, 1]);
 }
 
 #[test]
