@@ -88,7 +88,7 @@ impl Fate {
         } else if self.lost(java) != 0 && self.lost(java) & !java.dropped == 0 {
             Some(Exception::EarlierLoss)
         } else {
-            let has_other_leader = self.compared > 0 && self.leaders != java.leaders;
+            let has_other_leader = self.was_compared && self.leaders != java.leaders;
             let has_failed_later = has_other_leader && self.harm(java) == Some(Harm::LaterLeader);
             (self.is_interrupted || has_failed_later).then_some(Exception::InterruptedComparison)
         }

@@ -38,9 +38,10 @@ pub(crate) struct Fate {
     pub is_held_in_vain: bool,
     /// The heartbeat intervals in which a comparison may have waited.
     pub compared: usize,
+    pub was_compared: bool,
     /// A broker has failed during a comparison, or before the other replicas had followed.
     pub is_interrupted: bool,
-    /// Each leader that has run, the last one in the lowest digit.
+    /// Each term of a leader that has run, the last one in the lowest digit.
     pub leaders: u64,
 }
 
@@ -304,10 +305,11 @@ impl Play<'_> {
         let replicas = || partition.replicas().iter().map(|id| self.broker(*id));
         fate.has_leader = leader.is_some();
         fate.outage += usize::from(leader.is_none());
+        fate.was_compared |= self.queried[at].is_some();
         fate.compared += usize::from(partition.leader() < 0 && self.is_comparing(at));
         if let Some(new) = leader
             .map(|it| it.id as u64)
-            .filter(|id| *id != fate.leaders % 10)
+            .filter(|id| *id != fate.leaders % 10 || self.unled[at] > 0)
         {
             fate.leaders = 10 * fate.leaders + new;
         }

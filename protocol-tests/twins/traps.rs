@@ -83,7 +83,7 @@ fn log_without_an_epoch_is_not_the_worst() {
         (StartAfterRetention, 1),
     ];
     for (ours, ..) in fates(2, false, &scene) {
-        assert_eq!((ours.leaders, ours.dropped), (1, 0));
+        assert_eq!((ours.leaders, ours.dropped), (11, 0));
     }
 }
 
@@ -120,7 +120,7 @@ fn broker_that_never_answers_delays_an_election_by_at_most_the_wait() {
     ] {
         let scene = [(Stop, 2), LATER, (Crash, 1), LATER, (other, 2), (choice, 1)];
         for (ours, java, _) in fates(2, false, &scene) {
-            assert_eq!((ours.leaders, ours.has_leader), (1, true));
+            assert_eq!((ours.leaders, ours.has_leader), (11, true));
             assert!((1..=COMPARE_TICKS).contains(&(ours.outage - java.outage)));
         }
     }
