@@ -142,6 +142,7 @@ impl Stage {
             "broker.session.timeout.ms=3600000",
             "metadata.max.idle.interval.ms=0",
             "kraftd.broker.crash.detection=false",
+            "kraftd.election.compare.ms=0",
         ];
         let node = node_with(scene, &ports, &lines.join("\n"));
         let mut stage = Self {

@@ -46,7 +46,7 @@ pub(super) struct Wait {
     /// Java's choices before `since`.
     pub choices: BTreeSet<i32>,
     /// Java's choices whose new directories are on hold.
-    pub held: BTreeSet<i32>,
+    pub on_hold: BTreeSet<i32>,
     pub earliest_end: Option<u64>,
     /// A request has shortened the running wait to this time.
     pub requested_end: Option<u64>,

@@ -68,7 +68,7 @@ impl Wait {
 
     fn is_disturbed_by(&self, settings: &Settings, both: [&Found<'_>; 2]) -> bool {
         let is_watched =
-            |id: &&i32| self.is_disturbed || self.choices.contains(id) || self.held.contains(id);
+            |id: &&i32| self.is_disturbed || self.choices.contains(id) || self.on_hold.contains(id);
         let [old, new] = both.map(|found| {
             let state = |id: &i32| {
                 let epoch = model::broker(found.image, *id).map(|it| it.epoch);
@@ -85,7 +85,7 @@ impl Wait {
                 wait_ms(found.image, settings),
             )
         });
-        old != new && !(self.choices.is_empty() && self.held.is_empty())
+        old != new && !(self.choices.is_empty() && self.on_hold.is_empty())
     }
 
     fn answer(&self, image: &Image, id: i32) -> Option<&Answer> {
@@ -146,12 +146,12 @@ fn note_choices(it: &Decision<'_>, soft: &Soft, found: &Found<'_>, wait: &mut Wa
         |choice: &Choice| it.doubts.waiting(it.settings, found, *choice) != Waiting::Forbidden;
     let choice = found.elected(election).choice().filter(may_wait);
     wait.choices.extend(choice.map(|it| it.id));
-    wait.held.extend(found.old.replicas.iter().filter(|id| {
+    wait.on_hold.extend(found.old.replicas.iter().filter(|id| {
         found.held_directory(soft, **id).is_some()
             && found.elected_alone(soft, **id, Election::Clean).java.leader == **id
     }));
     wait.choices
-        .extend(wait.held.iter().filter(|id| found.may_lead(**id)));
+        .extend(wait.on_hold.iter().filter(|id| found.may_lead(**id)));
     for &(_, id, is_sure) in it.doubts.deferred.iter().filter(|it| it.0 == found.key) {
         wait.choices.insert(id);
         if !found.may_lead(id) {
@@ -192,7 +192,7 @@ pub(super) fn queried(it: &mut Decision<'_>, query: &LogQuery) {
             query.partitions.len() == 1 && (is_member || it.doubts.deniers.contains(&id));
         if let Some(wait) = it.doubts.waits.get_mut(&(named.topic_id, named.index.0))
             && wait.leader_epoch == named.leader_epoch
-            && wait.held.is_empty()
+            && wait.on_hold.is_empty()
             && !wait.choices.is_empty()
             && !may_be_test
         {
@@ -266,7 +266,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
         .clone()
         .filter(|id| wait.answer(image, *id).is_none());
     let is_complete = silent.clone().next().is_none();
-    let is_released = is_complete && wait.held.contains(&leader);
+    let is_released = is_complete && wait.on_hold.contains(&leader);
     law!(is_released || !wait.choices.is_empty(), "hold: {}", scene());
     let is_choice = is_released || (wait.choices.contains(&leader) && found.may_lead(leader));
     let is_over = wait.earliest_end.is_some_and(|end| end <= it.now.instant.0);
