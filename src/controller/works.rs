@@ -50,7 +50,8 @@ fn next_step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     }
     let (ticket, work) = soft.works.queue.pop_front()?;
     let before = broker.map(|id| soft.broker_state(id));
-    let is_comparison = matches!(work.0, Kind::Compare(_));
+    // During a handover, the step checks no comparison, so it must get another turn.
+    let may_park = matches!(work.0, Kind::Compare(_)) && !soft.handovers.pending();
     let decided = match work.0 {
         Kind::Compare(left) => Ok(elect_leaders::compare(view, soft, left)),
         Kind::Elect(left) => elect_leaders::step(view, left),
@@ -62,7 +63,7 @@ fn next_step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
             Some(left) => {
                 match broker {
                     Some(_) => soft.works.queue.push_front((ticket, left)),
-                    None if is_comparison && decision.records.is_empty() => {
+                    None if may_park && decision.records.is_empty() => {
                         soft.works.parked.push((ticket, left));
                     }
                     None => soft.works.queue.push_back((ticket, left)),
