@@ -126,6 +126,9 @@ impl World {
             it.leaders()
                 .any(|at| is_candidate(it, at) || reports_loss(at).is_some())
         };
+        // A voter whose fetch the faults have lost may still start an election.
+        let longest = self.hosts.iter().map(|it| it.setup.timers.fetch_ms).max();
+        self.wait(longest.unwrap_or(0));
         // An attempt of a rival may still be under way.
         for _ in 0..2 {
             let leads = self.run_until(self.now + 5 * LASTING_MS, is_done);
