@@ -65,6 +65,8 @@ pub(crate) struct Law {
     unclean_requests: BTreeSet<Epoch>,
     /// Brokers that stopped without a controlled shutdown, or were unregistered.
     unclean_stops: BTreeSet<i32>,
+    /// The directories that began as copies of other ones.
+    pub copies: BTreeSet<Uuid>,
 }
 
 impl Law {
@@ -201,7 +203,7 @@ impl Law {
             return None;
         }
         truth.lacks_elr &= new.isr().len() < min_isr(after, name, new);
-        truth.check_blank_replicas(before, key, [old, new], logs);
+        truth.check_blank_replicas(before, key, [old, new], logs, &self.copies);
         let is_allowed = is_unclean_allowed(before, name) || self.unclean_requests.contains(&epoch);
         let mut was_doubtful = std::mem::take(&mut truth.doubtful);
         was_doubtful.retain(|id| old.elr().contains(id));
@@ -307,6 +309,7 @@ impl Truth {
         key: Key,
         [old, new]: [Partition<'_>; 2],
         logs: Logs<'_>,
+        copies: &BTreeSet<Uuid>,
     ) {
         let is_registered = |it: Partition<'_>, id: i32| {
             let place = image.broker(NodeId(id)).zip(it.directory_of(id));
@@ -314,7 +317,11 @@ impl Truth {
         };
         // A new disk can have messages that a deposed leader has never acknowledged.
         let has_messages = |id: &i32| {
-            let counts = |first| !self.renewed.contains(id) || self.acknowledged.contains(first);
+            // No hold protects a copy: the controller takes it for an empty disk.
+            let is_copy = old.directory_of(*id).is_some_and(|it| copies.contains(&it));
+            let counts = |first| {
+                !self.renewed.contains(id) || (!is_copy && self.acknowledged.contains(first))
+            };
             is_registered(old, *id) && logs(*id, key).first().is_some_and(counts)
         };
         let could_erase = old.replicas().iter().any(has_messages);
