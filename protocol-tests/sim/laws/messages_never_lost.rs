@@ -54,6 +54,8 @@ struct Truth {
     is_reconfigured: bool,
     /// The ISR has been below its minimum since an allowed unclean election.
     lacks_elr: bool,
+    /// A ClearElrRecord removes this from the metadata, even while its election waits.
+    last_known: Vec<i32>,
     /// The leader epochs and brokers of the answers to queries.
     answers: BTreeSet<(i32, i32)>,
 }
@@ -202,6 +204,7 @@ impl Law {
         if !name.starts_with(crate::shared::requests::SPARED) {
             return None;
         }
+        let last_known = std::mem::replace(&mut truth.last_known, new.last_known_elr().to_vec());
         truth.lacks_elr &= new.isr().len() < min_isr(after, name, new);
         truth.check_blank_replicas(before, key, [old, new], logs, &self.copies);
         let is_allowed = is_unclean_allowed(before, name) || self.unclean_requests.contains(&epoch);
@@ -232,7 +235,7 @@ impl Law {
         let stops = old.replicas().iter();
         let stops = stops.filter(|id| self.unclean_stops.contains(id)).count();
         let has_cause = !has_lost || truth.is_reconfigured || stops >= min_isr(before, name, old);
-        let is_last = old.last_known_elr() == [only];
+        let is_last = old.last_known_elr() == [only] || last_known == [only];
         law!(
             (is_last || truth.is_compared(old, only)) && (has_cause || truth.lacks_elr),
             "{name}-{} has an unclean election after {stops} unclean stops: {old:?} to {new:?}",
