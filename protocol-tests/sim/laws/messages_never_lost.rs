@@ -46,8 +46,8 @@ struct Truth {
     /// Members of the ELR that Kafka's rules allow to lack messages.
     doubtful: BTreeSet<i32>,
     blank: BTreeSet<i32>,
-    /// All replicas that got a new directory since the last leader.
-    renewed: BTreeSet<i32>,
+    /// All replicas that got a new directory since the last leader, with their previous one.
+    renewed: BTreeMap<i32, Option<Uuid>>,
     /// Brokers whose whole log was an unflushed tail when they crashed.
     unflushed: BTreeSet<i32>,
     /// The ELR may lack replicas that have all messages.
@@ -67,8 +67,6 @@ pub(crate) struct Law {
     unclean_requests: BTreeSet<Epoch>,
     /// Brokers that stopped without a controlled shutdown, or were unregistered.
     unclean_stops: BTreeSet<i32>,
-    /// The directories that began as copies of other ones.
-    pub copies: BTreeSet<Uuid>,
 }
 
 impl Law {
@@ -206,7 +204,7 @@ impl Law {
         }
         let last_known = std::mem::replace(&mut truth.last_known, new.last_known_elr().to_vec());
         truth.lacks_elr &= new.isr().len() < min_isr(after, name, new);
-        truth.check_blank_replicas(before, key, [old, new], logs, &self.copies);
+        truth.check_blank_replicas(before, key, [old, new], logs);
         let is_allowed = is_unclean_allowed(before, name) || self.unclean_requests.contains(&epoch);
         let mut was_doubtful = std::mem::take(&mut truth.doubtful);
         was_doubtful.retain(|id| old.elr().contains(id));
@@ -312,20 +310,18 @@ impl Truth {
         key: Key,
         [old, new]: [Partition<'_>; 2],
         logs: Logs<'_>,
-        copies: &BTreeSet<Uuid>,
     ) {
         let is_registered = |it: Partition<'_>, id: i32| {
             let place = image.broker(NodeId(id)).zip(it.directory_of(id));
             place.is_some_and(|(broker, directory)| broker.has_online_dir(directory))
         };
-        // A new disk can have messages that a deposed leader has never acknowledged.
+        // A new disk can be a copy, or can have fetched before its report. No hold protects it.
         let has_messages = |id: &i32| {
-            // No hold protects a copy: the controller takes it for an empty disk.
-            let is_copy = old.directory_of(*id).is_some_and(|it| copies.contains(&it));
-            let counts = |first| {
-                !self.renewed.contains(id) || (!is_copy && self.acknowledged.contains(first))
-            };
-            is_registered(old, *id) && logs(*id, key).first().is_some_and(counts)
+            let has_kept = self
+                .renewed
+                .get(id)
+                .is_none_or(|it| *it == old.directory_of(*id));
+            has_kept && is_registered(old, *id) && !logs(*id, key).is_empty()
         };
         let could_erase = old.replicas().iter().any(has_messages);
         let defaults = image.config(&ConfigResource::all_brokers());
@@ -338,7 +334,11 @@ impl Truth {
                 && !trusted.contains(&id.to_string())
         };
         let topic = image.topic_by_id(key.0).expect("it has a partition");
-        self.renewed.extend(old.replicas().iter().filter(is_blank));
+        for id in old.replicas().iter().filter(is_blank) {
+            self.renewed
+                .entry(*id)
+                .or_insert_with(|| old.directory_of(*id));
+        }
         if old.leader() >= 0 {
             (self.blank, self.renewed) = Default::default();
         } else if could_erase && !is_unclean_allowed(image, topic.name()) {

@@ -102,10 +102,6 @@ impl World {
             1 if has_ids && self.brokers[at].failed.is_none() => {
                 self.stop_broker(at, -1);
                 self.brokers[at].copy_disks(&mut self.queries.rng);
-                self.laws
-                    .messages
-                    .copies
-                    .extend(&self.brokers[at].directories);
                 self.count("disks of a broker copied");
             }
             2 | 3 if is_offline => {

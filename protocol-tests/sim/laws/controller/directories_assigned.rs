@@ -32,7 +32,7 @@ impl Found<'_> {
         is_new && could_erase && self.is_guarded_from(id)
     }
 
-    /// `messages_never_lost` checks with the brokers' logs that no blank replica has messages.
+    /// `messages_never_lost` checks by itself which replicas have kept their directories.
     fn must_hold(&self, id: i32, directory: Uuid) -> bool {
         let has_kept = |it: &i32| self.is_online(*it) && !self.is_blank(*it);
         self.may_hold(id, directory) && self.old.replicas.iter().any(has_kept)
