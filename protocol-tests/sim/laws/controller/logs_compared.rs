@@ -266,12 +266,13 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
         .clone()
         .filter(|id| wait.answer(image, *id).is_none());
     let is_complete = silent.clone().next().is_none();
-    let is_released = is_complete && wait.on_hold.contains(&leader);
+    let is_alone = replicas.clone().eq([leader]);
+    let is_released = (is_complete || is_alone) && wait.on_hold.contains(&leader);
     law!(is_released || !wait.choices.is_empty(), "hold: {}", scene());
     let is_choice = is_released || (wait.choices.contains(&leader) && found.may_lead(leader));
     let is_over = wait.earliest_end.is_some_and(|end| end <= it.now.instant.0);
     let can_query = |id| !wait.is_denied && it.doubts.can_query(image, id);
-    let is_blind = is_choice && !can_query(leader);
+    let is_blind = is_choice && (!can_query(leader) || (is_released && is_alone));
     law!(
         is_over || is_blind || !silent.any(can_query),
         "not early: {}",
