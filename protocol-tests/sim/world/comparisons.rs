@@ -1,6 +1,7 @@
 //! Scenes in which a careless comparison of the logs elects the wrong replica.
 
-use kraftd::image::Partition;
+use kraftd::image::{ConfigResource, Partition};
+use kraftd::keys::{COMPARE_MS, TRUSTED_DISKS};
 use kraftd::types::NodeId;
 
 use super::World;
@@ -161,12 +162,35 @@ impl World {
         self.wait(self.settings.compare_ms + 1_000);
         self.until_in_sync();
         self.until_counted("held disk elected after a comparison");
+        self.trust_a_copy([first, second, third]);
         self.crash_in_turn(&[third, second, first]);
         self.brokers[first].lose_disks(&mut self.queries.rng, &mut self.laws.messages);
         self.start_in_turn(&[third, second, first]);
         self.until_answered(first);
         self.wait(1_000);
         self.request_unclean_elections(60_000);
+    }
+
+    fn set_default(&mut self, key: &'static str, value: Option<&str>) {
+        let (version, request) = admin::change(&ConfigResource::all_brokers(), [(key, value)]);
+        self.administer(version, request);
+        self.wait(400);
+    }
+
+    /// Without comparisons, the end of the hold itself must elect.
+    fn trust_a_copy(&mut self, [first, second, third]: Order) {
+        self.set_default(COMPARE_MS, Some("0"));
+        self.crash_in_turn(&[third, second, first]);
+        self.brokers[first].copy_disks(&mut self.queries.rng);
+        self.start_in_turn(&[second, first]);
+        self.wait(1_000);
+        // A repeated report would elect too.
+        self.brokers[first].cut_until = self.now + 400;
+        self.set_default(TRUSTED_DISKS, Some(&self.brokers[first].id.to_string()));
+        law!(self.partition().1.leader() >= 0, "no election after a hold");
+        self.until_in_sync();
+        self.set_default(TRUSTED_DISKS, None);
+        self.set_default(COMPARE_MS, None);
     }
 
     /// The second leader lacks a message that the third one then acknowledges.
