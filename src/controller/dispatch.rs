@@ -45,7 +45,7 @@ pub(super) fn dispatch(
 ) -> Result<Decision, ApiError> {
     match request {
         Request::AllocateProducerIds(body) => producer_ids::decide(view, &body),
-        Request::AlterPartition(body) => alter_partition::decide(view, version, body),
+        Request::AlterPartition(body) => alter_partition::decide(view, soft, version, body),
         Request::AlterPartitionReassignments(body) => reassign::decide(view, body),
         Request::AssignReplicasToDirs(body) => assign_dirs::decide(view, soft, body),
         Request::BrokerHeartbeat(body) => heartbeat::decide(view, soft, body),

@@ -24,6 +24,7 @@ mod requests;
 mod response_size;
 pub mod security;
 mod settings;
+pub mod sickness;
 #[cfg(test)]
 mod tests;
 pub mod topics;
@@ -65,6 +66,8 @@ pub struct SoftState {
     pub crashes: brokers::crashes::Crashes,
     /// Doubtful elections that wait for the log ends of their replicas.
     pub comparisons: copies::Comparisons,
+    /// Brokers that send heartbeats, but do not work.
+    pub sickness: sickness::Sickness,
     new_disks: partitions::new_disks::NewDisks,
     demotion: partitions::demotion::Demotion,
     readiness: partitions::readiness::Readiness,
@@ -99,6 +102,7 @@ impl SoftState {
             guard: brokers::guard::Guard::default(),
             crashes: brokers::crashes::Crashes::default(),
             comparisons: copies::Comparisons::new(image),
+            sickness: sickness::Sickness::new(settings, image),
             new_disks: partitions::new_disks::NewDisks::default(),
             demotion: partitions::demotion::Demotion::default(),
             readiness: partitions::readiness::Readiness::default(),

@@ -20,6 +20,7 @@ pub fn next_due(soft: &SoftState) -> Instant {
     let elections = elections.min(soft.demotion.due).min(soft.readiness.due());
     let others = elections.min(soft.tokens.due).min(soft.crashes.due());
     let others = others.min(soft.new_disks.due()).min(soft.comparisons.due());
+    let others = others.min(soft.sickness.due());
     soft.noop_due.min(soft.fencing_due).min(others)
 }
 
@@ -67,6 +68,15 @@ fn run_task(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
             soft.works.wake();
         }
         return records;
+    }
+    if soft.sickness.due() <= now && !soft.handovers.pending() {
+        let (records, has_returned) = soft.sickness.step(view, &soft.comparisons);
+        if has_returned {
+            soft.preferred.start(now);
+        }
+        if !records.is_empty() {
+            return records;
+        }
     }
     if soft.readiness.due() <= now && soft.readiness.check(view) {
         soft.preferred.start(now);

@@ -18,6 +18,8 @@ pub const TRUSTED_DISKS: &str = "kraftd.trusted.disk.brokers";
 pub const COMPARE_MS: &str = "kraftd.election.compare.ms";
 pub const BROKER_CLIENT_CONFIG: &str = "kraftd.broker.client.config";
 pub const BROKER_CLIENT_LISTENER: &str = "kraftd.broker.client.listener";
+pub const SICK_ACTION: &str = "kraftd.sick.broker.action";
+pub const SICK_BROKERS: &str = "kraftd.sick.brokers";
 pub const DEMOTED: &str = "kraftd.demoted.brokers";
 pub const PROTECTED_TOPICS: &str = "kraftd.protected.topics";
 pub const PARTITIONS_MAX: &str = "kraftd.max.partitions";
@@ -194,6 +196,10 @@ pub(super) const KEYS: &[Key] = &[
         .about("A client's properties file, with which the controller logs in at brokers"),
     unset(BROKER_CLIENT_LISTENER, String).not_empty()
         .about("The brokers' listener for those queries; by default their first PLAINTEXT one"),
+    key(SICK_ACTION, String, "report").one_of(&["report", "failover", "off"]).cluster_wide()
+        .about("`failover`: move the leaders away from a broker that is hung or unreachable"),
+    key(SICK_BROKERS, List, "").rule(Rule::BrokerIds).cluster_wide()
+        .about("The brokers that `failover` keeps from leading; the controller sets this key"),
     key(DEMOTED, List, "").rule(Rule::BrokerIds).cluster_wide()
         .about("Brokers that lead only where no other replica can"),
     key(PROTECTED_TOPICS, List, "").rule(Rule::Patterns).cluster_wide()

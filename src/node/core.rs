@@ -174,6 +174,7 @@ impl Node {
         self.watch_ports(now, effects);
         if let Leading::Active { soft, .. } = &mut self.leading {
             let queries = soft.comparisons.take_queries().into_iter();
+            let queries = queries.chain(soft.sickness.take_queries());
             effects.extend(queries.map(|it| Effect::Query(Box::new(it))));
             soft.comparisons
                 .add_tally_to(&mut self.counters.comparisons);

@@ -63,6 +63,42 @@ impl NoteKind {
     }
 }
 
+/// The verdict on a broker that sends heartbeats, but does not work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Illness {
+    /// The broker stalls as a follower, copies nothing and applies no metadata.
+    Hung,
+    /// All its followers stall, although they work.
+    Unreachable,
+    /// The broker stalls as a follower, while others advance.
+    Lagging,
+    /// The broker applies no metadata.
+    Outdated,
+    /// The broker takes part in stalls whose pattern names no cause.
+    Unknown,
+}
+
+impl Illness {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Hung => "hung",
+            Self::Unreachable => "unreachable",
+            Self::Lagging => "lagging",
+            Self::Outdated => "outdated",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Diagnosis {
+    pub broker: NodeId,
+    pub illness: Illness,
+    /// The stalled followers of an unreachable broker; otherwise the leaders behind which the
+    /// broker stalls.
+    pub peers: Vec<NodeId>,
+}
+
 /// The result of a TCP connection that sends nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PortState {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::ids::{BrokerEpoch, NodeId, PartitionId};
+use super::time::Instant;
 
 /// The extent of one replica's log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,6 +62,17 @@ pub struct QueriedPartition {
     pub leader_epoch: i32,
 }
 
+/// What a query reads of each log. A sample carries the time at which it was sent, and its answer
+/// has only [`LogEnd::end`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wanted {
+    /// The start, the end and the last epoch.
+    Extents,
+    Ends(Instant),
+    /// The end of the committed messages, which only the leader reports.
+    Watermarks(Instant),
+}
+
 /// The controller's question to one broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogQuery {
@@ -70,6 +82,7 @@ pub struct LogQuery {
     pub port: u16,
     /// Of that listener, as in the broker's registration.
     pub security_protocol: i16,
+    pub wanted: Wanted,
     /// The partitions of one topic are adjacent.
     pub partitions: Vec<QueriedPartition>,
 }

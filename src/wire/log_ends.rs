@@ -12,14 +12,18 @@ use crate::types::log_end::{NoLogEnd, QueriedPartition};
 
 /// For this replica id, followers answer too, and the high watermark is no limit.
 const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
+const CONSUMER: BrokerId = BrokerId(-1);
+/// The special timestamps of ListOffsets.
+const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
 /// The session epoch of a fetch that creates no session (KIP-227).
 const NO_SESSION: i32 = -1;
 
-/// The special timestamps of ListOffsets.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Edge {
-    Start = -2,
-    End = -1,
+    Start,
+    End,
+    HighWatermark,
 }
 
 /// An edge of a log.
@@ -39,11 +43,16 @@ pub(crate) struct EpochEnd {
 }
 
 pub(crate) fn list_offsets(batch: &[QueriedPartition], edge: Edge) -> m::ListOffsetsRequest {
+    let (replica, timestamp) = match edge {
+        Edge::Start => (DEBUGGING_REPLICA, EARLIEST),
+        Edge::End => (DEBUGGING_REPLICA, LATEST),
+        Edge::HighWatermark => (CONSUMER, LATEST),
+    };
     let partition = |it: &QueriedPartition| {
         ListOffsetsPartition::default()
             .with_partition_index(it.index.0)
             .with_current_leader_epoch(it.leader_epoch)
-            .with_timestamp(edge as i64)
+            .with_timestamp(timestamp)
     };
     let topics = batch.chunk_by(|a, b| a.topic == b.topic).map(|all| {
         ListOffsetsTopic::default()
@@ -51,7 +60,7 @@ pub(crate) fn list_offsets(batch: &[QueriedPartition], edge: Edge) -> m::ListOff
             .with_partitions(all.iter().map(partition).collect())
     });
     m::ListOffsetsRequest::default()
-        .with_replica_id(DEBUGGING_REPLICA)
+        .with_replica_id(replica)
         .with_topics(topics.collect())
 }
 

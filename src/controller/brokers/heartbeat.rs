@@ -98,7 +98,10 @@ pub(in crate::controller) fn decide(
     let registered = view.image.registered_at(id);
     let caught_up = registered.is_some_and(|it| request.current_metadata_offset >= it.0);
     let current = current_state(soft, broker);
-    let mut next = next_state(view, soft, broker, (current, caught_up), &request);
+    let offset = request.current_metadata_offset;
+    let applies = soft.sickness.heard(view, &soft.comparisons, broker, offset);
+    let is_ready = caught_up && applies;
+    let mut next = next_state(view, soft, broker, (current, is_ready), &request);
     let mut records = Vec::new();
     let tasks = &mut soft.handovers;
     let mut shutdown = None;
@@ -126,7 +129,6 @@ pub(in crate::controller) fn decide(
     } else {
         tasks.cancel_fencing(id);
     }
-    let offset = request.current_metadata_offset;
     soft.brokers.report(id, next.is_fenced(), offset);
     soft.crashes.heard(view, broker, next.is_fenced());
     if (current, next) == (State::Fenced, State::Unfenced) {
@@ -187,7 +189,7 @@ fn next_state(
     view: &View<'_>,
     soft: &mut SoftState,
     broker: &Broker,
-    (current, caught_up): (State, bool),
+    (current, is_ready): (State, bool),
     request: &BrokerHeartbeatRequest,
 ) -> State {
     let leads = || {
@@ -204,7 +206,7 @@ fn next_state(
         State::Fenced if request.want_shut_down => State::ShutdownNow,
         // The next heartbeat unfences it: this one would elect it in its failed directory.
         State::Fenced if offline.any(|it| broker.directories.contains(it)) => State::Fenced,
-        State::Fenced if !request.want_fence && caught_up => State::Unfenced,
+        State::Fenced if !request.want_fence && is_ready => State::Unfenced,
         State::Fenced => State::Fenced,
         State::Unfenced => match (request.want_fence, request.want_shut_down) {
             (true, true) => State::ShutdownNow,

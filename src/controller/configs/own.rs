@@ -1,7 +1,7 @@
 //! kraftd's own dynamic keys. Brokers and Java's controller store them, and ignore them.
 
 use super::places::default;
-pub use super::places::{APART, PREFIX, is_apart, place};
+pub use super::places::{APART, PREFIX, is_apart, place, store};
 use super::topic::Layers;
 use crate::controller::{Settings, View};
 use crate::image::Image;

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 use super::releases::has_kafka_3;
 use crate::image::{ConfigResource, Image};
 use crate::keys::{self, LEADERSHIP, Mode};
+use crate::records::{ConfigRecord, Record, VersionedRecord};
 use crate::types::NodeId;
 
 pub const PREFIX: &str = "kraftd.";
@@ -56,4 +57,23 @@ pub fn place(image: &Image, key: &str) -> ConfigResource {
         true => APART.clone(),
         false => ConfigResource::all_brokers(),
     }
+}
+
+/// The records that set or remove a default which the controller keeps for itself.
+pub fn store(image: &Image, key: &str, value: Option<String>) -> Vec<VersionedRecord> {
+    let change = |resource: ConfigResource| {
+        let value = value.clone().filter(|_| resource == place(image, key));
+        let old = image.config(&resource).and_then(|it| it.get(key));
+        (old != value.as_deref()).then(|| ConfigRecord {
+            resource_type: keys::BROKER,
+            resource_name: resource.name.to_string(),
+            name: key.to_owned(),
+            value,
+            ..ConfigRecord::default()
+        })
+    };
+    let changes = [APART.clone(), ConfigResource::all_brokers()]
+        .into_iter()
+        .filter_map(change);
+    changes.map(|it| Record::Config(it).at(0)).collect()
 }

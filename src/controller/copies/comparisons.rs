@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::doubts::{Deferred, Key, Known, Shutdown};
+use super::doubts::{Deferred, Key, Known, Shutdown, listener};
 use super::sources::Sources;
 use super::verdict::{Copies, Verdict};
 use super::wait::{Judge, Wait};
 use crate::controller::View;
 use crate::controller::configs::own;
 use crate::image::{Broker, FoundPartition, Image};
-use crate::records::VersionedRecord;
+use crate::records::{Endpoint, VersionedRecord};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
 use crate::types::{BrokerNote, Instant, NodeId, NoteKind};
 
@@ -118,6 +118,16 @@ impl Comparisons {
         if view.doubts.is_some() && own::compare_ms(view) > 0 {
             self.sources.test(view, broker);
         }
+    }
+
+    /// Where the broker takes queries, once login and rights have worked there.
+    pub(in crate::controller) fn listener<'a>(
+        &self,
+        view: &View<'_>,
+        broker: &'a Broker,
+    ) -> Option<&'a Endpoint> {
+        let works = self.sources.works(broker) && own::compare_ms(view) > 0;
+        works.then(|| listener(view.settings, broker))?
     }
 
     /// Credentials or ACLs have changed.

@@ -16,3 +16,4 @@ pub(super) mod wait;
 
 pub use comparisons::{Comparisons, Tally};
 pub use doubts::Doubts;
+pub(super) use sources::query_of;

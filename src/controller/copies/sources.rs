@@ -6,7 +6,10 @@ use super::doubts::{Key, listener};
 use crate::controller::View;
 use crate::image::{Broker, FoundPartition, ScanPosition};
 use crate::keys::BROKER_CLIENT_LISTENER;
-use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueriedPartition, QueryFailure};
+use crate::records::Endpoint;
+use crate::types::log_end::{
+    LogAnswer, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, Wanted,
+};
 use crate::types::{BrokerEpoch, Instant, NodeId, NoteKind, quote};
 
 /// Limit of partitions in one query.
@@ -167,6 +170,12 @@ impl Sources {
         source.access = access;
     }
 
+    /// Whether the last answer of this registration shows a working login.
+    pub(super) fn works(&self, broker: &Broker) -> bool {
+        let source = self.brokers.get(&broker.id);
+        source.is_some_and(|it| it.epoch == broker.epoch && it.access == Access::Works)
+    }
+
     /// What keeps the controller from querying this broker.
     pub(super) fn obstacle(&self, view: &View<'_>, broker: &Broker) -> Option<(NoteKind, String)> {
         if listener(view.settings, broker).is_none() {
@@ -195,6 +204,16 @@ fn query<'a>(
     partitions: impl IntoIterator<Item = FoundPartition<'a>>,
 ) -> Option<LogQuery> {
     let listener = listener(view.settings, broker)?;
+    query_of(broker, listener, Wanted::Extents, partitions)
+}
+
+/// `None` without partitions.
+pub(in crate::controller) fn query_of<'a>(
+    broker: &Broker,
+    listener: &Endpoint,
+    wanted: Wanted,
+    partitions: impl IntoIterator<Item = FoundPartition<'a>>,
+) -> Option<LogQuery> {
     let partitions = partitions
         .into_iter()
         .map(|(topic, index, it)| QueriedPartition {
@@ -210,6 +229,7 @@ fn query<'a>(
         host: listener.host.clone(),
         port: listener.port,
         security_protocol: listener.security_protocol,
+        wanted,
         partitions,
     })
 }

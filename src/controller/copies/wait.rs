@@ -108,7 +108,7 @@ impl<'a> Judge<'a> {
                 .iter()
                 .position(|it| it.broker == wait.choice.broker)?,
         );
-        others.sort_by_key(|it| self.rules.demoted.contains(it.broker));
+        others.sort_by_key(|it| self.rules.rank(it.broker));
         Some(Copies { choice, others })
     }
 

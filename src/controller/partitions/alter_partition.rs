@@ -10,7 +10,8 @@ use kafka_protocol::messages::{
 use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING, Rules};
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::{Decision, Reply, View};
+use crate::controller::sickness::Sickness;
+use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
@@ -26,6 +27,7 @@ use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 /// STALE_BROKER_EPOCH.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
+    soft: &mut SoftState,
     version: i16,
     request: AlterPartitionRequest,
 ) -> Result<Decision, ApiError> {
@@ -33,6 +35,7 @@ pub(in crate::controller) fn decide(
     check_epoch(view, id, BrokerEpoch(request.broker_epoch))?;
     let mut changes = Changes {
         view,
+        sickness: &mut soft.sickness,
         sender: id,
         version,
         rules: Rules::new(view),
@@ -53,6 +56,7 @@ pub(in crate::controller) fn decide(
         let topic = reply::TopicData::default().with_topic_id(requested.topic_id);
         topics.push(topic.with_partitions(partitions));
     }
+    changes.sickness.written(view, &changes.records);
     let reply = AlterPartitionResponse::default().with_topics(topics);
     Ok(Decision::loose(
         changes.records,
@@ -69,6 +73,7 @@ fn rejected(index: i32, code: ErrorCode) -> reply::PartitionData {
 /// The changes of one request.
 struct Changes<'a> {
     view: &'a View<'a>,
+    sickness: &'a mut Sickness,
     sender: NodeId,
     version: i16,
     rules: Rules<'a>,
@@ -105,9 +110,17 @@ impl Changes<'_> {
         }
         let isr = wanted.new_isr_with_epochs.iter();
         let partition = (topic, PartitionId(index), old);
+        let isr = Vec::from_iter(isr.map(|it| it.broker_id.0));
+        if !self
+            .sickness
+            .allows_isr(self.view, partition, &isr, config.min_isr)
+        {
+            // The leader keeps its ISR, and repeats the request at its next check.
+            return rejected(index, ErrorCode::OperationNotAttempted);
+        }
         let change = Change::new(self.rules, partition, config.min_isr)
             .election(config.election)
-            .isr(isr.map(|it| it.broker_id.0).collect())
+            .isr(isr)
             .recovery(wanted.leader_recovery_state);
         let mut state = State::of(old);
         let Some(written) = change.record() else {

@@ -10,7 +10,7 @@ use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::copies::doubts::{Choice, Claim, Doubts};
 use crate::controller::{View, levels};
 use crate::image::{Broker, FoundPartition, Image, Partition};
-use crate::keys::DEMOTED;
+use crate::keys::{DEMOTED, SICK_BROKERS};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::features::MetadataVersion;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
@@ -47,6 +47,8 @@ pub struct Rules<'a> {
     pub image: &'a Image,
     /// They come last in every election.
     pub demoted: BrokerList<'a>,
+    /// They come even after the demoted ones.
+    pub sick: BrokerList<'a>,
     /// With this gate, a doubtful election waits for a comparison.
     pub doubts: Option<&'a Doubts<'a>>,
 }
@@ -60,6 +62,7 @@ impl<'a> Rules<'a> {
             elr_enabled: levels::elr_enabled(image),
             image,
             demoted: BrokerList(own::stored(image, DEMOTED)),
+            sick: BrokerList(own::stored(image, SICK_BROKERS)),
             doubts: None,
         }
     }
@@ -74,17 +77,19 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// The first of `replicas` that `fits`; a demoted one only if no other does.
+    /// The first of `replicas` that `fits`; a demoted or sick one only if no other does.
     pub fn first_of(self, replicas: &[i32], fits: impl Fn(i32) -> bool) -> Option<i32> {
         let mut fitting = replicas.iter().copied().filter(|id| fits(*id));
-        let first = fitting.next()?;
-        Some(
-            [first]
-                .into_iter()
-                .chain(fitting)
-                .find(|id| !self.demoted.contains(*id))
-                .unwrap_or(first),
-        )
+        match self.demoted.0.or(self.sick.0) {
+            None => fitting.next(),
+            Some(_) => fitting.min_by_key(|id| self.rank(*id)),
+        }
+    }
+
+    /// Elections prefer the lowest rank.
+    #[must_use]
+    pub fn rank(self, broker: i32) -> (bool, bool) {
+        (self.sick.contains(broker), self.demoted.contains(broker))
     }
 
     /// The directory of a new replica on `broker` (KIP-858): its only one, else "not assigned";
@@ -269,6 +274,15 @@ impl<'a> Change<'a> {
     pub fn election_record(self) -> Option<VersionedRecord> {
         self.record()
             .filter(|it| matches!(&it.record, Record::PartitionChange(it) if it.leader >= 0))
+    }
+
+    /// The record, if the partition then has a leader with all committed messages.
+    #[must_use]
+    pub fn clean_record(mut self) -> Option<VersionedRecord> {
+        self.complete_reassignment();
+        self.find_eligible();
+        self.choice().filter(|it| it.claim == Claim::Member)?;
+        self.record()
     }
 
     /// Like [`Self::record`], but with the new assignment alone: the record elects no leader and

@@ -25,7 +25,7 @@ impl OpenFiles {
 
     /// How many connections the listeners may have open.
     pub(crate) fn connections_max(self) -> u32 {
-        let others = self.http_max() + self.outgoing_max();
+        let others = self.http_max() + self.outgoing_max() + self.kept_max();
         self.sockets().saturating_sub(others).max(1)
     }
 
@@ -38,6 +38,11 @@ impl OpenFiles {
     /// they are bootstrap servers too.
     pub(crate) fn outgoing_max(self) -> u32 {
         (self.sockets() / 8).clamp(12, SMALL_SHARE_MAX)
+    }
+
+    /// How many idle connections to brokers may stay open; none under a tight limit.
+    pub(crate) fn kept_max(self) -> u32 {
+        (self.sockets().saturating_sub(512) / 8).min(1_024)
     }
 
     /// What the disk leaves.
@@ -80,10 +85,10 @@ mod tests {
             [
                 files.connections_max(),
                 files.http_max(),
-                files.outgoing_max(),
+                files.outgoing_max() + files.kept_max(),
             ]
         };
-        assert_eq!(shares(None), [u32::MAX - 256, 128, 128]);
+        assert_eq!(shares(None), [u32::MAX - 1_280, 128, 1_152]);
         assert_eq!(shares(Some(u64::MAX)), shares(None));
         assert_eq!(shares(Some(1_024)), [384, 64, 64]);
         assert_eq!(shares(Some(0)), [1, 4, 12]);

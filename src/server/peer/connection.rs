@@ -118,6 +118,11 @@ impl Connection {
         self.protocol.supports(apis::VOTE)
     }
 
+    /// Whether the login still lasts.
+    pub(super) fn is_logged_in(&self) -> bool {
+        self.renew_at.is_none_or(|it| Instant::now() < it)
+    }
+
     /// The bytes that were received and are no response.
     pub(super) fn unread(&self) -> &[u8] {
         &self.buffer

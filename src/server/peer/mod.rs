@@ -25,6 +25,7 @@ mod detour;
 mod dial;
 mod elections;
 mod errors;
+mod kept;
 mod knock;
 pub mod log_ends;
 mod login;

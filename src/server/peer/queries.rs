@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 
+use super::kept::Kept;
 use super::log_ends;
 use super::shared::{PeerSettings, lock};
 use crate::config::HostPort;
@@ -17,7 +18,7 @@ use crate::keys::BROKER_CLIENT_CONFIG;
 use crate::server::limits::open_files::OpenFiles;
 use crate::server::security::Security;
 use crate::types::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
-use crate::types::log_end::{LogEnds, LogQuery, QueryFailure};
+use crate::types::log_end::{LogEnds, LogQuery, QueryFailure, Wanted};
 use crate::types::{BrokerEpoch, NodeId};
 
 /// For each response, unless the client's file has a timeout.
@@ -26,8 +27,9 @@ pub const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUTS_MAX: u32 = 3;
 /// How long a query may keep others from starting.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
-/// Queries to one registration of a broker. The controller repeats an unanswered one.
-const BROKER_QUERIES_MAX: usize = 3;
+/// Queries to one registration of a broker. The controller repeats an unanswered one, and two
+/// can be samples.
+const BROKER_QUERIES_MAX: usize = 5;
 
 pub(super) struct Queries {
     settings: PeerSettings,
@@ -36,6 +38,7 @@ pub(super) struct Queries {
     slow_after: Duration,
     /// Each unfinished query holds a reference.
     brokers: Mutex<HashMap<(NodeId, BrokerEpoch), Weak<()>>>,
+    kept: Arc<Kept>,
 }
 
 impl Queries {
@@ -56,6 +59,7 @@ impl Queries {
             slow: Semaphore::new(slots),
             slow_after: SLOW_AFTER,
             brokers: Mutex::default(),
+            kept: Arc::new(Kept::new(OpenFiles::current().kept_max() as usize)),
         }
     }
 
@@ -65,8 +69,17 @@ impl Queries {
             host: query.host.clone(),
             port: query.port,
         };
-        let work = Box::pin(log_ends::query(&self.settings, &to, &query.partitions));
-        self.limit((query.broker, query.epoch), work).await
+        let (wanted, partitions) = (query.wanted, &query.partitions);
+        let purpose = (query.broker, query.epoch, std::mem::discriminant(&wanted));
+        let mut kept = self.kept.take(purpose);
+        let work = log_ends::query_over(&mut kept, &self.settings, &to, wanted, partitions);
+        let ends = self
+            .limit((query.broker, query.epoch), Box::pin(work))
+            .await;
+        if let Some(connection) = kept.filter(|_| wanted != Wanted::Extents) {
+            self.kept.put(purpose, connection);
+        }
+        ends
     }
 
     fn check_protocol(&self, id: i16) -> Result<(), QueryFailure> {
@@ -195,6 +208,7 @@ mod tests {
             host: "127.0.0.1".to_owned(),
             port: listener.local_addr().unwrap().port(),
             security_protocol: SaslSsl.id(),
+            wanted: Wanted::Extents,
             partitions: Vec::new(),
         };
         let ends = Queries::new(None).run(&query).await;

@@ -14,7 +14,7 @@ use super::port::Port;
 use super::shared::PeerSettings;
 use crate::config::HostPort;
 use crate::raft::CallFault;
-use crate::types::log_end::{LogEnd, LogEnds, NoLogEnd, QueriedPartition, QueryFailure};
+use crate::types::log_end::{LogEnd, LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use crate::types::quote;
 use crate::wire::log_ends::{self as wire, Edge, Listed};
 use crate::wire::raft::client_requests as apis;
@@ -35,29 +35,55 @@ pub async fn query(
     to: &HostPort,
     partitions: &[QueriedPartition],
 ) -> LogEnds {
+    query_over(&mut None, settings, to, Wanted::Extents, partitions).await
+}
+
+async fn open(settings: &PeerSettings, to: &HostPort) -> Result<Connection, QueryFailure> {
     let deadline = Instant::now() + settings.request_timeout;
-    let mut connection = match Connection::open_limited(settings, to, RESPONSE_BYTES_MAX).await {
-        Ok(connection) => connection,
-        Err(error) if error.is_rejection || Instant::now() >= deadline => return Err(error.into()),
-        Err(error) => {
-            return Err(tls_mismatch(settings, to)
-                .await
-                .unwrap_or_else(|| error.into()));
-        }
+    match Connection::open_limited(settings, to, RESPONSE_BYTES_MAX).await {
+        Ok(connection) => Ok(connection),
+        Err(error) if error.is_rejection || Instant::now() >= deadline => Err(error.into()),
+        Err(error) => Err(tls_mismatch(settings, to)
+            .await
+            .unwrap_or_else(|| error.into())),
+    }
+}
+
+/// Like [`query`], over the `kept` connection or a new one, which is kept if it has worked. A sample
+/// needs only DESCRIBE.
+///
+/// # Errors
+/// Why the broker has answered for no partition.
+pub async fn query_over(
+    kept: &mut Option<Connection>,
+    settings: &PeerSettings,
+    to: &HostPort,
+    wanted: Wanted,
+    partitions: &[QueriedPartition],
+) -> LogEnds {
+    let mut connection = match kept.take().filter(Connection::is_logged_in) {
+        Some(connection) => connection,
+        None => Box::pin(open(settings, to)).await?,
     };
     let mut ends = Vec::with_capacity(partitions.len());
     for batch in partitions.chunks(BATCH_MAX) {
-        match query_batch(&mut connection, batch).await {
+        let result = match wanted {
+            Wanted::Extents => query_batch(&mut connection, batch).await,
+            Wanted::Ends(_) => sample(&mut connection, batch, Edge::End).await,
+            Wanted::Watermarks(_) => sample(&mut connection, batch, Edge::HighWatermark).await,
+        };
+        match result {
             Ok(found) => ends.extend(found),
             Err(error) if error.fault != CallFault::Closed => return Err(error.into()),
             Err(error) => {
                 drop(connection);
-                return Err(missing_login(settings, to)
+                return Err(Box::pin(missing_login(settings, to))
                     .await
                     .unwrap_or_else(|| error.into()));
             }
         }
     }
+    *kept = Some(connection);
     Ok(ends)
 }
 
@@ -103,6 +129,19 @@ async fn list_offsets(
     let request = wire::list_offsets(batch, edge);
     let response = connection.call(apis::LIST_OFFSETS, &request, &shapes::LIST_OFFSETS_RESPONSE);
     Ok(wire::listed(batch, &response.await?))
+}
+
+async fn sample(
+    connection: &mut Connection,
+    batch: &[QueriedPartition],
+    edge: Edge,
+) -> Result<Vec<Result<LogEnd, NoLogEnd>>, PeerError> {
+    let log = |it: Listed| LogEnd {
+        end: it.offset,
+        ..LogEnd::default()
+    };
+    let listed = list_offsets(connection, batch, edge).await?;
+    Ok(listed.into_iter().map(|it| it.map(log)).collect())
 }
 
 async fn query_batch(

@@ -1,0 +1,433 @@
+//! What the active controller does with the diagnoses. A wrong action is worse than none, so an
+//! action needs more evidence than a report.
+//!
+//! The list of sick brokers is a configuration in the metadata, so the next active controller
+//! keeps them from leading too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::moves::{LinkTest, Moves};
+use super::probation::{Probation, lag_ms, pause_ms};
+use super::verdict::{Pattern, limit};
+use super::watch::Watch;
+use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::copies::Comparisons;
+use crate::controller::{Settings, View};
+use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::keys::{SICK_ACTION, SICK_BROKERS};
+use crate::records::{Record, VersionedRecord};
+use crate::types::format::list;
+use crate::types::log_end::{LogAnswer, LogQuery};
+use crate::types::{Diagnosis, Illness, Instant, NodeId, PartitionId};
+
+/// The values of `kraftd.sick.broker.action`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Off,
+    Report,
+    Failover,
+}
+
+impl Action {
+    #[must_use]
+    pub fn of(value: Option<&str>) -> Self {
+        match value.map(str::trim) {
+            Some("off") => Self::Off,
+            Some("failover") => Self::Failover,
+            _ => Self::Report,
+        }
+    }
+
+    fn current(view: &View<'_>) -> Self {
+        Self::of(own::value(view, SICK_ACTION))
+    }
+}
+
+fn listed(image: &Image) -> BrokerList<'_> {
+    BrokerList(own::stored(image, SICK_BROKERS))
+}
+
+#[derive(Debug)]
+pub struct Sickness {
+    watch: Watch,
+    queries: Vec<LogQuery>,
+    diagnoses: Vec<Diagnosis>,
+    next_round: Instant,
+    /// Without anything to watch, no round is needed.
+    is_awake: bool,
+    probations: BTreeMap<NodeId, Probation>,
+    /// The failures of brokers that have left the list, until these are forgotten.
+    relapses: BTreeMap<NodeId, (u32, Instant)>,
+    /// For each leader that seems unreachable: whether a follower reaches another leader.
+    link_tests: BTreeMap<NodeId, LinkTest>,
+    /// Since when each leader's requests to drop all followers are refused.
+    refusals: BTreeMap<NodeId, Instant>,
+}
+
+impl Sickness {
+    pub(in crate::controller) fn new(settings: &Settings, image: &Image) -> Self {
+        Self {
+            watch: Watch::new(settings.session_timeout_ms, Watch::PARTITIONS),
+            queries: Vec::new(),
+            diagnoses: Vec::new(),
+            next_round: Instant(0),
+            is_awake: listed(image).0.is_some(),
+            probations: BTreeMap::new(),
+            relapses: BTreeMap::new(),
+            link_tests: BTreeMap::new(),
+            refusals: BTreeMap::new(),
+        }
+    }
+
+    /// For the shell, which passes each answer to [`Self::answered`].
+    pub fn take_queries(&mut self) -> Vec<LogQuery> {
+        std::mem::take(&mut self.queries)
+    }
+
+    pub fn answered(&mut self, view: &View<'_>, answer: &LogAnswer) {
+        self.watch.answered(view.image, answer, view.now.instant);
+    }
+
+    /// Those of the last round, with the hung brokers that this rule keeps fenced.
+    #[must_use]
+    pub fn diagnoses(&self) -> &[Diagnosis] {
+        &self.diagnoses
+    }
+
+    pub(in crate::controller) fn due(&self) -> Instant {
+        match self.is_awake {
+            true if self.probations.values().any(Probation::is_moving) => Instant(0),
+            true => self.next_round,
+            false => Instant::NEVER,
+        }
+    }
+
+    /// A heartbeat with the broker's applied offset. Returns false if a fenced broker must stay so.
+    pub(in crate::controller) fn heard(
+        &mut self,
+        view: &View<'_>,
+        logins: &Comparisons,
+        broker: &Broker,
+        offset: i64,
+    ) -> bool {
+        let (id, now) = (broker.id, view.now.instant);
+        let has_moved = self.watch.pulse(id).is_some_and(|it| it.offset != offset);
+        self.watch.applied(broker, offset, view.last_of(&[]).0, now);
+        let is_still = self.watch.pulse(id).is_some_and(|it| it.still_ms() > 0);
+        let all = listed(view.image);
+        self.is_awake =
+            self.is_awake || is_still || all.0.is_some() || logins.listener(view, broker).is_some();
+        if !all.contains(id.0) || Action::current(view) != Action::Failover {
+            return true;
+        }
+        let probation = self
+            .probations
+            .entry(id)
+            .or_insert_with(|| Probation::new(view, 0));
+        if has_moved {
+            probation.moved();
+        }
+        offset >= probation.needed
+    }
+
+    /// A leader wants this ISR. Returns false if the request must be refused for now: without its
+    /// followers, the leader could take no writes, and nobody could replace it.
+    pub(in crate::controller) fn allows_isr(
+        &mut self,
+        view: &View<'_>,
+        found: FoundPartition<'_>,
+        isr: &[i32],
+        min_isr: usize,
+    ) -> bool {
+        let (old, leader, now) = (found.2.isr(), NodeId(found.2.leader()), view.now.instant);
+        self.watch.isr_requested(view.image, found, isr, now);
+        self.is_awake |= isr.len() < old.len();
+        if isr.len() > 1 || old.len() == 1 || Action::current(view) != Action::Failover {
+            return true;
+        }
+        let times = self.watch.times;
+        let is_well = |id: &i32| {
+            self.watch
+                .pulse(NodeId(*id))
+                .is_some_and(|it| it.is_well(times, now))
+        };
+        let probation = self.probations.get_mut(&leader);
+        let is_listed = probation.map(|it| it.fail_trial(view)).is_some();
+        if !old.iter().all(is_well) || (min_isr < 2 && !is_listed) {
+            return true;
+        }
+        now.since(*self.refusals.entry(leader).or_insert(now)) > times.session
+    }
+
+    /// Each change of a partition tests the disks of its stalled followers.
+    pub(in crate::controller) fn written(&mut self, view: &View<'_>, records: &[VersionedRecord]) {
+        for (it, offset) in records.iter().zip(view.next_offset.0..) {
+            if let Record::PartitionChange(it) = &it.record {
+                self.watch
+                    .changed((it.topic_id, PartitionId(it.partition_id)), offset);
+            }
+        }
+    }
+
+    /// Also returns whether a broker has left the list.
+    pub(in crate::controller) fn step(
+        &mut self,
+        view: &View<'_>,
+        logins: &Comparisons,
+    ) -> (Vec<VersionedRecord>, bool) {
+        let action = Action::current(view);
+        let ids = listed(view.image).ids().map(NodeId);
+        let before = BTreeSet::from_iter(ids);
+        let stays = |id: &NodeId| action == Action::Failover && view.image.broker(*id).is_some();
+        let count = self.probations.len();
+        self.probations
+            .retain(|id, _| before.contains(id) && stays(id));
+        let was_removed = self.probations.len() < count;
+        for id in before.iter().filter(|id| stays(id)) {
+            self.probations
+                .entry(*id)
+                .or_insert_with(|| Probation::new(view, 0));
+        }
+        let moving = self.probations.iter_mut().find(|it| it.1.is_moving());
+        if let Some((broker, probation)) =
+            moving.and_then(|it| Some((view.image.broker(*it.0)?, it.1)))
+        {
+            return (
+                probation.step(&Moves::new(view, &self.watch), broker),
+                was_removed,
+            );
+        }
+        self.observe(view, logins, action);
+        let mut records = Vec::new();
+        if action == Action::Failover {
+            records = self.act(view);
+            self.written(view, &records);
+        }
+        if !self.probations.keys().eq(&before) {
+            let ids = Vec::from_iter(self.probations.keys().map(NodeId::to_string));
+            let value = (!ids.is_empty()).then(|| ids.join(","));
+            records.extend(own::store(view.image, SICK_BROKERS, value));
+        }
+        let has_tracks = action != Action::Off && !self.watch.sample.tracks.is_empty();
+        self.is_awake = has_tracks || !self.probations.is_empty() || !self.diagnoses.is_empty();
+        (
+            records,
+            was_removed || before.iter().any(|id| !self.probations.contains_key(id)),
+        )
+    }
+
+    fn observe(&mut self, view: &View<'_>, logins: &Comparisons, action: Action) {
+        let (image, now, times) = (view.image, view.now.instant, self.watch.times);
+        self.next_round = now.plus_ms(times.period);
+        self.refusals
+            .retain(|_, since| now.since(*since) < times.session + lag_ms(view));
+        self.relapses.retain(|_, it| it.1 > now);
+        let listener = |it| logins.listener(view, it).filter(|_| action != Action::Off);
+        self.queries.extend(self.watch.round(image, now, listener));
+        let mut all = self.watch.diagnoses(image, now);
+        all.retain(|_| action != Action::Off);
+        for (&broker, probation) in &self.probations {
+            let pulse = self
+                .watch
+                .pulse(broker)
+                .filter(|it| it.is_present(times, now));
+            let pulse =
+                pulse.filter(|it| it.still_ms() >= times.long && it.offset < probation.needed);
+            let is_registered =
+                |offset| image.registered_at(broker).is_some_and(|it| it.0 <= offset);
+            if pulse.is_some_and(|it| is_registered(it.offset))
+                && image.broker(broker).is_some_and(|it| it.fenced)
+            {
+                let (illness, peers) = (Illness::Hung, Vec::new());
+                all.push(Diagnosis {
+                    broker,
+                    illness,
+                    peers,
+                });
+            }
+        }
+        for it in &all {
+            let is_known = |old: &Diagnosis| (old.broker, old.illness) == (it.broker, it.illness);
+            if !self.diagnoses.iter().any(is_known) {
+                let (id, illness, peers) = (it.broker, it.illness.name(), list(&it.peers));
+                tracing::warn!("Verdict on broker {id}: {illness}; stalls with brokers [{peers}]");
+            }
+        }
+        self.diagnoses = all;
+    }
+
+    /// One kind of change in a round, so that no partition gets two.
+    fn act(&mut self, view: &View<'_>) -> Vec<VersionedRecord> {
+        let is_open = |id| {
+            self.diagnoses
+                .iter()
+                .any(|it| it.broker == id && it.illness == Illness::Unreachable)
+        };
+        self.link_tests.retain(|id, _| is_open(*id));
+        let mut records = Vec::new();
+        for it in self.diagnoses.clone() {
+            let broker = view.image.broker(it.broker).filter(|it| it.is_active());
+            let Some(broker) = broker.filter(|it| records.is_empty() && self.may_act(view, it.id))
+            else {
+                continue;
+            };
+            match it.illness {
+                Illness::Hung => self.convict(view, broker, it.illness),
+                Illness::Unreachable if self.is_proven(view, &it, &mut records) => {
+                    self.convict(view, broker, it.illness);
+                }
+                Illness::Lagging => records = self.remove_laggard(view, broker.id),
+                _ => {}
+            }
+        }
+        let moves = Moves::new(view, &self.watch);
+        if records.is_empty() {
+            records = test_disks(&moves);
+        }
+        self.probations.retain(|id, it| {
+            let broker = view.image.broker(*id);
+            let is_well = broker.is_some_and(|broker| it.review(&moves, broker, &mut records));
+            if is_well {
+                tracing::info!("Broker {id} no longer counts as sick");
+                let until = view.now.instant.plus_ms(2 * pause_ms(view, u32::MAX));
+                self.relapses
+                    .insert(*id, (it.failures.saturating_add(1), until));
+            }
+            !is_well
+        });
+        records
+    }
+
+    /// Brokers that are listed, or have faltered lately, count against the limit.
+    fn may_act(&self, view: &View<'_>, id: NodeId) -> bool {
+        let (now, times) = (view.now.instant, self.watch.times);
+        let is_steady = |id| {
+            self.watch
+                .pulse(id)
+                .is_some_and(|it| it.is_steady(times, now, now))
+        };
+        let others = view.image.brokers().values().filter(|it| it.id != id);
+        let others = others.filter(|it| {
+            self.probations.contains_key(&it.id) || (it.is_active() && !is_steady(it.id))
+        });
+        others.count() < limit(view.image)
+    }
+
+    fn convict(&mut self, view: &View<'_>, broker: &Broker, illness: Illness) {
+        let id = broker.id;
+        let probation = self.probations.entry(id).or_insert_with(|| {
+            tracing::warn!("Broker {id} is {}; moving its leaders", illness.name());
+            Probation::new(view, self.relapses.remove(&id).map_or(0, |it| it.0))
+        });
+        probation.convict(view, broker, illness);
+    }
+
+    /// Whether the followers were in sync, have passed the test of their disks, and reach another
+    /// leader. If all links between the brokers have failed, an election would only drop messages.
+    fn is_proven(
+        &mut self,
+        view: &View<'_>,
+        it: &Diagnosis,
+        records: &mut Vec<VersionedRecord>,
+    ) -> bool {
+        let (image, now, times) = (view.image, view.now.instant, self.watch.times);
+        let pattern = Pattern::new(&self.watch, image, now);
+        let pairs = pattern
+            .behind(it.broker)
+            .filter(|it| it.stall.began_in_sync);
+        let passed = pairs.clone().filter(|it| pattern.has_passed_test(it));
+        let passed = BTreeSet::from_iter(passed.map(|it| it.follower.id));
+        if passed.len() < 2 || !pairs.clone().all(|it| passed.contains(&it.follower.id)) {
+            return false;
+        }
+        let copied = |id: &NodeId| self.watch.signs(*id)?.copied;
+        // The fetcher of one leader can be the first to resume when all links return.
+        if let Some(test) = self.link_tests.get(&it.broker) {
+            return test.result(image, now) == Some(true);
+        } else if passed
+            .iter()
+            .filter_map(copied)
+            .any(|it| now.since(it.after) < times.long)
+        {
+            return true;
+        }
+        let moves = Moves::new(view, &self.watch);
+        let test = passed.iter().find_map(|&id| {
+            let all = image.partitions_with_isr_member_around(id, ScanPosition::default());
+            let mut all = all
+                .map(|it| it.1)
+                .filter(|found| found.2.leader() != it.broker.0 && moves.has_spare(*found));
+            all.find_map(|found| Some((id, found, moves.remove(found, id)?)))
+        });
+        let Some((follower, (topic, index, partition), record)) = test else {
+            return true;
+        };
+        records.push(record);
+        let test = LinkTest {
+            key: (topic.id(), index),
+            leader: partition.leader(),
+            follower: Some(follower.0),
+            deadline: now.plus_ms(times.long),
+        };
+        self.link_tests.insert(it.broker, test);
+        false
+    }
+
+    fn remove_laggard(&mut self, view: &View<'_>, id: NodeId) -> Vec<VersionedRecord> {
+        let (image, now, times) = (view.image, view.now.instant, self.watch.times);
+        let (pattern, moves) = (
+            Pattern::new(&self.watch, image, now),
+            Moves::new(view, &self.watch),
+        );
+        let changes = pattern
+            .of(id)
+            .filter(|it| pattern.is_lagging(it))
+            .filter_map(|it| {
+                let found = image
+                    .partition(it.key.0, it.key.1)
+                    .filter(|it| moves.has_spare(*it))?;
+                Some((it.key, moves.remove(found, id)?))
+            });
+        let (keys, records): (Vec<_>, Vec<_>) = changes.take(view.settings.slice).unzip();
+        if !keys.is_empty() {
+            tracing::warn!(
+                "Broker {id} is lagging; taking it out of {} ISRs",
+                keys.len()
+            );
+        }
+        for key in keys {
+            let track = self.watch.sample.tracks.entry(key);
+            track.and_modify(|it| it.drop_follower(times, id, now));
+        }
+        records
+    }
+}
+
+/// Changes one partition for each pair of leader and follower with an untested stall. The test
+/// begins before the stall counts, so that its result is there in time.
+fn test_disks(moves: &Moves<'_>) -> Vec<VersionedRecord> {
+    let (view, times, tracks) = (moves.view, moves.watch.times, &moves.watch.sample.tracks);
+    let (mut tested, mut records) = (BTreeSet::new(), Vec::new());
+    for track in tracks.values() {
+        let stalls = track
+            .stalls()
+            .filter(|it| it.0.is_in_sync && it.1.test.is_some());
+        tested.extend(stalls.map(|it| (track.leader, it.0.id)));
+    }
+    for (key, track) in tracks {
+        let due = track.stalls().filter(|(replica, it)| {
+            replica.is_in_sync
+                && (it.dropped_at.is_some() || it.is_sampled(times, times.long, view.now.instant))
+        });
+        let count = tested.len();
+        tested.extend(due.map(|it| (track.leader, it.0.id)));
+        if tested.len() > count && records.len() < view.settings.slice {
+            records.extend(
+                view.image
+                    .partition(key.0, key.1)
+                    .and_then(|it| moves.touch(it)),
+            );
+        }
+    }
+    records
+}

@@ -1,0 +1,23 @@
+//! Brokers that send heartbeats, but do not work.
+//!
+//! A [`Watch`] collects two kinds of facts: how far each broker has applied the metadata (`pulse`),
+//! and which followers stand still behind their leaders (`track`, chosen by `sample`). `verdict`
+//! turns the pattern of these facts into diagnoses. Observers and commands use the same watch.
+//!
+//! Only the active controller acts (`failover`). It lists the broker in the metadata, takes its
+//! partitions away (`moves`), and later tries it with one partition (`probation`).
+
+mod failover;
+mod moves;
+mod probation;
+mod pulse;
+mod sample;
+#[cfg(test)]
+mod tests;
+mod times;
+mod track;
+mod verdict;
+mod watch;
+
+pub use failover::{Action, Sickness};
+pub use watch::Watch;

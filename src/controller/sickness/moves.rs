@@ -1,0 +1,214 @@
+//! The changes of partitions for a sick broker. Each election is clean, and a partition without
+//! another candidate keeps its leader.
+
+use super::watch::Watch;
+use crate::controller::View;
+use crate::controller::configs::min_isr::Defaults;
+use crate::controller::copies::doubts::Key;
+use crate::controller::partitions::leaders::{CHECKS_MAX, ElectionConfigs, registration_change};
+use crate::controller::partitions::partition_change::{Change, Rules};
+use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::records::VersionedRecord;
+use crate::types::{Illness, Instant, NodeId};
+
+pub(super) struct Moves<'a> {
+    pub view: &'a View<'a>,
+    pub watch: &'a Watch,
+    pub rules: Rules<'a>,
+    configs: ElectionConfigs<'a>,
+    minimums: Defaults,
+}
+
+impl<'a> Moves<'a> {
+    pub(super) fn new(view: &'a View<'a>, watch: &'a Watch) -> Self {
+        Self {
+            view,
+            watch,
+            rules: Rules::new(view),
+            configs: ElectionConfigs::new(view),
+            minimums: Defaults::new(view.image, view.settings.min_isr()),
+        }
+    }
+
+    /// Whether the broker sends heartbeats, applies metadata and is not listed as sick.
+    pub(super) fn is_well(&self, id: i32) -> bool {
+        let pulse = self.watch.pulse(NodeId(id));
+        pulse.is_some_and(|it| it.is_well(self.watch.times, self.view.now.instant))
+            && !self.rules.sick.contains(id)
+    }
+
+    /// Whether the ISR can lose a follower, and then still takes writes and has another candidate.
+    pub(super) fn has_spare(&self, (topic, _, it): FoundPartition<'_>) -> bool {
+        let minimum = self.minimums.with_config(topic.config());
+        let suffices =
+            |id: &i32| it.isr().len() > minimum.needed_with(*id, it.replicas().len()).max(2);
+        it.leader() >= 0 && !it.reassigning() && it.isr().iter().all(suffices)
+    }
+
+    /// The change to this leader and ISR. `None` if the partition would get another leader or none,
+    /// as at the end of a reassignment.
+    pub(super) fn change(
+        &self,
+        found: FoundPartition<'a>,
+        leader: i32,
+        isr: Vec<i32>,
+    ) -> Option<VersionedRecord> {
+        let is_leader = |id| id == leader && self.rules.may_lead(found.2, id);
+        let change = Change::new(self.rules, found, self.configs.of_topic(found.0).min_isr);
+        change.may_lead(&is_leader).isr(isr).clean_record()
+    }
+
+    /// Takes a follower out of the ISR.
+    pub(super) fn remove(&self, found: FoundPartition<'a>, id: NodeId) -> Option<VersionedRecord> {
+        let leader = found.2.leader();
+        let is_possible = found.2.isr().contains(&id.0) && leader != id.0 && self.is_well(leader);
+        self.change(found, is_possible.then_some(leader)?, without(found, id.0))
+    }
+
+    /// Changes nothing but the order of the ISR.
+    pub(super) fn touch(&self, found: FoundPartition<'a>) -> Option<VersionedRecord> {
+        let isr = found.2.isr().iter().rev().copied().collect();
+        self.change(found, found.2.leader(), isr)
+    }
+
+    /// An eligible replica can lack many `acks=1` messages, so it leads only after a verdict.
+    fn hand_over(
+        &self,
+        found: FoundPartition<'a>,
+        illness: Option<Illness>,
+    ) -> Option<VersionedRecord> {
+        let (old, is_alone) = (found.2, found.2.isr().len() == 1);
+        let heirs = if is_alone && illness.is_some() {
+            old.elr()
+        } else {
+            old.isr()
+        };
+        let heir = self.rules.first_of(old.replicas(), |id| {
+            heirs.contains(&id)
+                && self.is_well(id)
+                && self.rules.may_lead(old, id)
+                && !(is_alone && self.view.image.is_blank(found, id))
+        })?;
+        match is_alone || illness == Some(Illness::Hung) {
+            true => self.change(found, heir, without(found, old.leader())),
+            false => self.change(found, heir, old.isr().to_vec()),
+        }
+    }
+}
+
+pub(super) fn without(found: FoundPartition<'_>, id: i32) -> Vec<i32> {
+    found
+        .2
+        .isr()
+        .iter()
+        .copied()
+        .filter(|it| *it != id)
+        .collect()
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Leaders,
+    Followers,
+    Fence,
+}
+
+/// One pass over the partitions of a listed broker, a slice in each step.
+#[derive(Debug, Default)]
+pub(super) struct Pass {
+    stage: Stage,
+    position: ScanPosition,
+}
+
+impl Pass {
+    /// Returns false after the last step. A hung broker also leaves its other ISRs, and is fenced
+    /// if it has left all of them.
+    pub(super) fn step(
+        &mut self,
+        moves: &Moves<'_>,
+        (broker, illness): (&Broker, Option<Illness>),
+        spared: Option<Key>,
+        records: &mut Vec<VersionedRecord>,
+    ) -> bool {
+        let (image, id, from) = (moves.view.image, broker.id, self.position);
+        let max = moves.view.settings.slice;
+        let (next, stage) = match self.stage {
+            Stage::Leaders => {
+                let led = image.partitions_with_leader_from(id, from);
+                let led = led.filter(|(_, it)| spared != Some((it.0.id(), it.1)));
+                (
+                    slice(led, max, records, |it| moves.hand_over(it, illness)),
+                    Stage::Followers,
+                )
+            }
+            _ if illness != Some(Illness::Hung) => return false,
+            Stage::Followers => {
+                let all = image.partitions_with_member_from(id, from);
+                (
+                    slice(all, max, records, |it| moves.remove(it, id)),
+                    Stage::Fence,
+                )
+            }
+            Stage::Fence => {
+                if image
+                    .partitions_with_isr_member_around(id, from)
+                    .next()
+                    .is_none()
+                {
+                    tracing::warn!("Fencing broker {id}: it is hung");
+                    records.push(registration_change(0, id, broker.epoch, |it| it.fenced = 1));
+                }
+                return false;
+            }
+        };
+        (self.stage, self.position) = match next {
+            Some(position) => (self.stage, position),
+            None => (stage, ScanPosition::default()),
+        };
+        next.is_some() || illness == Some(Illness::Hung)
+    }
+}
+
+/// Returns the position to continue from.
+fn slice<'a>(
+    partitions: impl Iterator<Item = (ScanPosition, FoundPartition<'a>)>,
+    max: usize,
+    records: &mut Vec<VersionedRecord>,
+    change: impl Fn(FoundPartition<'a>) -> Option<VersionedRecord>,
+) -> Option<ScanPosition> {
+    for (count, (position, found)) in partitions.enumerate() {
+        if records.len() >= max || count >= CHECKS_MAX {
+            return Some(position);
+        }
+        records.extend(change(found));
+    }
+    None
+}
+
+/// Tests the link from a follower to its leader, without a login and without writes: the
+/// controller has taken the follower out of one ISR, and only a fetch brings it back.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LinkTest {
+    pub key: Key,
+    pub leader: i32,
+    /// Without a follower to spare, the test passes if the leader drops nobody until the deadline.
+    pub follower: Option<i32>,
+    pub deadline: Instant,
+}
+
+impl LinkTest {
+    /// `None` while the test runs.
+    pub(super) fn result(&self, image: &Image, now: Instant) -> Option<bool> {
+        let found = image.partition(self.key.0, self.key.1);
+        let Some((.., it)) = found.filter(|it| it.2.leader() == self.leader) else {
+            return Some(false);
+        };
+        match self.follower {
+            Some(_) if now > self.deadline => Some(false),
+            Some(id) => it.isr().contains(&id).then_some(true),
+            None if it.isr().len() == 1 => Some(false),
+            None => (now > self.deadline).then_some(true),
+        }
+    }
+}

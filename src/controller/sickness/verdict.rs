@@ -1,0 +1,272 @@
+//! Who is sick. One stalled follower never shows that; the pattern of all stalls does.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::pulse::Pulse;
+use super::times::Times;
+use super::track::{Replica, Stall, Track};
+use super::watch::Watch;
+use crate::controller::copies::doubts::Key;
+use crate::image::Image;
+use crate::types::{Diagnosis, Illness, Instant, NodeId};
+
+/// What the other followers of the partition do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Others {
+    None,
+    Advance,
+    Stall,
+    Unclear,
+}
+
+/// A stalled follower with its leader.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pair<'a> {
+    pub key: Key,
+    pub leader: NodeId,
+    pub follower: &'a Replica,
+    pub stall: &'a Stall,
+    pub others: Others,
+}
+
+/// So many brokers can count as sick at a time. More point to a common cause.
+pub(super) fn limit(image: &Image) -> usize {
+    (image.brokers().len() / 10).max(1)
+}
+
+impl Watch {
+    /// The active brokers that seem sick after the last round, by id.
+    #[must_use]
+    pub fn diagnoses(&self, image: &Image, now: Instant) -> Vec<Diagnosis> {
+        Pattern::new(self, image, now).diagnoses()
+    }
+}
+
+/// All stalls at one time.
+pub(super) struct Pattern<'a> {
+    watch: &'a Watch,
+    image: &'a Image,
+    times: Times,
+    now: Instant,
+    pairs: Vec<Pair<'a>>,
+    /// For each follower, the leaders behind which a stall has at least begun.
+    slow_behind: BTreeMap<NodeId, BTreeSet<NodeId>>,
+}
+
+impl<'a> Pattern<'a> {
+    pub(super) fn new(watch: &'a Watch, image: &'a Image, now: Instant) -> Self {
+        let mut all = Self {
+            watch,
+            image,
+            times: watch.times,
+            now,
+            pairs: Vec::new(),
+            slow_behind: BTreeMap::new(),
+        };
+        for (&key, track) in &watch.sample.tracks {
+            for (follower, stall) in track.stalls() {
+                let leader = track.leader;
+                if all.has_begun(stall) {
+                    all.slow_behind
+                        .entry(follower.id)
+                        .or_default()
+                        .insert(leader);
+                }
+                if stall.counts(all.times, now) {
+                    let others = all.others(track, follower, stall);
+                    all.pairs.push(Pair {
+                        key,
+                        leader,
+                        follower,
+                        stall,
+                        others,
+                    });
+                }
+            }
+        }
+        all
+    }
+
+    fn has_begun(&self, stall: &Stall) -> bool {
+        stall.dropped_at.is_some() || stall.is_sampled(self.times, self.times.short, self.now)
+    }
+
+    /// A follower at its leader's end advances: one stalled replica blocks the producers.
+    fn others(&self, track: &Track, follower: &Replica, stall: &Stall) -> Others {
+        let is_slow = |it: &Replica| it.stall.is_some_and(|it| self.has_begun(&it));
+        let is_ahead = |it: &Replica| it.end.zip(follower.end).is_some_and(|(a, b)| a.0 > b.0);
+        let advances = |it| !is_slow(it) && (is_ahead(it) || stall.dropped_at.is_some());
+        let stalls = |it: &Replica| it.stall.is_some_and(|it| it.counts(self.times, self.now));
+        let others = track.followers().filter(|it| it.id != follower.id);
+        let mut others = others.filter(|it| it.is_in_sync || is_slow(it));
+        if others.clone().next().is_none() {
+            Others::None
+        } else if others.clone().all(advances) {
+            Others::Advance
+        } else if others.all(stalls) {
+            Others::Stall
+        } else {
+            Others::Unclear
+        }
+    }
+
+    /// The stalls of this follower.
+    pub(super) fn of(&self, id: NodeId) -> impl Iterator<Item = &Pair<'a>> + Clone {
+        self.pairs.iter().filter(move |it| it.follower.id == id)
+    }
+
+    /// The stalls behind this leader.
+    pub(super) fn behind(&self, id: NodeId) -> impl Iterator<Item = &Pair<'a>> + Clone {
+        self.pairs.iter().filter(move |it| it.leader == id)
+    }
+
+    fn active(&self) -> impl Iterator<Item = NodeId> + Clone {
+        let brokers = self.image.brokers().values();
+        brokers.filter(|it| it.is_active()).map(|it| it.id)
+    }
+
+    fn is_recent(&self, time: Option<Instant>) -> bool {
+        time.is_some_and(|it| self.now.since(it) < self.times.long)
+    }
+
+    fn serves(&self, leader: NodeId) -> bool {
+        self.is_recent(self.watch.signs(leader).and_then(|it| it.served_at))
+    }
+
+    pub(super) fn has_passed_test(&self, pair: &Pair<'_>) -> bool {
+        let both = self.watch.pulse(pair.follower.id).zip(pair.stall.test);
+        both.is_some_and(|(pulse, test)| pulse.offset >= test)
+    }
+
+    /// Whether a large change of the metadata explains the stall.
+    fn is_excused(&self, pair: &Pair<'_>) -> bool {
+        let is_busy =
+            |it: &Pulse| it.is_busy(self.times) && it.current_as_of < Some(pair.stall.since);
+        self.watch.pulse(pair.follower.id).is_some_and(is_busy)
+    }
+
+    /// Whether the broker's metadata has stood still for so long, while most others' has moved.
+    fn is_outdated(&self, id: NodeId, ms: u64) -> bool {
+        let own = self.watch.pulse(id);
+        let own = own.filter(|it| it.is_present(self.times, self.now) && it.still_ms() >= ms);
+        own.is_some_and(|own| {
+            let pulses = self.active().filter_map(|it| self.watch.pulse(it));
+            let ahead =
+                pulses.filter(|it| it.is_well(self.times, self.now) && it.offset > own.offset);
+            2 * ahead.count() >= self.active().count().max(2) - 1
+        })
+    }
+
+    fn is_hung(&self, id: NodeId) -> bool {
+        let points_to_disk = |it: &Pair<'_>| {
+            let is_sampled = it
+                .stall
+                .is_sampled(self.times, self.times.session, self.now);
+            matches!(it.others, Others::None | Others::Advance)
+                && !it.follower.is_unaware
+                && !self.is_excused(it)
+                && (is_sampled || !self.has_passed_test(it))
+        };
+        // With one hung disk of several, the broker still writes as a leader, but its fetchers hang.
+        let copied = self.watch.signs(id).and_then(|it| it.copied);
+        self.is_outdated(id, self.times.long)
+            && !self.is_recent(copied.map(|it| it.by))
+            && self.of(id).any(points_to_disk)
+    }
+
+    /// Hung followers are at the end of each other's logs too, so each follower must show that its
+    /// disk works.
+    fn is_unreachable(&self, id: NodeId) -> bool {
+        let pairs = self.behind(id);
+        let is_sound = |it: &Pair<'_>| {
+            let is_steady =
+                |pulse: &Pulse| pulse.is_steady(self.times, it.stall.last_seen(), self.now);
+            let wrote = self.watch.signs(it.follower.id).and_then(|it| it.wrote);
+            let writes = wrote
+                .is_some_and(|time| time.after > it.stall.since && self.is_recent(Some(time.by)));
+            [id, it.follower.id]
+                .into_iter()
+                .all(|id| self.watch.pulse(id).is_none_or(is_steady))
+                && self
+                    .slow_behind
+                    .get(&it.follower.id)
+                    .is_some_and(|all| all.len() == 1)
+                && (writes || self.has_passed_test(it))
+        };
+        let followers = ids(pairs.clone().map(|it| it.follower.id));
+        followers.len() > 1
+            && !self.serves(id)
+            && pairs
+                .clone()
+                .any(|it| matches!(it.others, Others::None | Others::Stall))
+            && followers == ids(pairs.filter(|it| is_sound(it)).map(|it| it.follower.id))
+    }
+
+    /// Whether the stall is worth a report without a further sign. A broker that catches up copies
+    /// some partitions before others, and a past request of a leader says nothing about now.
+    fn is_notable(&self, pair: &Pair<'_>) -> bool {
+        let copied = self.watch.signs(pair.follower.id).and_then(|it| it.copied);
+        pair.stall
+            .is_sampled(self.times, self.times.session, self.now)
+            && (pair.stall.began_in_sync || !self.is_recent(copied.map(|it| it.by)))
+            && !self.is_excused(pair)
+    }
+
+    pub(super) fn is_lagging(&self, pair: &Pair<'_>) -> bool {
+        let is_alone = pair.others == Others::None && self.serves(pair.leader);
+        (pair.others == Others::Advance || is_alone) && self.is_notable(pair)
+    }
+
+    fn illness(&self, id: NodeId) -> Option<Illness> {
+        let is_busy = self
+            .watch
+            .pulse(id)
+            .is_some_and(|it| it.is_busy(self.times));
+        if self.is_hung(id) {
+            Some(Illness::Hung)
+        } else if self.is_unreachable(id) {
+            Some(Illness::Unreachable)
+        } else if self.of(id).any(|it| self.is_lagging(it)) {
+            Some(Illness::Lagging)
+        } else if !is_busy && self.is_outdated(id, self.times.session) {
+            Some(Illness::Outdated)
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn diagnoses(&self) -> Vec<Diagnosis> {
+        let mut all =
+            BTreeMap::from_iter(self.active().filter_map(|id| Some((id, self.illness(id)?))));
+        let is_grave = |it: &Illness| matches!(it, Illness::Hung | Illness::Unreachable);
+        let grave = ids(all.iter().filter(|it| is_grave(it.1)).map(|it| *it.0));
+        let is_explained = |it: &Pair<'_>| grave.contains(&it.leader);
+        all.retain(|id, it| *it != Illness::Lagging || !self.of(*id).all(is_explained));
+        let sick = Vec::from_iter(all.values_mut().filter(|it| **it != Illness::Outdated));
+        if sick.len() > limit(self.image) {
+            sick.into_iter().for_each(|it| *it = Illness::Unknown);
+        }
+        for pair in self.pairs.iter().filter(|it| !is_explained(it)) {
+            // "Outdated" would claim that writes work.
+            match all.get(&pair.follower.id) {
+                Some(Illness::Outdated) if !pair.follower.is_unaware => {}
+                None if self.is_notable(pair) => {}
+                _ => continue,
+            }
+            all.insert(pair.follower.id, Illness::Unknown);
+        }
+        let diagnosis = |(broker, illness)| Diagnosis {
+            broker,
+            illness,
+            peers: match illness {
+                Illness::Unreachable => ids(self.behind(broker).map(|it| it.follower.id)),
+                _ => ids(self.of(broker).map(|it| it.leader)),
+            },
+        };
+        all.into_iter().map(diagnosis).collect()
+    }
+}
+
+fn ids(all: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
+    Vec::from_iter(BTreeSet::from_iter(all))
+}
