@@ -422,11 +422,15 @@ fn test_disks(moves: &Moves<'_>) -> Vec<VersionedRecord> {
         let count = tested.len();
         tested.extend(due.map(|it| (track.leader, it.0.id)));
         if tested.len() > count && records.len() < view.settings.slice {
-            records.extend(
-                view.image
-                    .partition(key.0, key.1)
-                    .and_then(|it| moves.touch(it)),
-            );
+            // Without samples, only a return to the ISR would show that the stall has ended.
+            let unsampled = track
+                .stalls()
+                .find(|it| it.0.is_in_sync && it.1.dropped_at.is_some());
+            records.extend(view.image.partition(key.0, key.1).and_then(|found| {
+                let spare = unsampled.filter(|_| moves.has_spare(found));
+                let removal = spare.and_then(|it| moves.remove(found, it.0.id));
+                removal.or_else(|| moves.touch(found))
+            }));
         }
     }
     records

@@ -73,7 +73,10 @@ impl Sample {
             }
             share.count += 1;
         }
-        let track = self.tracks.entry(key).or_insert(Track::new(kept_until));
+        let track = self
+            .tracks
+            .entry(key)
+            .or_insert_with(|| Track::new(kept_until));
         follow(track, image, found);
         Some(track)
     }

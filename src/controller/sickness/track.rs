@@ -183,7 +183,7 @@ impl Track {
     pub(super) fn drop_follower(&mut self, times: Times, id: NodeId, now: Instant) {
         if let Some(it) = self.replica(id) {
             let since = Instant(now.0.saturating_sub(times.session));
-            let stall = it.stall.get_or_insert(Stall::new(since, true));
+            let stall = it.stall.get_or_insert_with(|| Stall::new(since, true));
             stall.dropped_at = Some(now);
         }
     }

@@ -177,7 +177,10 @@ impl<'a> Pattern<'a> {
     /// Hung followers are at the end of each other's logs too, so each follower must show that its
     /// disk works.
     fn is_unreachable(&self, id: NodeId) -> bool {
-        let pairs = self.behind(id);
+        let served_at = self.watch.signs(id).and_then(|it| it.served_at);
+        let pairs = self
+            .behind(id)
+            .filter(|it| served_at <= Some(it.stall.last_seen()));
         let is_sound = |it: &Pair<'_>| {
             let is_steady =
                 |pulse: &Pulse| pulse.is_steady(self.times, it.stall.last_seen(), self.now);

@@ -1,1 +1,168 @@
-//! Tests.
+//! Verdicts and actions with Kafka's default timeouts. The simulation combines these faults.
+
+mod cluster;
+
+use std::collections::BTreeSet;
+
+use self::cluster::{Cluster, Fault};
+use super::Watch;
+use crate::controller::tests::{World, partition};
+use crate::keys::{BROKER, SICK_ACTION, TOPIC};
+use crate::types::log_end::{LogAnswer, LogEnd};
+use crate::types::{Illness, Instant, Uuid};
+
+const FAULTS: [(Fault, Illness, u64); 3] = [
+    (Fault::Disk, Illness::Hung, 15),
+    (Fault::DataFiles, Illness::Hung, 25),
+    (Fault::Unreachable, Illness::Unreachable, 15),
+];
+
+#[test]
+fn leaders_move_and_return() {
+    for (fault, illness, seconds) in FAULTS {
+        for (has_login, mut it) in Cluster::all("failover") {
+            it.faults[1] = fault;
+            let has_moved = it.within(if has_login { seconds } else { 60 }, |it| {
+                it.world.led_by(1) == 0
+            });
+            assert!(has_moved, "{fault:?} {has_login} {:?}", it.verdicts);
+            it.world.reset_soft();
+            let is_wrong = |it: &Cluster| {
+                it.is_fenced(1) != (illness == Illness::Hung) || it.world.led_by(1) > 1
+            };
+            assert!(!it.within(600, is_wrong), "{fault:?} {has_login}");
+            it.faults[1] = Fault::None;
+            assert!(it.within(320, |it| it.world.led_by(1) == 2 && !it.has_list()));
+        }
+    }
+}
+
+#[test]
+fn report_names_the_broker_and_moves_nothing() {
+    for (fault, illness, _) in FAULTS {
+        for (has_login, mut it) in Cluster::all("report") {
+            it.faults[1] = fault;
+            assert!(!it.within(200, |it| it.world.led_by(1) != 2 || it.has_list()));
+            let last = it
+                .world
+                .soft
+                .sickness
+                .diagnoses()
+                .iter()
+                .map(|it| (it.broker.0, it.illness));
+            assert_eq!(
+                Vec::from_iter(last),
+                [(1, illness)],
+                "{fault:?} {has_login}"
+            );
+            assert!(
+                it.verdicts.iter().all(|it| it.0 == 1),
+                "{fault:?} {:?}",
+                it.verdicts
+            );
+            it.faults[1] = Fault::None;
+            assert!(it.within(5, |it| it.world.soft.sickness.diagnoses().is_empty()));
+        }
+    }
+}
+
+#[test]
+fn other_patterns_move_nothing() {
+    use Fault::{DataFiles, Disk, Metadata, None, Pause, Unreachable};
+    for (faults, durations) in [
+        ([None, Metadata, None, None], 100..101),
+        ([None, Pause, None, None], 7..8),
+        ([None, None, Disk, Disk], 100..101),
+        ([None, None, DataFiles, DataFiles], 6..62),
+        ([None, Unreachable, None, None], 6..9),
+        ([Unreachable; 4], 100..101),
+    ] {
+        for seconds in durations.step_by(2) {
+            for (has_login, mut it) in Cluster::all("failover") {
+                let has_acted = |it: &Cluster| it.has_list() || it.world.led_by(1) != 2;
+                it.faults = faults;
+                let was_wrong = it.within(seconds, has_acted);
+                it.faults = [None; 4];
+                assert!(
+                    !was_wrong && !it.within(20, has_acted),
+                    "{faults:?} {seconds} {has_login}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn last_candidate_is_not_fenced() {
+    for (_, mut it) in Cluster::all("failover") {
+        it.world.topic(
+            "u",
+            Uuid::from_u128(0x71),
+            vec![partition(&[1, 2], &[1], 1)],
+        );
+        it.world
+            .config(TOPIC, "u", "unclean.leader.election.enable", "true");
+        it.faults[1] = Fault::Disk;
+        assert!(!it.within(100, |it| it.is_fenced(1)));
+        assert_eq!((it.world.led_by(1), it.world.memberships(1)), (1, 1));
+    }
+}
+
+#[test]
+fn large_change_gets_time() {
+    for (_, mut it) in Cluster::all("failover") {
+        it.world.topic(
+            "u",
+            Uuid::from_u128(0x71),
+            vec![partition(&[1], &[1], 1); 1_000],
+        );
+        it.faults[1] = Fault::Disk;
+        assert!(!it.within(90, Cluster::has_list));
+        assert!(it.within(30, Cluster::has_list));
+    }
+}
+
+#[test]
+fn pauses_grow_until_the_action_is_turned_off() {
+    let [(_, mut it), ..] = Cluster::all("failover");
+    it.faults[1] = Fault::Unreachable;
+    for pause in [30, 60, 120, 240, 300, 300] {
+        assert!(it.within(15, |it| it.world.led_by(1) == 0));
+        assert!(!it.within(pause - 1, |it| it.world.led_by(1) > 0));
+        assert!(it.within(3, |it| it.world.led_by(1) == 1));
+    }
+    it.world.config(BROKER, "", SICK_ACTION, "report");
+    assert!(it.within(2, |it| it.world.led_by(1) == 2 && !it.has_list()));
+}
+
+#[test]
+fn sample_visits_all_partitions_and_keeps_the_busy_one() {
+    let mut world = World::with_brokers(&[1, 2]);
+    world.topic(
+        "t",
+        Uuid::from_u128(0x70),
+        vec![partition(&[1, 2], &[1, 2], 1); 100],
+    );
+    let (mut watch, mut seen) = (Watch::new(9_000, 20), BTreeSet::new());
+    for second in 0..50 {
+        let now = Instant(second * 1_000);
+        for query in watch.round(&world.image, now, |it| it.endpoints.first()) {
+            let indexes = Vec::from_iter(query.partitions.iter().map(|it| it.index.0));
+            assert!(indexes.len() <= 10 && (indexes.contains(&42) || !seen.contains(&42)));
+            let ends = indexes
+                .iter()
+                .map(|it| i64::from(*it == 42) * second.cast_signed());
+            let ends = Ok(ends
+                .map(|end| {
+                    Ok(LogEnd {
+                        end,
+                        ..LogEnd::default()
+                    })
+                })
+                .collect());
+            watch.answered(&world.image, &LogAnswer { query, ends }, now);
+            seen.extend(indexes);
+        }
+    }
+    assert_eq!(seen.len(), 100);
+}
