@@ -37,6 +37,7 @@ checks! {
     problems {
         BrokerDown "broker-down"
         BrokerUnregistered "broker-unregistered"
+        BrokerSick "broker-sick"
         BrokerSilent "broker-silent"
         BrokerUnconfirmed "broker-unconfirmed"
         ShutdownHeld "shutdown-held"

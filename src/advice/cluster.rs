@@ -136,8 +136,11 @@ fn skew(
 
 fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
+    let sick = subject.quorum.sick(subject.image());
     // A broker that still copies replicas should not lead yet.
-    let is_due = |id: i32, load: &Load| load.out_of_sync == 0 && !subject.demoted().contains(id);
+    let is_due = |id: i32, load: &Load| {
+        load.out_of_sync == 0 && !subject.demoted().contains(id) && !sick.contains(&id)
+    };
     let waiting =
         Vec::from_iter(loads.filter(|(id, load)| load.displaced > 0 && is_due(**id, load)));
     let waiting = waiting.into_iter();

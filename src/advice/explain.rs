@@ -84,10 +84,7 @@ fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
         Some(id) => format!(
             " Unclean elections are enabled, so the controller will elect broker {id} by itself, \
              by default within 5 minutes{}.",
-            match quorum
-                .leader
-                .is_some_and(|it| quorum.java_voters.contains(&it))
-            {
+            match quorum.is_led_by_java() {
                 true => "",
                 false => "; a kraftd controller prefers a better log if the brokers answer",
             }
@@ -225,7 +222,18 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
     let replicas = partition.replicas().iter().copied();
     if partition.leader() >= 0 {
         let missing = replicas.filter(|id| !partition.isr().contains(id));
-        return missing.map(|id| action(id).into()).collect();
+        let sick = subject.quorum.diagnoses();
+        let leader = sick
+            .get(&partition.leader())
+            .filter(|it| it.illness.is_grave());
+        // Waiting does not help behind a sick leader, or for a sick follower.
+        let mut actions = Vec::from_iter(missing.map(|id| match (action(id), leader) {
+            (Action::WaitFor(_), Some(it)) => Action::Inspect(it.broker.0),
+            _ if sick.contains_key(&id) => Action::Inspect(id),
+            (action, _) => action,
+        }));
+        actions.dedup();
+        return actions.into_iter().map(Remedy::from).collect();
     }
     let runs = |id: i32| rules.may_lead(partition, id);
     let running = replicas.clone().filter(|id| runs(*id));

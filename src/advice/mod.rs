@@ -24,6 +24,7 @@ pub mod quorum;
 pub mod remedy;
 mod rules;
 mod settings;
+mod sick;
 pub mod stop;
 mod subject;
 mod survey;

@@ -2,10 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::sickness::Action;
+use crate::image::{Broker, Image};
+use crate::keys::{SICK_ACTION, SICK_BROKERS};
 use crate::node::Replica;
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{BrokerNote, NodeId, NoteKind, Offset, ReplicaKey, Timestamp, majority};
+use crate::types::{
+    BrokerNote, Diagnosis, NodeId, NoteKind, Offset, ReplicaKey, Timestamp, majority,
+};
 
 /// How a replica takes part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +97,7 @@ pub struct QuorumView {
     pub fetch_ages_ms: BTreeMap<NodeId, u64>,
     /// The offset of that fetch.
     pub log_ends: BTreeMap<NodeId, i64>,
-    /// Those of a kraftd leader.
+    /// Those of a kraftd leader, and the diagnoses of this process.
     pub notes: Vec<BrokerNote>,
     /// Voters that run Java, as far as that is known.
     pub java_voters: Vec<NodeId>,
@@ -138,6 +144,42 @@ impl QuorumView {
         self.notes
             .iter()
             .any(|it| it.broker == broker && it.kind == kind)
+    }
+
+    pub fn is_led_by_java(&self) -> bool {
+        self.leader.is_some_and(|it| self.java_voters.contains(&it))
+    }
+
+    /// By broker. If the leader and this process both have one, the graver one counts.
+    pub fn diagnoses(&self) -> BTreeMap<i32, Diagnosis> {
+        let mut all = Vec::from_iter(self.notes.iter().filter_map(Diagnosis::of_note));
+        all.sort_by_key(|it| (it.broker, it.illness));
+        all.dedup_by_key(|it| it.broker);
+        all.into_iter().map(|it| (it.broker.0, it)).collect()
+    }
+
+    /// The active brokers that wait for their trial. Java neither reads nor updates that list.
+    pub fn listed_as_sick<'a>(&self, image: &'a Image) -> impl Iterator<Item = i32> + use<'a> {
+        let list = own::stored(image, SICK_BROKERS).filter(|_| !self.is_led_by_java());
+        let is_active = |id: &i32| image.broker(NodeId(*id)).is_some_and(Broker::is_active);
+        BrokerList(list).ids().filter(is_active)
+    }
+
+    /// The brokers with a diagnosis, and the listed ones.
+    pub fn sick(&self, image: &Image) -> BTreeSet<i32> {
+        self.diagnoses()
+            .into_keys()
+            .chain(self.listed_as_sick(image))
+            .collect()
+    }
+
+    /// Whether the leader does not sample the brokers: it runs Java, or lacks access.
+    pub fn needs_outside_watch(&self, image: &Image) -> bool {
+        use NoteKind::{NoListener, QueryDenied, QueryFailed, QueryRejected};
+        let obstacles = [NoListener, QueryRejected, QueryDenied, QueryFailed];
+        (self.is_led_by_java() || self.notes.iter().any(|it| obstacles.contains(&it.kind)))
+            && Action::of(own::stored(image, SICK_ACTION)) != Action::Off
+            && image.brokers().len() > 1
     }
 
     pub fn voter_ids(&self) -> impl Iterator<Item = NodeId> + Clone {

@@ -8,9 +8,10 @@ use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::levels::metadata_version;
+use crate::controller::sickness;
 use crate::keys::{
     self, BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
-    CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS, TRUSTED_DISKS,
+    CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION, TRUSTED_DISKS,
 };
 use crate::types::format::{examples, form, list, number};
 use crate::types::{BrokerNote, NoteKind, quote};
@@ -33,6 +34,10 @@ impl<'a> Subject<'a> {
         kind: NoteKind,
     ) -> impl Iterator<Item = &'a BrokerNote> + Clone + use<'a> {
         self.quorum.notes.iter().filter(move |it| it.kind == kind)
+    }
+
+    pub(super) fn has_failover(&self) -> bool {
+        sickness::Action::of(self.setting(SICK_ACTION)) == sickness::Action::Failover
     }
 
     pub fn demoted(&self) -> BrokerList<'a> {
@@ -233,7 +238,8 @@ fn ignored(subject: &Subject<'_>) -> Option<Finding> {
     let keys = Vec::from_iter(
         own::RULES
             .into_iter()
-            .filter(|key| subject.setting(key).is_some()),
+            .filter(|key| subject.setting(key).is_some())
+            .filter(|key| *key != SICK_ACTION || subject.has_failover()),
     );
     let java = &subject.quorum.java_voters;
     let text = format!(

@@ -10,6 +10,7 @@ use super::finding::{Effect, Finding, Severity};
 use super::layout::THROTTLED;
 use super::moves;
 use super::remedy::{Action, Remedy};
+use super::sick;
 use super::subject::Subject;
 use super::survey::{Cause, Listed, Lists, Scope, Survey};
 use super::timeline::{BrokerEvent, Since};
@@ -24,7 +25,7 @@ use crate::types::{NodeId, Timestamp};
 
 pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();
-    let mut found = Vec::new();
+    let (mut found, diagnoses) = (sick::findings(subject), subject.quorum.diagnoses());
     for broker in subject.image().brokers().values() {
         let id = broker.id.0;
         if ![Scope::Cluster, Scope::Broker(id)].contains(&subject.scope) {
@@ -40,6 +41,9 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let (none, mut has_command) = (Lists::default(), false);
     for cause in causes {
         let lists = survey.causes.get(&cause).unwrap_or(&none);
+        if sick::explains(subject, &diagnoses, cause, lists) {
+            continue;
+        }
         let mut finding = of_cause(subject, cause, lists);
         warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
         add_effects(subject, &mut finding, lists);
@@ -367,7 +371,7 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
     let ages = subject.quorum.fetch_ages_ms.iter();
     let silent = ages.filter(|(id, ms)| {
         let is_active = subject.image().broker(**id).is_some_and(|it| !it.fenced);
-        is_active && **ms > BROKER_SILENT_MS
+        is_active && **ms > BROKER_SILENT_MS && !subject.quorum.has_note(**id, NoteKind::Sick)
     });
     let findings = silent.map(|(id, ms)| {
         let time = Timestamp(subject.now.0.saturating_sub_unsigned(*ms));
@@ -391,7 +395,7 @@ fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
     let has_fetched = |id: &NodeId| quorum.fetch_ages_ms.contains_key(id) || quorum.has_voter(*id);
     let brokers = subject.image().brokers().iter();
     let missing = brokers
-        .filter(|(id, it)| !it.fenced && !has_fetched(id))
+        .filter(|(id, it)| !it.fenced && !has_fetched(id) && !quorum.has_note(**id, NoteKind::Sick))
         .map(|(id, _)| id.0);
     let brokers = Vec::from_iter(missing.filter(|id| subject.timeline.precedes_leader(*id)));
     let text = format!(

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::past::Past;
 use super::remote::SourceArgs;
-use super::{progress, quorum, report, status};
+use super::{progress, quorum, report, sickness, status};
 use crate::advice::stop::{Answer, Evidence, Nodes, Proof, Question, Reply, waves};
 use crate::advice::{QuorumView, Severity};
 use crate::observe::text::one_line;
@@ -155,6 +155,23 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
     }))
 }
 
+/// A look with the sick brokers that the leader does not report.
+fn look_and_watch(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
+    let mut seen = look(source)?;
+    let Ok(first) = &seen else {
+        return Ok(seen);
+    };
+    let watched = sickness::watch(&source.fetch.remote, &first.quorum, &first.past.image)?;
+    if watched.took_long {
+        drop(seen);
+        seen = look(source)?;
+    }
+    if let Ok(it) = &mut seen {
+        watched.add_to(&mut it.quorum, &it.past.image);
+    }
+    Ok(seen)
+}
+
 fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
     let question = Question {
         nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&args.node), Nodes::Rack),
@@ -163,7 +180,7 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
         min_isr: args.source.min_isr(args.min_isr),
         lists_all: args.all,
     };
-    let mut look = match look(&args.source)? {
+    let mut look = match look_and_watch(&args.source)? {
         Ok(look) => look,
         Err(answer) => return Ok(*answer),
     };

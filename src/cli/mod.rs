@@ -33,6 +33,7 @@ mod recover;
 mod rehearse;
 mod remote;
 mod report;
+mod sickness;
 mod start;
 mod state;
 mod status;

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::past::Past;
 use super::remote::SourceArgs;
+use super::sickness::{self, Watched};
 use super::{quorum, report, status_text};
 use crate::advice::Defaults;
 use crate::advice::{self, Check, Counts, Finding, Scope, Severity, Subject, Verdict, node};
@@ -76,6 +77,11 @@ fn advice_names() -> impl Iterator<Item = &'static str> {
 }
 
 pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
+    check(args, None)
+}
+
+/// `watched` is the result of a long watch, after which the check begins again.
+fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failure> {
     let remote = &args.source.fetch.remote;
     let (is_live, mut outline) = (remote.is_given(), quorum::outline(remote)?);
     if outline.lacks_leader {
@@ -96,6 +102,15 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
         }
         Ok(past) => past,
     };
+    let is_first = watched.is_none();
+    let watched =
+        watched.map_or_else(|| sickness::watch(remote, &outline.facts, &past.image), Ok)?;
+    if is_first && watched.took_long {
+        drop(past);
+        super::progress::restart();
+        return check(args, Some(watched));
+    }
+    watched.add_to(&mut outline.facts, &past.image);
     let mut counts = Counts::default();
     let stated = args.source.min_isr(args.min_isr);
     counts.update(&past.image, Defaults::new(&past.image, stated));

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::recent::Recent;
 use crate::controller::rehearsal::Counts;
 use crate::node::{Published, Status};
-use crate::types::{Offset, Timestamp};
+use crate::types::{Diagnosis, Offset, Timestamp};
 
 /// The image, the status and the recent changes of a running node.
 #[derive(Debug)]
@@ -22,6 +22,7 @@ pub struct Live {
     recent: Recent,
     dir: PathBuf,
     rehearsed: ArcSwapOption<Counts>,
+    diagnoses: ArcSwap<Vec<Diagnosis>>,
 }
 
 impl Live {
@@ -35,6 +36,7 @@ impl Live {
             recent: Recent::default(),
             dir,
             rehearsed: ArcSwapOption::empty(),
+            diagnoses: ArcSwap::default(),
         }
     }
 
@@ -82,7 +84,15 @@ impl Live {
         self.rehearsed.store(counts.map(Arc::new));
     }
 
+    /// Those of an observer's own watch.
+    pub fn set_diagnoses(&self, all: Vec<Diagnosis>) {
+        self.diagnoses.store(Arc::new(all));
+    }
+
     pub fn set_status(&self, mut status: Status) {
+        status
+            .notes
+            .extend(self.diagnoses.load().iter().map(Diagnosis::note));
         status.rehearsed = self.rehearsed.load().as_deref().copied();
         self.status
             .store(Arc::new((Arc::new(status), Instant::now())));

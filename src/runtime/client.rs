@@ -17,7 +17,7 @@ use crate::server::PeerSettings;
 use crate::types::{NodeId, quote};
 
 /// The beginnings of the keys that apply.
-const KEPT: [&str; 18] = [
+const KEPT: [&str; 20] = [
     "allow.everyone.if.no.acl.found",
     AUTHORIZER,
     "controller.quorum.bootstrap.servers",
@@ -25,7 +25,9 @@ const KEPT: [&str; 18] = [
     "controller.quorum.request.",
     "controller.quorum.retry.",
     "internal.metadata.",
+    "kraftd.broker.client.",
     "kraftd.http.",
+    keys::SICK_ACTION,
     "kraftd.ssl.",
     "listener.name.http.",
     "metadata.log.max.",

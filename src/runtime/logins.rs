@@ -33,7 +33,7 @@ pub fn secure(config: &Config) -> Result<(Logins, Vec<Finding>), Vec<Finding>> {
     }
 }
 
-fn broker_client(file: &str) -> (Option<Client>, Vec<Finding>) {
+pub(super) fn broker_client(file: &str) -> (Option<Client>, Vec<Finding>) {
     let finding = |severity, line: &str| {
         let line = line.strip_prefix(&format!("{file}: ")).unwrap_or(line);
         let (rule, fix) = line

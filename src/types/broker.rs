@@ -40,6 +40,8 @@ pub enum NoteKind {
     QueryDenied = 10,
     /// The controller's queries keep failing, for this reason.
     QueryFailed = 11,
+    /// See [`Diagnosis::note`].
+    Sick = 12,
 }
 
 impl NoteKind {
@@ -58,6 +60,7 @@ impl NoteKind {
             Self::QueryRejected,
             Self::QueryDenied,
             Self::QueryFailed,
+            Self::Sick,
         ];
         all.into_iter().find(|it| *it as i8 == number)
     }
@@ -79,6 +82,19 @@ pub enum Illness {
 }
 
 impl Illness {
+    pub const ALL: [Self; 5] = [
+        Self::Hung,
+        Self::Unreachable,
+        Self::Lagging,
+        Self::Outdated,
+        Self::Unknown,
+    ];
+
+    /// Whether the partitions that the broker leads need another leader.
+    pub const fn is_grave(self) -> bool {
+        matches!(self, Self::Hung | Self::Unreachable)
+    }
+
     pub const fn name(self) -> &'static str {
         match self {
             Self::Hung => "hung",
@@ -97,6 +113,38 @@ pub struct Diagnosis {
     /// The stalled followers of an unreachable broker; otherwise the leaders behind which the
     /// broker stalls.
     pub peers: Vec<NodeId>,
+}
+
+impl Diagnosis {
+    /// All notes must fit into a node's own view.
+    const PEERS_MAX: usize = 50;
+
+    /// The sentence has the illness and the peers, as in `hung 2 3`.
+    pub fn note(&self) -> BrokerNote {
+        let peers = self
+            .peers
+            .iter()
+            .take(Self::PEERS_MAX)
+            .map(NodeId::to_string);
+        let words = [self.illness.name().to_owned()].into_iter().chain(peers);
+        BrokerNote {
+            broker: self.broker,
+            kind: NoteKind::Sick,
+            sentence: Vec::from_iter(words).join(" "),
+        }
+    }
+
+    /// An illness of a later release is unknown.
+    pub fn of_note(note: &BrokerNote) -> Option<Self> {
+        let mut words = note.sentence.split(' ');
+        let name = words.next().filter(|_| note.kind == NoteKind::Sick)?;
+        let illness = Illness::ALL.into_iter().find(|it| it.name() == name);
+        Some(Self {
+            broker: note.broker,
+            illness: illness.unwrap_or(Illness::Unknown),
+            peers: words.map_while(|it| it.parse().ok().map(NodeId)).collect(),
+        })
+    }
 }
 
 /// The result of a TCP connection that sends nothing.

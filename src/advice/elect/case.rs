@@ -158,7 +158,7 @@ impl Case {
     ) -> Option<i32> {
         let first = elected(change(rules, found), Election::Unclean)?;
         let mut running = Vec::from_iter(self.replicas.iter().filter(|it| it.can_lead));
-        running.sort_by_key(|it| (it.broker != first, rules.demoted.contains(it.broker)));
+        running.sort_by_key(|it| (it.broker != first, rules.rank(it.broker)));
         let mut logs = running.iter().filter_map(|it| Some((it.broker, it.log()?)));
         let silent = running.iter().filter(|it| it.log().is_none());
         match logs.next().map(|first| LogEnd::best(first, logs)) {
@@ -194,13 +194,20 @@ pub(super) fn wins(
     list: &[i32],
     choice: i32,
 ) -> Result<(), Obstacle> {
-    let winner = |demoted| {
-        let change = change(Rules { demoted, ..rules }, found);
+    let winner = |demoted, sick| {
+        let change = change(
+            Rules {
+                demoted,
+                sick,
+                ..rules
+            },
+            found,
+        );
         elected(change.replicas(list.to_vec()), Election::Unclean)
     };
-    match winner(BrokerList(None)).ok_or(Obstacle::NoReplica)? {
+    match winner(BrokerList(None), BrokerList(None)).ok_or(Obstacle::NoReplica)? {
         other if other != choice => Err(Obstacle::Preferred(other)),
-        _ if winner(rules.demoted) != Some(choice) => Err(Obstacle::Demoted(choice)),
+        _ if winner(rules.demoted, rules.sick) != Some(choice) => Err(Obstacle::Demoted(choice)),
         _ => Ok(()),
     }
 }

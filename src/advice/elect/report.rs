@@ -8,7 +8,7 @@ use super::case::{Case, Obstacle, Outcome, Replica};
 use super::steps::Restored;
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::image::BrokerPhase;
-use crate::keys::{DEMOTED, TRUSTED_DISKS};
+use crate::keys::{DEMOTED, SICK_BROKERS, TRUSTED_DISKS};
 use crate::types::Json;
 use crate::types::format::{EXAMPLES_MAX, count, examples, form, number};
 use crate::types::log_end::NoLogEnd;
@@ -65,7 +65,10 @@ impl Obstacle {
                  {id} leads with a worse log. To be safe, stop broker {id} now, then try again."
             ),
             Self::Demoted(id) => {
-                format!("Broker {id} has the best log. Remove it from {DEMOTED}, then try again.")
+                format!(
+                    "Broker {id} has the best log. Remove it from {DEMOTED} and {SICK_BROKERS}, \
+                     then try again."
+                )
             }
             Self::Unregistered(id) => format!(
                 "The order must change, but the controller refuses a list with the unregistered \

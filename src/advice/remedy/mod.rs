@@ -39,7 +39,7 @@ impl MayLose {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     StartBroker(i32),
-    /// It is starting without a log directory, and would lead with an empty replica.
+    /// It is sick, or it starts without a log directory and would lead with an empty replica.
     StopBroker(i32),
     RepairDirectory(i32),
     /// Until the broker has caught up.
@@ -129,6 +129,14 @@ impl From<Action> for Remedy {
 }
 
 impl Remedy {
+    /// Messages with `acks=1` may be on that broker only.
+    pub(super) fn stop_of_sick(id: i32) -> Self {
+        Self {
+            may_lose: MayLose::LastMessages,
+            ..Action::StopBroker(id).into()
+        }
+    }
+
     pub fn sentence(&self) -> String {
         let risk = match self.may_lose {
             MayLose::Nothing => "",
@@ -143,7 +151,9 @@ impl Remedy {
         };
         match &self.action {
             Action::StartBroker(id) => format!("Start broker {id}{data}{risk}."),
+            Action::StopBroker(id) if !risk.is_empty() => format!("Stop broker {id} now{risk}."),
             Action::StopBroker(id) => format!("Stop broker {id} now, before it leads."),
+            Action::Inspect(id) => format!("Check broker {id}, as the finding about it says."),
             Action::RepairDirectory(id) => {
                 format!("Repair the log directory of broker {id} and restart it{data}{risk}.")
             }

@@ -10,6 +10,7 @@ use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::stop::{Outcome, State, Stop, allows_unclean};
 use crate::image::{FoundPartition, Image, Partition};
+use crate::types::Diagnosis;
 
 /// The outcomes in their order, with their keys in JSON.
 pub(super) const OUTCOMES: [(Outcome, &str); 5] = [
@@ -41,6 +42,8 @@ pub(super) struct Forecast {
     pub(super) leaders: usize,
     /// Partitions that accept writes afterwards only if their unknown minimum is low enough.
     pub(super) assumed: usize,
+    /// Partitions that lose their sick leader, and then have only replicas that may not lead.
+    pub(super) stranded: usize,
 }
 
 impl Forecast {
@@ -51,6 +54,7 @@ impl Forecast {
         defaults: &Defaults,
         nodes: &BTreeSet<i32>,
         (silent, starting): (&BTreeSet<i32>, &BTreeSet<i32>),
+        sick: &[Diagnosis],
         limit: usize,
     ) -> Self {
         let is_touched = |it: Partition<'_>| it.replicas().iter().any(|id| nodes.contains(id));
@@ -67,6 +71,7 @@ impl Forecast {
                 stops: &|id| nodes.contains(&id),
                 is_silent: &|id| silent.contains(&id),
                 is_starting: &|id| starting.contains(&id),
+                sick,
                 min_isr: defaults.with_config(config),
                 allows_unclean: allows_unclean(config),
             };
@@ -87,6 +92,11 @@ impl Forecast {
         self.leaders += usize::from((stop.stops)(partition.leader()));
         let after = effect.after;
         match (effect.outcome, effect.missing) {
+            (outcome, _) if effect.is_cure => {
+                let runs = |id: &i32| !(stop.stops)(*id) && stop.rules.may_lead(partition, *id);
+                let is_offline = outcome == Some(Outcome::GoesOffline);
+                self.stranded += usize::from(is_offline && partition.replicas().iter().any(runs));
+            }
             (_, Some(missing)) => {
                 self.avoidable += 1;
                 self.wait_for.extend(missing);

@@ -19,6 +19,7 @@ pub use self::text::survival;
 pub use self::waves::waves;
 use super::json::names;
 use super::quorum::QuorumView;
+use super::subject::Subject;
 use super::survey::LISTED_MAX;
 use crate::controller::configs::min_isr::Defaults;
 use crate::image::{BrokerPhase, Image};
@@ -39,6 +40,34 @@ pub struct Answer {
     forecast: Forecast,
 }
 
+/// What the stop of a sick broker costs, by the forecast of `can-stop`.
+pub(super) struct Cost {
+    pub(super) harms_others: bool,
+    /// A sentence, if partitions need `kraftd elect` afterwards.
+    pub(super) election: Option<String>,
+}
+
+impl Cost {
+    pub(super) fn of(subject: &Subject<'_>, id: i32) -> Self {
+        let (image, nodes) = (subject.image(), BTreeSet::from([id]));
+        let (silent, _) = absent(image, subject.quorum, &nodes);
+        let sick = Vec::from_iter(subject.quorum.diagnoses().into_values());
+        let defaults = &subject.counts.default_min_isr;
+        let it = Forecast::new(
+            image,
+            defaults,
+            &nodes,
+            (&silent, &BTreeSet::new()),
+            &sick,
+            0,
+        );
+        Self {
+            harms_others: it.avoidable + it.unavoidable.count > 0 || it.always_risks_data,
+            election: text::election(&it),
+        }
+    }
+}
+
 impl Question<'_> {
     /// # Errors
     /// A sentence if a node or the rack does not exist.
@@ -56,7 +85,11 @@ impl Question<'_> {
         };
         let (silent, unseen) = absent(image, evidence.quorum, &nodes);
         let starting = starting(evidence);
-        let forecast = Forecast::new(image, &defaults, &nodes, (&silent, &starting), limit);
+        let sick = Vec::from_iter(evidence.quorum.diagnoses().into_values());
+        let without = |silent: &BTreeSet<i32>, limit| {
+            Forecast::new(image, &defaults, &nodes, (silent, &starting), &sick, limit)
+        };
+        let forecast = without(&silent, limit);
         let (voters, mut wait_for) = match self.removes {
             true => (text::still_voters(evidence.quorum, &nodes), BTreeSet::new()),
             false => text::voters(evidence.quorum, &nodes, self.allows_unavoidable),
@@ -68,13 +101,7 @@ impl Question<'_> {
         if objections.is_empty() {
             objections.extend(text::assumed_min_isr(&forecast));
             if !unseen.is_empty() {
-                let worst = Forecast::new(
-                    image,
-                    &defaults,
-                    &nodes,
-                    (&(&silent | &unseen), &starting),
-                    0,
-                );
+                let worst = without(&(&silent | &unseen), 0);
                 objections.extend(text::unseen(&worst, &unseen));
                 wait_for.extend(worst.wait_for.intersection(&unseen));
             }
@@ -137,14 +164,15 @@ impl Question<'_> {
     }
 }
 
-/// The other active brokers that have stopped fetching or wait to stop, and those without evidence.
+/// The other active brokers that are sick, have stopped fetching or wait to stop, and those
+/// without evidence.
 pub fn absent(
     image: &Image,
     quorum: &QuorumView,
     nodes: &BTreeSet<i32>,
 ) -> (BTreeSet<i32>, BTreeSet<i32>) {
     let (mut silent, mut unseen) = (BTreeSet::new(), BTreeSet::new());
-    let brokers = image.brokers().values();
+    let (brokers, sick) = (image.brokers().values(), quorum.sick(image));
     let others = brokers.filter(|it| it.is_active() && !nodes.contains(&it.id.0));
     // Without a leader's report, the answer is unknown anyway.
     for id in others.map(|it| it.id).filter(|_| quorum.leader.is_some()) {
@@ -156,7 +184,8 @@ pub fn absent(
                 .map(|ms| *ms > STOP_EVIDENCE_MS),
         };
         let is_doubted = quorum.unproven.contains(&id) || quorum.has_note(id, NoteKind::Absent);
-        if is_silent == Some(true) || quorum.has_note(id, NoteKind::Delayed) {
+        if is_silent == Some(true) || quorum.has_note(id, NoteKind::Delayed) || sick.contains(&id.0)
+        {
             silent.insert(id.0);
         } else if is_silent.is_none() || is_doubted {
             unseen.insert(id.0);
@@ -175,7 +204,7 @@ fn starting(evidence: Evidence<'_>) -> BTreeSet<i32> {
     };
     fenced
         .map(|it| it.id)
-        .filter(fetches)
+        .filter(|id| fetches(id) && !quorum.has_note(*id, NoteKind::Sick))
         .map(|it| it.0)
         .collect()
 }

@@ -14,7 +14,7 @@ use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::stop::Outcome;
 use crate::image::BrokerPhase;
 use crate::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
-use crate::types::{NodeId, NoteKind, majority};
+use crate::types::{Illness, NodeId, NoteKind, majority};
 
 const ALLOW: &str = "To accept that, pass --allow-unavoidable.";
 
@@ -70,6 +70,7 @@ pub(super) fn partitions(
     let mut lines = Vec::from_iter(harms.flatten());
     let first = forecast.wait_for.iter().take(EXAMPLES_MAX);
     lines.extend(first.map(|id| wait_for(evidence, *id)));
+    lines.dedup();
     if forecast.avoidable > 0 && forecast.wait_for.is_empty() {
         lines.push("Wait until the reassignments have ended.".to_owned());
     }
@@ -93,6 +94,13 @@ pub(super) fn partitions(
 }
 
 fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
+    let mut diagnoses = evidence.quorum.diagnoses().into_values();
+    let leader =
+        diagnoses.find(|it| it.illness == Illness::Unreachable && it.peers.contains(&NodeId(id)));
+    let cause = leader.map_or(id, |it| it.broker.0);
+    if evidence.quorum.sick(evidence.image).contains(&cause) {
+        return format!("Repair broker {cause}, which counts as sick; see `kraftd status`.");
+    }
     match BrokerPhase::of(evidence.image.broker(NodeId(id))) {
         BrokerPhase::Unregistered => {
             return format!("Start broker {id}, which is not registered, or move its replicas.");
@@ -235,13 +243,35 @@ pub(super) fn yes(
         first = format!("The quorum would have no leader meanwhile, as you accept. {first}");
     }
     let mut lines = vec![first + "."];
+    let sick = quorum.diagnoses().into_values();
+    for it in sick.filter(|it| it.illness.is_grave() && nodes.contains(&it.broker.0)) {
+        let how = match it.illness {
+            Illness::Hung => " Use SIGKILL: SIGTERM may never finish.",
+            _ => "",
+        };
+        let (id, illness) = (it.broker, it.illness.name());
+        lines.push(format!(
+            "Broker {id} is {illness}, so its stop is the cure.{how}"
+        ));
+    }
     lines.extend(effects(forecast, question.lists_all).flatten());
+    lines.extend(election(forecast));
     if let Some(id) = (quorum.leader).filter(|it| nodes.contains(&it.0) && !loses_quorum) {
         lines.push(format!(
             "Controller {id} leads the quorum: in a roll, stop it last."
         ));
     }
     lines
+}
+
+pub(super) fn election(forecast: &Forecast) -> Option<String> {
+    (forecast.stranded > 0).then(|| {
+        format!(
+            "After the stop, run `kraftd elect` with --execute for {} without another eligible \
+         replica; messages that the best one lacks are lost.",
+            count(forecast.stranded, "partition")
+        )
+    })
 }
 
 /// For brokers that are fenced, but fetch.

@@ -20,7 +20,7 @@ use crate::controller::partitions::stop::{Outcome, Stop, allows_unclean};
 use crate::image::{Broker, FoundPartition, Image, ScanPosition};
 use crate::keys::SHUTDOWN_GUARD as KEY;
 use crate::types::format::{duration, list};
-use crate::types::{BrokerEpoch, Instant, NodeId, PartitionId, Uuid};
+use crate::types::{BrokerEpoch, Diagnosis, Instant, NodeId, PartitionId, Uuid};
 
 /// Why a broker cannot stop yet.
 #[derive(Clone, Debug)]
@@ -72,7 +72,13 @@ impl Guard {
     }
 
     /// Decides whether an active broker that wants to shut down must wait.
-    pub(super) fn must_wait(&mut self, view: &View<'_>, sessions: &Sessions, it: &Broker) -> bool {
+    pub(super) fn must_wait(
+        &mut self,
+        view: &View<'_>,
+        sessions: &Sessions,
+        sick: &[Diagnosis],
+        it: &Broker,
+    ) -> bool {
         let (id, now, limit) = (it.id, view.now.instant, limit_ms(view));
         self.holds.retain(|id, it| is_current(view.image, *id, it));
         let known = self.holds.get(&id);
@@ -81,7 +87,7 @@ impl Guard {
         }
         let (last, check) = (
             known.map(|it| &it.obstacle),
-            Check::new(view, sessions, self, id),
+            Check::new(view, sessions, sick, self, id),
         );
         let Some(obstacle) = check.first_obstacle(id, last, limit) else {
             if let Some(harm) = check.circle.take() {
@@ -118,8 +124,9 @@ impl Guard {
 struct Check<'a> {
     rules: Rules<'a>,
     defaults: Defaults,
-    /// The brokers that are not active, or for which there is no evidence that they run.
+    /// The brokers that are sick or not active, or for which there is no evidence that they run.
     absent: BTreeSet<i32>,
+    sick: &'a [Diagnosis],
     holds: &'a BTreeMap<NodeId, Hold>,
     /// The harm to a partition that waiting cannot prevent, because brokers wait for each other.
     circle: Cell<Option<String>>,
@@ -127,11 +134,22 @@ struct Check<'a> {
 
 impl<'a> Check<'a> {
     /// The heartbeat of `sender` is not recorded yet.
-    fn new(view: &View<'a>, sessions: &Sessions, guard: &'a Guard, sender: NodeId) -> Self {
+    fn new(
+        view: &View<'a>,
+        sessions: &Sessions,
+        sick: &'a [Diagnosis],
+        guard: &'a Guard,
+        sender: NodeId,
+    ) -> Self {
         let others = view.image.brokers().values().filter(|it| it.id != sender);
-        let absent = others.filter(|it| !it.is_active() || !sessions.is_present(view, it));
+        let rules = Rules::new(view);
+        let is_sick =
+            |id: NodeId| rules.sick.contains(id.0) || sick.iter().any(|it| it.broker == id);
+        let absent =
+            others.filter(|it| is_sick(it.id) || !it.is_active() || !sessions.is_present(view, it));
         Self {
-            rules: Rules::new(view),
+            rules,
+            sick,
             defaults: Defaults::new(view.image, view.settings.min_isr()),
             absent: absent.map(|it| it.id.0).collect(),
             holds: &guard.holds,
@@ -200,6 +218,7 @@ impl<'a> Check<'a> {
             stops: &|other| other == id,
             is_silent: &|other| self.absent.contains(&other),
             is_starting: &|_| false,
+            sick: self.sick,
             min_isr,
             allows_unclean: allows_unclean(image)(config),
         };

@@ -202,6 +202,7 @@ fn next_state(
     if !request.want_shut_down {
         soft.guard.forget(broker.id);
     }
+    let sick = soft.sickness.diagnoses();
     match current {
         State::Fenced if request.want_shut_down => State::ShutdownNow,
         // The next heartbeat unfences it: this one would elect it in its failed directory.
@@ -211,7 +212,7 @@ fn next_state(
         State::Unfenced => match (request.want_fence, request.want_shut_down) {
             (true, true) => State::ShutdownNow,
             (true, false) => State::Fenced,
-            (false, true) if is_new && soft.guard.must_wait(view, &soft.brokers, broker) => {
+            (false, true) if is_new && soft.guard.must_wait(view, &soft.brokers, sick, broker) => {
                 State::Unfenced
             }
             (false, true) if leads() => State::ControlledShutdown,

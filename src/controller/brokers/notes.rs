@@ -56,12 +56,15 @@ impl SoftState {
             sentence: it.sentence.chars().take(CHARS_MAX / 2).collect(),
             ..it
         });
+        let mut sick = Vec::from_iter(self.sickness.diagnoses());
+        sick.sort_by_key(|it| it.illness);
         (holds.map(note(NoteKind::Delayed)))
             .chain(settings.map(note(NoteKind::Setting)))
             .chain(unreachable.map(note(NoteKind::Unwatched)))
             .chain(disks.map(note(NoteKind::NewDisk)))
             .chain(refusals.map(note(NoteKind::Refused)))
             .chain(absent.map(note(NoteKind::Absent)))
+            .chain(sick.iter().take(SENTENCES_MAX).map(|it| it.note()))
             .chain(comparisons)
             .collect()
     }

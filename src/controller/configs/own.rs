@@ -7,14 +7,16 @@ use crate::controller::{Settings, View};
 use crate::image::Image;
 use crate::keys::{
     BROKER_PARTITIONS_MAX, COMPARE_MS, DEMOTED, LEADERSHIP, PARTITIONS_MAX, PROTECTED_TOPICS,
+    SICK_ACTION,
 };
 
 /// The keys whose purpose fails while a Java controller leads.
-pub const RULES: [&str; 4] = [
+pub const RULES: [&str; 5] = [
     DEMOTED,
     PROTECTED_TOPICS,
     PARTITIONS_MAX,
     BROKER_PARTITIONS_MAX,
+    SICK_ACTION,
 ];
 
 /// A valid dynamic value, or else that of this node's file.

@@ -7,6 +7,7 @@ use crate::controller::configs::min_isr::MinIsr;
 use crate::controller::configs::topic::Layers;
 use crate::image::{ConfigMap, FoundPartition, Image, Partition};
 use crate::records::{PartitionChangeRecord, Record};
+use crate::types::{Diagnosis, Illness, NodeId};
 
 pub const UNCLEAN: &str = "unclean.leader.election.enable";
 
@@ -22,6 +23,20 @@ pub fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + us
         config
             .and_then(|it| it.get(UNCLEAN))
             .map_or(default, is_true)
+    }
+}
+
+/// Whether the sick broker keeps a partition, of which it has a replica, from taking writes with
+/// `acks=all`.
+pub fn blocks_writes(sick: &Diagnosis, it: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
+    let (id, is_short) = (sick.broker.0, it.isr().len() < min_isr.needed(it));
+    match sick.illness {
+        _ if it.leader() < 0 => false,
+        Illness::Outdated => false,
+        Illness::Unreachable => it.leader() == id && (is_short || it.isr().len() > 1),
+        _ if !it.isr().contains(&id) => is_short,
+        Illness::Hung => true,
+        Illness::Lagging | Illness::Unknown => sick.peers.contains(&NodeId(it.leader())),
     }
 }
 
@@ -65,6 +80,8 @@ pub struct Effect {
     pub after: State,
     /// If the outcome is harmful, and another one with all replicas in sync: those that are not.
     pub missing: Option<SmallVec<[i32; 4]>>,
+    /// Only sick brokers stop, which the partition cannot use. So the outcome is no objection.
+    pub is_cure: bool,
 }
 
 /// The stop of some brokers, for one topic.
@@ -75,6 +92,7 @@ pub struct Stop<'a> {
     pub is_silent: &'a dyn Fn(i32) -> bool,
     /// A broker that is fenced, but runs.
     pub is_starting: &'a dyn Fn(i32) -> bool,
+    pub sick: &'a [Diagnosis],
     pub min_isr: MinIsr<'a>,
     pub allows_unclean: bool,
 }
@@ -93,7 +111,15 @@ impl Stop<'_> {
         let before = self.without(found, &is_down);
         let after = self.without(found, &|id| is_down(id) || (self.stops)(id));
         let outcome = self.outcome(partition, &before, &after);
-        let is_avoidable = !matches!(outcome, None | Some(Outcome::NoReserve))
+        let is_useless = |id| self.is_useless(partition, id, &is_down);
+        let is_cure = outcome != Some(Outcome::LosesData)
+            && replicas
+                .clone()
+                .filter(|id| (self.stops)(*id))
+                .all(is_useless);
+        let outcome = outcome.filter(|it| !is_cure || *it != Outcome::DelaysRecovery);
+        let is_avoidable = !is_cure
+            && !matches!(outcome, None | Some(Outcome::NoReserve))
             && outcome != self.outcome_in_sync(partition, &after);
         let is_missing = |id: &i32| {
             (!(self.stops)(*id) || is_up(*id)) && (is_down(*id) || !before.isr.contains(id))
@@ -102,6 +128,19 @@ impl Stop<'_> {
             missing: is_avoidable.then(|| replicas.filter(is_missing).collect()),
             outcome,
             after,
+            is_cure,
+        })
+    }
+
+    /// An unreachable broker works as a follower, and as a leader that needs or has no follower.
+    fn is_useless(&self, it: Partition<'_>, id: i32, is_down: &dyn Fn(i32) -> bool) -> bool {
+        let remains = |id: &i32| !is_down(*id) && !(self.stops)(*id);
+        let sick = self.sick.iter().find(|it| it.broker.0 == id);
+        sick.is_some_and(|sick| match sick.illness {
+            Illness::Unreachable => {
+                blocks_writes(sick, it, self.min_isr) && it.replicas().iter().any(remains)
+            }
+            illness => illness == Illness::Hung,
         })
     }
 

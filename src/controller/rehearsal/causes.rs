@@ -8,6 +8,7 @@ use crate::controller::configs::own;
 use crate::controller::partitions::partition_change::NO_LEADER_CHANGE;
 use crate::controller::{Request, text};
 use crate::image::{Image, Partition, configs};
+use crate::keys::SICK_BROKERS;
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{
     BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord, Record,
@@ -18,6 +19,7 @@ use crate::types::{NodeId, Offset, Uuid};
 pub(super) const CUT_SHORT: &str = "the decision ends with its leader or with the log";
 pub(super) const RANDOM: &str = "placements are random";
 pub(super) const UNKNOWN: &str = "the log does not show the cause";
+const SICK: &str = "the log does not show the evidence about a sick broker";
 const NO_CHOICE: &str = "ACLs, quotas, credentials, features and controllers are not rehearsed";
 
 pub(super) type VersionedRequest = (i16, Request);
@@ -43,6 +45,13 @@ pub(super) enum Cause {
 /// No rule applies before the log has a `metadata.version`.
 pub(super) fn is_bootstrap(image: &Image) -> bool {
     image.settled().features().metadata_version().is_none()
+}
+
+/// Whether the change is a failover from a listed broker, or its trial.
+fn moves_sick_leader(image: &Image, change: &PartitionChangeRecord) -> bool {
+    let sick = own::BrokerList(own::stored(image, SICK_BROKERS));
+    let old = partition_of(image, key_of(change)).filter(|_| change.leader >= 0);
+    old.is_some_and(|old| sick.contains(old.leader()) || sick.contains(change.leader))
 }
 
 /// Whether `next` is of the same decision as `earlier`; for changes of partitions, perhaps.
@@ -119,6 +128,8 @@ impl Cause {
             _ if is_bootstrap(image) || first.is_transaction_mark() => Err(None),
             Record::ProducerIds(_) | Record::ClearElr(_) => Err(None),
             _ if image.open_transaction().is_some() => Err(Some("they are inside a transaction")),
+            Record::PartitionChange(it) if moves_sick_leader(image, it) => Err(Some(SICK)),
+            Record::Config(it) if it.name == SICK_BROKERS => Err(Some(SICK)),
             Record::PartitionChange(it) => {
                 let old = partition_of(image, key_of(it));
                 old.and_then(|old| Self::of_change(old, it))

@@ -2,13 +2,15 @@
 //!
 //! A [`Watch`] collects two kinds of facts: how far each broker has applied the metadata (`pulse`),
 //! and which followers stand still behind their leaders (`track`, chosen by `sample`). `verdict`
-//! turns the pattern of these facts into diagnoses. Observers and commands use the same watch.
+//! turns the pattern of these facts into diagnoses. Observers and commands use the same watch,
+//! through `outside`.
 //!
 //! Only the active controller acts (`failover`). It lists the broker in the metadata, takes its
 //! partitions away (`moves`), and later tries it with one partition (`probation`).
 
 mod failover;
 mod moves;
+mod outside;
 mod probation;
 mod pulse;
 mod sample;
@@ -20,4 +22,5 @@ mod verdict;
 mod watch;
 
 pub use failover::{Action, Sickness};
+pub use outside::{OutsideWatch, Reaction};
 pub use watch::Watch;

@@ -38,7 +38,7 @@ pub struct Watch {
     pub(super) times: Times,
     pub(super) sample: Sample,
     brokers: BTreeMap<NodeId, (BrokerEpoch, Signs)>,
-    rounds: usize,
+    pub(super) rounds: usize,
 }
 
 impl Watch {
@@ -60,6 +60,11 @@ impl Watch {
     #[must_use]
     pub const fn period_ms(&self) -> u64 {
         self.times.period
+    }
+
+    /// So many rounds query each broker once.
+    pub(super) fn turns(image: &Image) -> usize {
+        image.brokers().len().div_ceil(ROUND_BROKERS).clamp(1, 3)
     }
 
     pub(super) fn signs(&self, id: NodeId) -> Option<&Signs> {
@@ -156,7 +161,7 @@ impl Watch {
         self.brokers
             .retain(|id, it| image.broker(*id).is_some_and(|broker| broker.epoch == it.0));
         self.sample.update(image, times, now);
-        let turns = image.brokers().len().div_ceil(ROUND_BROKERS).clamp(1, 3);
+        let turns = Self::turns(image);
         let cycle_ms = turns as u64 * times.period;
         self.rounds += 1;
         let brokers = image

@@ -11,6 +11,7 @@ use crate::advice::{Condition, health};
 use crate::http::facts::Facts;
 use crate::node::{Replica, Status};
 use crate::server::metrics::{BUCKETS, METRICS};
+use crate::types::Illness;
 use crate::types::format::age_ms;
 
 /// The unit of times in `/proc` (`USER_HZ`).
@@ -92,6 +93,7 @@ fn node(out: &mut Text, facts: &Facts) {
         "Brokers that lead only where no other can",
     )
     .set(demoted);
+    sick_brokers(out, facts);
     let counts = Condition::ALL.map(|it| (it.key(), facts.metadata.counts.of(it)));
     out.metric("partitions", "Partitions that need attention")
         .by("state", counts);
@@ -108,6 +110,15 @@ fn node(out: &mut Text, facts: &Facts) {
         "Time from its start to its end",
     )
     .by("listener", lifetimes);
+}
+
+fn sick_brokers(out: &mut Text, facts: &Facts) {
+    let all = facts.quorum.diagnoses();
+    let count = |illness| all.values().filter(|it| it.illness == illness).count();
+    let counts = Illness::ALL.map(|it| (it.name(), count(it)));
+    let listed = facts.quorum.sick(&facts.metadata.image).len() - all.len();
+    out.metric("sick_brokers", "Brokers that run, but do not work")
+        .by("verdict", counts.into_iter().chain([("listed", listed)]));
 }
 
 fn comparisons(out: &mut Text, status: &Status) {

@@ -171,6 +171,7 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
     };
     let (severity, label) = match BrokerPhase::of(page.image.broker(id)) {
         BrokerPhase::Unregistered => (Degraded, "unregistered"),
+        _ if problems().any(|it| it.check == Check::BrokerSick) => (Degraded, "sick"),
         BrokerPhase::ShutDown => (Degraded, "shut down"),
         BrokerPhase::Fenced => (Degraded, "fenced"),
         BrokerPhase::ShuttingDown => (Degraded, "shutting down"),

@@ -65,10 +65,15 @@ fn link(finding: &Finding) -> Option<(String, String)> {
 
 /// Effects, remedy and commands.
 fn details(page: &Page<'_>, finding: &Finding) -> Markup {
+    // The lists by state lack the partitions that a sick broker blocks with a full ISR.
+    let target = |state: &str| match link(finding) {
+        Some((broker, _)) if finding.check == crate::advice::Check::BrokerSick => broker,
+        _ => format!("?view=partitions&state={state}"),
+    };
     html! {
         @for effect in &finding.effects {
             p {
-                a.effect href={ "?view=partitions&state=" (effect.condition.key()) } {
+                a.effect href=(target(effect.condition.key())) {
                     (state(Severity::of(effect.condition), &effect.text))
                 }
             }

@@ -268,6 +268,9 @@ impl<'e> State<'_, 'e> {
         if resource.kind == configs::TOPIC && (present.is_none() || present != change.topic_id) {
             return Err(format!("{CHANGED}; the topic was deleted."));
         }
+        if key == crate::keys::SICK_BROKERS {
+            return Err("Not undone: the controller keeps this list itself.".to_owned());
+        }
         if key == "min.insync.replicas" {
             self.check_min_isr(resource, values.before.is_none())?;
         }

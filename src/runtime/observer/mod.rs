@@ -7,6 +7,7 @@ mod follow;
 mod home;
 pub mod mirror;
 mod rehearse;
+mod sickness;
 mod source;
 mod stall;
 #[cfg(test)]
@@ -118,6 +119,7 @@ impl Observer {
         let monitor = Monitor::start(&self.client.secured)?;
         let published = Arc::clone(&self.client.secured.published);
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
+        sickness::spawn(&self.client, &live);
         let cluster_id = tokio::select! {
             () = shell.signals.stop.received() => return Ok(None),
             found = self.find_cluster(&home, &monitor) => found?,

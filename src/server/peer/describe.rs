@@ -42,6 +42,8 @@ pub struct Cluster {
 pub struct Features {
     /// The finalized levels.
     pub levels: BTreeMap<String, i16>,
+    /// Their epoch. A broker reports the last offset of its metadata here.
+    pub epoch: i64,
 }
 
 /// The response to DescribeConfigs.
@@ -127,6 +129,7 @@ impl Connection {
         let response = response.map_err(|fault| Garbage(fault.to_string()))?;
         let levels = response.finalized_features.into_iter();
         Ok(Features {
+            epoch: response.finalized_features_epoch,
             levels: levels.map(|it| (it.name, it.max_version_level)).collect(),
         })
     }

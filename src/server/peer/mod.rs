@@ -34,6 +34,7 @@ mod protocol;
 mod queries;
 mod register;
 mod resolver;
+mod rounds;
 mod shared;
 mod status;
 mod steps;
@@ -64,6 +65,7 @@ pub use self::errors::PeerError;
 pub use self::knock::closed_brokers;
 pub use self::port::{Port, Service, Unusable, visit};
 pub use self::queries::BROKER_TIMEOUT;
+pub use self::rounds::Rounds;
 pub use self::shared::PeerSettings;
 pub use self::status::PeerStatus;
 

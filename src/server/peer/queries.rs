@@ -19,7 +19,7 @@ use crate::server::limits::open_files::OpenFiles;
 use crate::server::security::Security;
 use crate::types::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
 use crate::types::log_end::{LogEnds, LogQuery, QueryFailure, Wanted};
-use crate::types::{BrokerEpoch, NodeId};
+use crate::types::{BrokerEpoch, NodeId, SecurityProtocol};
 
 /// For each response, unless the client's file has a timeout.
 pub const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,6 +30,31 @@ const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// Queries to one registration of a broker. The controller repeats an unanswered one, and two
 /// can be samples.
 const BROKER_QUERIES_MAX: usize = 5;
+
+impl PeerSettings {
+    /// PLAINTEXT, for a process without a client's file.
+    pub fn for_brokers() -> Self {
+        Self {
+            node_id: NodeId::NONE,
+            own: Vec::new(),
+            entrances: Vec::new(),
+            request_timeout: BROKER_TIMEOUT,
+            idle_max: None,
+            security: Security::default(),
+        }
+    }
+
+    /// Of outgoing connections.
+    pub const fn protocol(&self) -> SecurityProtocol {
+        let outgoing = &self.security.outgoing;
+        match (&outgoing.tls, &outgoing.login) {
+            (None, None) => Plaintext,
+            (Some(_), None) => Ssl,
+            (None, Some(_)) => SaslPlaintext,
+            (Some(_), Some(_)) => SaslSsl,
+        }
+    }
+}
 
 pub(super) struct Queries {
     settings: PeerSettings,
@@ -47,14 +72,7 @@ impl Queries {
         // Together half of the outgoing connections; a quorum needs few.
         let slots = OpenFiles::current().outgoing_max() as usize / 4;
         Self {
-            settings: settings.unwrap_or_else(|| PeerSettings {
-                node_id: NodeId::NONE,
-                own: Vec::new(),
-                entrances: Vec::new(),
-                request_timeout: BROKER_TIMEOUT,
-                idle_max: None,
-                security: Security::default(),
-            }),
+            settings: settings.unwrap_or_else(PeerSettings::for_brokers),
             first: Semaphore::new(slots),
             slow: Semaphore::new(slots),
             slow_after: SLOW_AFTER,
@@ -83,13 +101,7 @@ impl Queries {
     }
 
     fn check_protocol(&self, id: i16) -> Result<(), QueryFailure> {
-        let outgoing = &self.settings.security.outgoing;
-        let own = match (&outgoing.tls, &outgoing.login) {
-            (None, None) => Plaintext,
-            (Some(_), None) => Ssl,
-            (None, Some(_)) => SaslPlaintext,
-            (Some(_), Some(_)) => SaslSsl,
-        };
+        let own = self.settings.protocol();
         if own.id() == id {
             return Ok(());
         }

@@ -43,14 +43,8 @@ impl<'a> Listener<'a> {
     }
 
     /// The first one with the protocol of this client.
-    pub(crate) fn first_for(settings: &PeerSettings) -> Self {
-        let own = &settings.security.outgoing;
-        Self::First(match (own.login.is_some(), own.tls.is_some()) {
-            (false, false) => SecurityProtocol::Plaintext,
-            (false, true) => SecurityProtocol::Ssl,
-            (true, false) => SecurityProtocol::SaslPlaintext,
-            (true, true) => SecurityProtocol::SaslSsl,
-        })
+    pub(crate) const fn first_for(settings: &PeerSettings) -> Self {
+        Self::First(settings.protocol())
     }
 
     fn of(&self, broker: &Broker) -> Result<HostPort, String> {

@@ -87,6 +87,21 @@ pub async fn query_over(
     Ok(ends)
 }
 
+/// The last offset of the broker's metadata, over a connection as in [`query_over`].
+pub(super) async fn metadata_offset(
+    kept: &mut Option<Connection>,
+    settings: &PeerSettings,
+    to: &HostPort,
+) -> Result<i64, QueryFailure> {
+    let mut connection = match kept.take().filter(Connection::is_logged_in) {
+        Some(connection) => connection,
+        None => Box::pin(open(settings, to)).await?,
+    };
+    let features = connection.describe_features().await?;
+    *kept = Some(connection);
+    Ok(features.epoch)
+}
+
 impl From<PeerError> for QueryFailure {
     fn from(error: PeerError) -> Self {
         match error.is_rejection || error.fault == CallFault::Unsupported {

@@ -1,0 +1,71 @@
+//! Looks for sick brokers while the active controller does not.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::advice::node::quorum_view;
+use crate::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
+use crate::controller::sickness::{Action, Watch};
+use crate::observe::live::Live;
+use crate::runtime::client::Client;
+use crate::runtime::logins::broker_client;
+use crate::server::PeerSettings;
+use crate::server::peer::Rounds;
+
+const PAUSE: Duration = Duration::from_secs(1);
+const LOGIN_PAUSE: Duration = Duration::from_secs(60);
+/// The time between two warnings about brokers that cannot be queried.
+const WARN_PAUSE: Duration = Duration::from_secs(3_600);
+
+/// Only HTTP shows the diagnoses. The task ends with the process.
+pub(super) fn spawn(own: &Client, live: &Arc<Live>) {
+    let value = |key| own.config.originals.get(key).map(|it| it.0.trim());
+    if own.secured.http.is_none() || Action::of(value(SICK_ACTION)) == Action::Off {
+        return;
+    }
+    let file = value(BROKER_CLIENT_CONFIG);
+    let (client, mut findings) = file.map(broker_client).unwrap_or_default();
+    own.config.provided.hide(&mut findings);
+    findings.iter().for_each(|it| tracing::warn!("{it}"));
+    if file.is_some() && client.is_none() {
+        return tracing::warn!("Sick brokers may go unnoticed: {BROKER_CLIENT_CONFIG} is invalid");
+    }
+    let listener = value(BROKER_CLIENT_LISTENER).map(str::to_owned);
+    tokio::spawn(run(client, listener, Arc::clone(live)));
+}
+
+async fn run(client: Option<Client>, listener: Option<String>, live: Arc<Live>) {
+    while let Some(client) = &client
+        && let Err(why) = client.start().await
+    {
+        tracing::warn!("Sick brokers may go unnoticed: {why}");
+        sleep(LOGIN_PAUSE).await;
+    }
+    let settings = client
+        .as_ref()
+        .map_or_else(PeerSettings::for_brokers, |it| it.settings.clone());
+    let (mut rounds, mut next_warning) = (None, Instant::now());
+    loop {
+        let (published, quorum) = (live.published(), quorum_view(&live.status()));
+        if !published.is_current || !quorum.needs_outside_watch(&published.image) {
+            drop((published, rounds.take()));
+            live.set_diagnoses(Vec::new());
+            sleep(PAUSE).await;
+            continue;
+        }
+        let new = || Rounds::new(settings.clone(), listener.clone(), Watch::PARTITIONS);
+        let rounds = rounds.get_or_insert_with(new);
+        live.set_diagnoses(rounds.next(&published.image).await);
+        if let Some(why) = rounds
+            .take_obstacle()
+            .filter(|_| next_warning <= Instant::now())
+        {
+            next_warning = Instant::now() + WARN_PAUSE;
+            tracing::warn!(
+                "Sick brokers may go unnoticed: {why}; see docs/observer.md#sick-brokers"
+            );
+        }
+    }
+}
