@@ -16,6 +16,21 @@ tests:
           - {labels: '{alertname="KraftAllNodesDown",severity="critical"}', value: 1}
           - {labels: '{alertname="KraftNodeDown",severity="warning"}', value: 2}
 
+  - name: a broker hangs, and later waits for its trial
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_sick_brokers{job="kafka",verdict="hung"}', values: '1x10 0x20'}
+      - {series: 'kraftd_sick_brokers{job="kafka",verdict="listed"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="KraftBrokerSick",severity="critical"}', value: 1}
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="KraftBrokerSuspect",severity="warning"}', value: 1}
+
   - name: all pods are deleted
     interval: 30s
     input_series:

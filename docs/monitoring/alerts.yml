@@ -89,6 +89,22 @@ groups:
           summary: '{{ $value }} brokers of {{ $labels.job }} are fenced'
           description: Start them, or unregister those that were removed for good.
 
+      - alert: KraftBrokerSick
+        expr: max by (job, verdict) (kraftd_sick_brokers{verdict=~"hung|unreachable"}) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: 'A broker of {{ $labels.job }} is {{ $labels.verdict }}'
+          description: Writes with acks=all may time out. The status page names the broker, the partitions and the cure.
+
+      - alert: KraftBrokerSuspect
+        expr: max by (job) (kraftd_sick_brokers{verdict!~"hung|unreachable"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A broker of {{ $labels.job }} runs, but may not work'
+          description: Check its disks and its network. The status page names the broker and the evidence.
+
       - alert: KraftPartitionsOffline
         expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
         for: 1m

@@ -9,7 +9,7 @@ use super::counts::Counts;
 use super::explain::Explanation;
 use super::finding::{Finding, Severity};
 use super::remedy::{Bootstrap, Connection};
-use super::survey::Listed;
+use super::survey::{Listed, names};
 use super::timeline::Since;
 use super::verdict::Verdict;
 use crate::types::Json;
@@ -82,10 +82,6 @@ pub fn document<'a>(
         short,
         [("findings", findings), ("affected", affected), explanations],
     )
-}
-
-pub(super) fn names(listed: &Listed) -> Json<'_> {
-    Json::array(listed.names().map(|it| it.to_string()))
 }
 
 fn time(since: Option<Since>) -> Option<String> {

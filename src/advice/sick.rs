@@ -191,7 +191,8 @@ fn cure(subject: &Subject<'_>, it: &Diagnosis, blocks: bool) -> (String, Vec<Rem
         }
         Illness::Hung => format!("Repair the disk of broker {id}."),
         Illness::Unreachable => format!(
-            "Repair the way from the other brokers to the advertised.listeners of broker {id}."
+            "Repair the way from the other brokers to the advertised.listeners \
+             of broker {id}."
         ),
         Illness::Lagging => format!(
             "Check the disks of broker {id} and its connections to those leaders. If a disk hangs, \

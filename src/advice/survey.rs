@@ -11,8 +11,8 @@ use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::image::{FoundPartition, Image, Partition, TopicRef};
-use crate::types::PartitionId;
 use crate::types::format::{EXAMPLES_MAX, examples};
+use crate::types::{Json, PartitionId};
 
 /// The length of lists, unless all entries are requested.
 pub(super) const LISTED_MAX: usize = 100;
@@ -92,6 +92,10 @@ impl Listed {
     pub(super) fn examples(&self) -> String {
         examples(&Vec::from_iter(self.names().take(EXAMPLES_MAX)), self.count)
     }
+}
+
+pub(super) fn names(listed: &Listed) -> Json<'_> {
+    Json::array(listed.names().map(|it| it.to_string()))
 }
 
 /// Why a partition lacks a leader or a replica.

@@ -284,7 +284,8 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
         })
     };
     let demote: Event = |it| it.note(-1, NoteKind::Setting, "kraftd.demoted.brokers=3");
-    let rows: [(Event, _, _, _); 11] = [
+    let list: Event = |it| it.set(configs::BROKER, "", crate::keys::SICK_BROKERS, "3");
+    let rows: [(Event, _, _, _); 12] = [
         (|it| it.change_broker(3, 1, 0), [0; 4], Empty(2), Some(2)),
         (|_| (), [0, 5, -1, 0], Unanswered(3), Some(2)),
         (|_| (), [0, 0, -2, 0], Unanswered(3), Some(3)),
@@ -311,6 +312,7 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
         (only_new, [0; 4], Empty(4), Some(4)),
         (unregister, [0, 5, 9, 0], Unregistered(1), Some(3)),
         (demote, [0, 5, 9, 0], Demoted(3), None),
+        (list, [0, 5, 9, 0], Demoted(3), None),
     ];
     for (event, ends, obstacle, with_flags) in rows {
         let (mut scene, skipped) = (

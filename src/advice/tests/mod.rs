@@ -4,6 +4,7 @@ mod advice;
 mod elect;
 mod logins;
 mod plan;
+mod sick;
 mod stop;
 mod trouble;
 

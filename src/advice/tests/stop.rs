@@ -6,7 +6,7 @@ use super::*;
 use crate::advice::stop::{Evidence, Nodes, Question, survival, waves};
 
 /// Brokers that fetch, the voters 11 to 13, and a minimum ISR of 2.
-fn cluster(racks: &str) -> Cluster {
+pub(super) fn cluster(racks: &str) -> Cluster {
     let mut cluster = Cluster::new(racks);
     cluster.set(configs::BROKER, "", MIN_ISR, "2");
     let voters = Vec::from([11, 12, 13].map(|id| member(id, 0)));
@@ -15,7 +15,7 @@ fn cluster(racks: &str) -> Cluster {
     cluster
 }
 
-fn question(ids: &[i32]) -> Question<'_> {
+pub(super) fn question(ids: &[i32]) -> Question<'_> {
     Question {
         nodes: Nodes::Ids(ids),
         removes: false,
@@ -47,7 +47,7 @@ impl Cluster {
     }
 
     /// The answer, `final`, the outcomes that occur, and the nodes to wait for.
-    fn brief(&self, question: Question<'_>) -> String {
+    pub(super) fn brief(&self, question: Question<'_>) -> String {
         let json = self.json(question);
         let mut words = vec![json["answer"].as_str().unwrap()];
         words.extend((json["final"] == true).then_some("final"));

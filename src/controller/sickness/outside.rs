@@ -131,8 +131,8 @@ impl OutsideWatch {
         }
     }
 
-    /// The change that has dropped a follower has tested its disk. A broker reports an offset before
-    /// it applies the record, so only a later offset passes.
+    /// The change that has dropped a follower has tested its disk. A broker reports an offset
+    /// before it applies the record, so only a later offset passes.
     fn read_isrs(&mut self, now: Instant) {
         let (times, test) = (self.watch.times, self.newest.saturating_add(2));
         for track in self.watch.sample.tracks.values_mut() {

@@ -97,6 +97,25 @@ fn repeated_registration_does_not_make_a_broker_silent() {
 }
 
 #[test]
+fn sick_broker_goes_and_is_no_reserve_for_others() {
+    use crate::types::{Diagnosis, Illness};
+    let mut world = guarded(vec![partition(&[2, 3, 4], &[2], 2), on(&[5, 2, 3])]);
+    let sick = [Diagnosis {
+        broker: NodeId(2),
+        illness: Illness::Unreachable,
+        peers: vec![NodeId(3), NodeId(4)],
+    }];
+    let mut waits = |id, sick| {
+        world.rule(|view, soft| {
+            let broker = view.image.broker(NodeId(id)).unwrap();
+            std::mem::take(&mut soft.guard).must_wait(view, &soft.brokers, sick, broker)
+        })
+    };
+    assert!(waits(2, &[]) && !waits(2, &sick));
+    assert!(!waits(5, &[]) && waits(5, &sick));
+}
+
+#[test]
 fn limit_and_dynamic_value_release_a_broker() {
     let mut world = guarded(vec![partition(&[2, 3, 4], &[2, 3], 2)]);
     world.now_ms = 100;

@@ -62,6 +62,15 @@ fn rehearse(world: &World, batches: &[&[VersionedRecord]]) -> [u64; 3] {
 }
 
 #[test]
+fn failover_from_a_sick_broker_is_not_compared() {
+    let mut world = world(vec![partition(&[1, 2, 3], &[1, 2, 3], 1)]);
+    let log = [(Offset(99), change(0, |it| it.leader = 2))];
+    assert!(Cause::of(&world.image, &log).is_ok());
+    world.config(crate::keys::BROKER, "", crate::keys::SICK_BROKERS, "1");
+    assert!(Cause::of(&world.image, &log).is_err());
+}
+
+#[test]
 fn shrink_before_a_fencing_is_a_decision_of_its_own() {
     let world = world(vec![partition(&[1, 2, 3], &[1, 2, 3], 1); 2]);
     let log = [isr(0, &[1]), isr(1, &[1, 2]), fence(&world, 3, 1)];
