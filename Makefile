@@ -53,10 +53,11 @@ test: cargo java python $(LINTING) ## lint, quick, compat, sim-short and suite-q
 # Each is a target, with its variables after colons. long-compat includes the tests of quorum,
 # secure, ladder and observer.
 ALL := test rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
-  long-compat chaos:TIME=120:JAVA_VOTER=1 twins drills:KILLS=3 runbooks suite strimzi kerberos monitoring \
+  long-compat chaos:TIME=120:JAVA_VOTER=1 twins drills:KILLS=3 outages runbooks suite strimzi kerberos monitoring \
   page package deployments
 SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick observer drills \
-  drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2
+  drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2 \
+  outages:COMPAT=full outages:COMPAT=full:KAFKA=3.9.2
 
 .PHONY: test-all
 test-all: $(LINTING) ## make test, then each other test once; continues where it stopped (FRESH=1 starts anew)
@@ -81,7 +82,7 @@ golden: cargo ## rewrite the scripted traces, tables and recorded outputs; revie
 lint: lint-rest ## format and clippy
 	cargo clippy --all-targets -- -D warnings
 
-OWN_TARGETS := sick::chaos sick::scenes twins:: log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
+OWN_TARGETS := sick::chaos sick::scenes twins:: outages:: log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
 # Other tests of the short form cover the same behaviour.
 REPEATED := $(if $(COMPAT)$(T),,quorum::rolling log_ends::files state_matches_metadata_shell state_at_offset_matches_java)
 
@@ -208,6 +209,12 @@ drills: cargo java preload ## advice followed with Java brokers; true and false 
 	COMPAT=full KILLS=$(or $(KILLS),200) cargo test --test compat -- --test-threads=1 --nocapture failures::drills \
 	  $(if $(COMPAT_CONTROLLER),,$(addprefix failures::,undo access settings disks unseen) looks_like_a_crash)
 
+.PHONY: outages
+outages: cargo java preload ## sick Java brokers: failover, advice and false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names" BURNERS=n)
+	rm -rf target/outages && mkdir -p target/outages
+	COMPAT_LOGS=$(CURDIR)/target/outages cargo test --test compat -- --test-threads=2 --nocapture \
+	  outages::cures outages::false_alarms | awk '1; /, load / { n++ } END { if (!n) { print "No scene has passed."; exit 1 } }'
+
 .PHONY: bench-sick
 bench-sick: cargo java preload ## the time to the next write with a hung disk, slow disks and a slow link, beside Java (ROUNDS=3 T=part of a name)
 	SICK_ROUNDS=$(ROUNDS) SICK_SCENE="$(T)" cargo test --test compat -- --nocapture sick::scenes
@@ -282,9 +289,13 @@ package: cargo python ## static binary, Debian package and container image in ta
 	RUSTC_WORKSPACE_WRAPPER= CARGO_PROFILE_RELEASE_LTO=thin python3 packaging/build.py
 
 .PHONY: bench
-bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing heartbeats creates tls logins http answers", "crash" or "elections", SCALE=partitions)
+bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins http answers", "crash", "outages" or "elections", SCALE=partitions)
 ifeq ($(WHAT),crash)
 	KILLS=$(KILLS) SCENES="$(SCENES)" cargo test --test compat -- --nocapture crashes::bench
+else ifeq ($(WHAT),outages)
+	@$(MAKE) --no-print-directory preload
+	$(if $(KRAFTD),,cargo build --release --bin kraftd)
+	COMPAT_KRAFTD="$(or $(KRAFTD),target/release/kraftd)" cargo test --test compat -- --nocapture outages::bench
 else ifeq ($(WHAT),elections)
 	$(if $(KRAFTD),,cargo build --release --bin kraftd)
 	KRAFTD="$(or $(KRAFTD),target/release/kraftd)" SCALE=$(SCALE) cargo test --test compat -- \

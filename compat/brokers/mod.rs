@@ -5,4 +5,5 @@ mod ladder;
 mod levels;
 mod life;
 mod log_ends;
+mod outages;
 pub(crate) mod segments;

@@ -62,7 +62,7 @@ impl Kind {
     }
 
     /// The same, on a machine that can become sick.
-    pub(super) fn start_on(
+    pub(crate) fn start_on(
         self,
         machine: Option<&Machine>,
         name: &str,
@@ -315,7 +315,8 @@ impl Broker {
     }
 }
 
-/// The binary under test.
+/// The binary under test: `COMPAT_KRAFTD`, or else the one of this build.
 pub(crate) fn kraftd() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_kraftd"))
+    let other = std::env::var_os("COMPAT_KRAFTD");
+    Command::new(other.unwrap_or_else(|| env!("CARGO_BIN_EXE_kraftd").into()))
 }

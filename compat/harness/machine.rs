@@ -14,7 +14,9 @@ const SYNC_MS: u64 = 0;
 const LOOKUP_MS: u64 = 8;
 const CLOCK_SECONDS: u64 = 16;
 const SYNCS: u64 = 24;
-const BYTES: u64 = 32;
+const FILES_MS: u64 = 32;
+const PREFIX: u64 = 40;
+const BYTES: u64 = PREFIX + 4096;
 
 static LIBRARY: LazyLock<PathBuf> = LazyLock::new(|| {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/preload/lib.rs");
@@ -37,7 +39,7 @@ pub(crate) struct Machine {
 
 impl Machine {
     /// A healthy machine, with its controls in a new file.
-    pub(super) fn new(path: PathBuf) -> Self {
+    pub(crate) fn new(path: PathBuf) -> Self {
         let file = File::create_new(&path).expect("a writable directory");
         file.set_len(BYTES).expect("a writable file");
         Self { path, file }
@@ -59,6 +61,16 @@ impl Machine {
         self.set(SYNC_MS, -1);
     }
 
+    /// Each write and sync of a file whose path starts with these bytes takes that long, or else
+    /// until the machine heals.
+    pub(crate) fn delay_files(&self, prefix: &Path, ms: Option<i64>) {
+        let bytes = [prefix.as_os_str().as_encoded_bytes(), &[0]].concat();
+        self.file
+            .write_all_at(&bytes, PREFIX)
+            .expect("a writable file");
+        self.set(FILES_MS, ms.unwrap_or(-1));
+    }
+
     /// Each lookup of a name takes that long.
     pub(crate) fn slow_resolver(&self, ms: i64) {
         self.set(LOOKUP_MS, ms);
@@ -75,7 +87,7 @@ impl Machine {
     }
 
     pub(crate) fn heal(&self) {
-        for at in [SYNC_MS, LOOKUP_MS, CLOCK_SECONDS] {
+        for at in [SYNC_MS, LOOKUP_MS, CLOCK_SECONDS, FILES_MS] {
             self.set(at, 0);
         }
     }

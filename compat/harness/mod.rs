@@ -31,12 +31,14 @@ pub(crate) use cluster::{
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::{OLDEST, SCRIPTS, release, run_java, shell, tool_script};
 pub(crate) use link::hold;
+pub(crate) use machine::Machine;
+pub(crate) use network::Network;
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, run};
 pub(crate) use quorum::{BROKER, Quorum, Voters};
 pub(crate) use timeout::{Timeout, now};
-pub(crate) use wait::{until, until_connects, until_ok};
+pub(crate) use wait::{until, until_connects, until_ok, within};
 
 /// Whether the long form is requested: by `COMPAT=full`, or by the variable of a make target.
 pub(crate) fn is_full() -> bool {

@@ -504,7 +504,7 @@ impl Quorum {
         self.path(&format!("broker-{id}"))
     }
 
-    fn broker_config(&self, id: i32) -> PathBuf {
+    pub(crate) fn broker_config(&self, id: i32) -> PathBuf {
         self.path(&format!("broker-{id}.properties"))
     }
 

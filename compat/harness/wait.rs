@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use super::timeout::Timeout;
+use super::timeout::{Timeout, now};
 
 /// Polls until the condition holds, and fails the test when it does not within the limit.
 #[track_caller]
@@ -26,6 +26,18 @@ pub(crate) fn until_ok<E: std::fmt::Display>(
         let (least, most) = (Duration::from_millis(10), Duration::from_millis(100));
         thread::park_timeout((waited / 8).clamp(least, most));
     }
+}
+
+/// Polls until the condition holds; false if it does not within the limit.
+pub(crate) fn within(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
+    let start = now();
+    while !condition() {
+        if start.elapsed() > limit {
+            return false;
+        }
+        thread::park_timeout(Duration::from_millis(100));
+    }
+    true
 }
 
 /// Waits until something listens on the port.

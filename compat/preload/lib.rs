@@ -7,10 +7,10 @@ use std::ffi::{CStr, c_char, c_int, c_long, c_void};
 use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicI64, AtomicU8};
 use std::time::Duration;
-use std::{env, mem, ptr, thread};
+use std::{env, fs, mem, ptr, thread};
 
 /// The content of the file.
 #[repr(C)]
@@ -23,6 +23,10 @@ struct Controls {
     clock_seconds: AtomicI64,
     /// Counts the syncs, which shows the harness that the library works.
     syncs: AtomicI64,
+    /// How long each write and sync of some files takes; below 0, it does not return.
+    files_ms: AtomicI64,
+    /// The start of the paths of those files, up to a zero.
+    prefix: [AtomicU8; 4096],
 }
 
 /// `struct timespec`
@@ -96,13 +100,61 @@ fn pause(ms: i64) {
     thread::sleep(Duration::from_millis(ms.try_into().unwrap_or(0)));
 }
 
+fn delay(ms: &AtomicI64) {
+    while ms.load(Relaxed) < 0 {
+        pause(10);
+    }
+    pause(ms.load(Relaxed));
+}
+
+fn delay_if_sick(file: c_int) {
+    let controls = controls();
+    if controls.files_ms.load(Relaxed) == 0 {
+        return;
+    }
+    let bytes = controls.prefix.iter().map(|it| it.load(Relaxed));
+    let prefix = Vec::from_iter(bytes.take_while(|it| *it != 0));
+    let path = fs::read_link(format!("/proc/self/fd/{file}")).unwrap_or_default();
+    if path.as_os_str().as_encoded_bytes().starts_with(&prefix) {
+        delay(&controls.files_ms);
+    }
+}
+
+/// # Safety
+/// As in the C library.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn write(file: c_int, bytes: *const c_void, count: usize) -> isize {
+    type Function = unsafe extern "C" fn(c_int, *const c_void, usize) -> isize;
+    static ORIGINAL: OnceLock<Function> = OnceLock::new();
+    // A panic in `controls` writes to stderr.
+    if file > 2 {
+        delay_if_sick(file);
+    }
+    // SAFETY: the type and the arguments are those of this function.
+    unsafe { ORIGINAL.get_or_init(|| original(c"write"))(file, bytes, count) }
+}
+
+/// # Safety
+/// As in the C library.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn pwrite64(
+    file: c_int,
+    bytes: *const c_void,
+    count: usize,
+    at: i64,
+) -> isize {
+    type Function = unsafe extern "C" fn(c_int, *const c_void, usize, i64) -> isize;
+    static ORIGINAL: OnceLock<Function> = OnceLock::new();
+    delay_if_sick(file);
+    // SAFETY: the type and the arguments are those of this function.
+    unsafe { ORIGINAL.get_or_init(|| original(c"pwrite64"))(file, bytes, count, at) }
+}
+
 fn sync(name: &CStr, file: c_int) -> c_int {
     let controls = controls();
     controls.syncs.fetch_add(1, Relaxed);
-    while controls.sync_ms.load(Relaxed) < 0 {
-        pause(10);
-    }
-    pause(controls.sync_ms.load(Relaxed));
+    delay(&controls.sync_ms);
+    delay_if_sick(file);
     // SAFETY: `fsync` and `fdatasync` have this type.
     unsafe { original::<extern "C" fn(c_int) -> c_int>(name)(file) }
 }

@@ -8,9 +8,7 @@ mod judge;
 mod plan;
 mod scenes;
 
-use std::time::Duration;
-
-use crate::harness::{Quorum, now};
+use crate::harness::{Quorum, within};
 
 /// A number from the environment.
 fn number(name: &str, default: u64) -> u64 {
@@ -18,18 +16,6 @@ fn number(name: &str, default: u64) -> u64 {
         "" => default,
         text => (text.parse().ok()).unwrap_or_else(|| panic!("{name}={text} is not a number")),
     }
-}
-
-/// Polls until the condition holds; false if it does not within the limit.
-fn within(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
-    let start = now();
-    while !condition() {
-        if start.elapsed() > limit {
-            return false;
-        }
-        std::thread::park_timeout(Duration::from_millis(100));
-    }
-    true
 }
 
 /// The voters, with the leader first.

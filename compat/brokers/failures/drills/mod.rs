@@ -266,7 +266,12 @@ impl Drill {
         self.cluster.broker_lines.push((Some(5), wrong));
         self.cluster.start_broker(5);
         self.cluster.create("cut", "5,3,4", &[]);
-        let finding = self.expect("followers-lagging", "inspect-broker");
+        let check = if self.cluster.is_kraftd() {
+            "broker-sick"
+        } else {
+            "followers-lagging"
+        };
+        let finding = self.expect(check, "inspect-broker");
         assert_eq!(finding["brokers"][0], 5);
         self.cluster.stop_broker(5);
         self.cluster.broker_lines.pop();

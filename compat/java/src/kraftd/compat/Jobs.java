@@ -44,6 +44,7 @@ final class Jobs implements AutoCloseable {
     private final Properties common = new Properties();
     private Load load;
     private Numbered numbered;
+    private Producers producers;
     private Copier copier;
     private boolean hasStaticState;
 
@@ -93,6 +94,9 @@ final class Jobs implements AutoCloseable {
             case "numbered-longest" -> print.accept(Long.toString(numbered.longestMs()));
             case "numbered-stop" -> numbered.stop();
             case "numbered-read" -> Numbered.read(copy(common), args, print);
+            case "producers" -> producers = new Producers(args);
+            case "producers-report" -> producers.report(print);
+            case "producers-stop" -> producers.stop();
             case "copy" -> copier = new Copier(copy(common), args);
             case "copy-report" -> copier.report(print);
             case "new-admins" -> NewAdmins.run(copy(common), args, print);
@@ -115,6 +119,7 @@ final class Jobs implements AutoCloseable {
         close();
         load = null;
         numbered = null;
+        producers = null;
         copier = null;
         admins.clear();
         common.clear();
@@ -311,6 +316,9 @@ final class Jobs implements AutoCloseable {
         }
         if (copier != null) {
             copier.close();
+        }
+        if (producers != null) {
+            producers.close();
         }
         if (numbered != null) {
             numbered.close();

@@ -1,0 +1,176 @@
+//! The producers of one scene: what they have waited, and which of their messages are lost.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use super::site::{PARTITIONS, Site, TIMEOUT, TOPIC};
+use crate::harness::until;
+
+/// The `acks` of each producer.
+pub(super) type Producers = &'static [&'static str];
+/// A hung replica blocks this producer everywhere, so no log grows.
+pub(super) const ONE: Producers = &["all"];
+pub(super) const BOTH_ACKS: Producers = &["all", "1"];
+/// More than a broker has threads for requests, so a hung broker answers nothing.
+pub(super) const CROWD: Producers = &["all"; 12];
+
+struct Message {
+    producer: usize,
+    partition: usize,
+    number: usize,
+    wait: Duration,
+    is_acknowledged: bool,
+}
+
+pub(super) struct Load {
+    producers: Producers,
+    /// Those with an outcome.
+    messages: Vec<Message>,
+    /// The first number after the start of the producers.
+    first: usize,
+}
+
+/// Of the producers with the same `acks`.
+#[derive(Default)]
+pub(super) struct Totals {
+    pub(super) longest_wait: Duration,
+    pub(super) acknowledged: usize,
+    /// Acknowledged, and missing at the end.
+    pub(super) lost: usize,
+    failed: usize,
+}
+
+pub(super) struct Outcome {
+    pub(super) all: Totals,
+    pub(super) one: Totals,
+}
+
+impl Load {
+    pub(super) fn start(site: &mut Site, producers: Producers) -> Self {
+        let pause_ms = if producers == CROWD { "250" } else { "50" };
+        site.job(
+            "producers",
+            &[&[TOPIC, &PARTITIONS.to_string(), pause_ms], producers].concat(),
+        );
+        let mut load = Self {
+            producers,
+            messages: Vec::new(),
+            first: 0,
+        };
+        load.until_writes(site);
+        load.until_writes(site);
+        load.first = load.next_number(site);
+        load
+    }
+
+    /// Also collects the new outcomes.
+    pub(super) fn next_number(&mut self, site: &mut Site) -> usize {
+        let mut lines = site.driver.job(&["producers-report"]);
+        let next = lines.pop().and_then(|it| it.parse().ok());
+        self.messages.extend(lines.iter().map(|line| {
+            let words = Vec::from_iter(line.split(' ').map(|it| it.parse().expect("a number")));
+            Message {
+                producer: words[0],
+                partition: words[1],
+                number: words[2],
+                wait: Duration::from_millis(words[3] as u64),
+                is_acknowledged: words[4] == 1,
+            }
+        }));
+        next.expect("a number")
+    }
+
+    /// Whether each producer has written a message from this number on to each partition.
+    pub(super) fn has_written(&mut self, site: &mut Site, number: usize) -> bool {
+        self.next_number(site);
+        let new = self
+            .messages
+            .iter()
+            .filter(|it| it.is_acknowledged && it.number >= number);
+        let pairs = BTreeSet::from_iter(new.map(|it| (it.producer, it.partition)));
+        pairs.len() == self.producers.len() * PARTITIONS
+    }
+
+    #[track_caller]
+    pub(super) fn until_writes(&mut self, site: &mut Site) {
+        let number = self.next_number(site);
+        until("all partitions take writes", TIMEOUT, || {
+            self.has_written(site, number)
+        });
+    }
+
+    /// The longest wait at each partition, from this number on.
+    pub(super) fn waits(&self, number: usize) -> [Duration; PARTITIONS] {
+        let mut waits = [Duration::ZERO; PARTITIONS];
+        for it in self.messages.iter().filter(|it| it.number >= number) {
+            waits[it.partition] = waits[it.partition].max(it.wait);
+        }
+        waits
+    }
+
+    /// Heals the site and reads the topic. No message with `acks=all` may be lost.
+    #[track_caller]
+    pub(super) fn finish(mut self, site: &mut Site) -> Outcome {
+        self.next_number(site);
+        let known = self.messages.len();
+        site.heal();
+        let end = self.next_number(site);
+        // A consumer sees a message with `acks=1` only once the followers have it. A later
+        // message with `acks=all` proves that.
+        self.until_writes(site);
+        self.until_writes(site);
+        site.driver.job(&["producers-stop"]);
+        self.next_number(site);
+        self.messages
+            .retain(|it| it.number < end || self.producers[it.producer] == "all");
+        let outcome = self.read(site, known);
+        assert_eq!(outcome.all.lost, 0, "{outcome}");
+        outcome
+    }
+
+    /// Only the first `timed` outcomes count for the longest wait.
+    fn read(&self, site: &mut Site, timed: usize) -> Outcome {
+        let lines = site.job("numbered-read", &[TOPIC, &PARTITIONS.to_string()]);
+        let numbers = lines
+            .iter()
+            .filter_map(|it| it.split(' ').nth(2)?.parse().ok());
+        let kept: BTreeSet<usize> = numbers.collect();
+        let (mut all, mut one) = (Totals::default(), Totals::default());
+        for (index, it) in self.messages.iter().enumerate() {
+            let totals = if self.producers[it.producer] == "1" {
+                &mut one
+            } else {
+                &mut all
+            };
+            if it.number >= self.first && index < timed {
+                totals.longest_wait = totals.longest_wait.max(it.wait);
+            }
+            totals.acknowledged += usize::from(it.is_acknowledged);
+            totals.failed += usize::from(!it.is_acknowledged);
+            totals.lost += usize::from(it.is_acknowledged && !kept.contains(&it.number));
+        }
+        Outcome { all, one }
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "longest wait {:.1?}", self.all.longest_wait)?;
+        for (acks, it) in [("all", &self.all), ("1", &self.one)] {
+            let Totals {
+                acknowledged,
+                lost,
+                failed,
+                ..
+            } = *it;
+            if acknowledged > 0 {
+                write!(
+                    f,
+                    "; acks={acks}: {lost} of {acknowledged} lost, {failed} failed"
+                )?;
+            }
+        }
+        Ok(())
+    }
+}

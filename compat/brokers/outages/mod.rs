@@ -1,0 +1,9 @@
+//! Sick Java brokers under default Java producers, with Kafka's timeouts: `make outages` and
+//! `make bench WHAT=outages`.
+
+mod bench;
+mod cures;
+mod false_alarms;
+mod load;
+mod scene;
+mod site;

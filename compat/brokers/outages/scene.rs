@@ -1,0 +1,87 @@
+//! Plays scenes in turn on one cluster, because the start of a broker costs most.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use super::site::{Access, Site};
+use crate::harness::{Kind, hold, is_full, now};
+
+pub(super) struct Scene {
+    pub(super) name: String,
+    pub(super) controller: Kind,
+    pub(super) access: Access,
+    /// Returns the figures, and leaves a healthy cluster.
+    pub(super) play: Box<dyn Fn(&mut Site) -> String>,
+}
+
+impl Scene {
+    pub(super) fn new(
+        name: &str,
+        access: Access,
+        play: impl Fn(&mut Site) -> String + 'static,
+    ) -> Self {
+        Self {
+            name: name.to_owned(),
+            controller: Kind::Kraftd,
+            access,
+            play: Box::new(play),
+        }
+    }
+}
+
+/// Whether the name contains a word of `SCENES`; `None` without that variable.
+pub(super) fn is_selected(name: &str) -> Option<bool> {
+    let words = std::env::var("SCENES").ok().filter(|it| !it.is_empty())?;
+    Some(words.split_whitespace().any(|it| name.contains(it)))
+}
+
+/// Lets a fault last for the seconds of the short or of the long form.
+pub(super) fn last(short: u64, long: u64) {
+    hold(Duration::from_secs(if is_full() { long } else { short }));
+}
+
+pub(super) fn load_average() -> String {
+    let text = std::fs::read_to_string("/proc/loadavg").expect("Linux");
+    Vec::from_iter(text.split(' ').take(3)).join(" ")
+}
+
+/// After a failure, the next scene gets a new cluster.
+pub(super) fn play(mut scenes: Vec<Scene>, is_short: impl Fn(&str) -> bool) {
+    scenes.retain(|it| is_selected(&it.name).unwrap_or_else(|| is_full() || is_short(&it.name)));
+    let (mut kept, mut failed) = (None::<Site>, Vec::new());
+    for Scene {
+        name,
+        controller,
+        access,
+        play,
+    } in scenes
+    {
+        let (start, old) = (
+            now(),
+            kept.take().filter(|it| it.quorum.kind(1) == controller),
+        );
+        let voters = vec![controller; if controller == Kind::Kraftd { 3 } else { 1 }];
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            let mut site = old.unwrap_or_else(|| Site::start(&voters, access));
+            site.set_access(access);
+            let earlier = site.warnings();
+            let figures = play(&mut site);
+            println!(
+                "{name}: {figures} ({:.0?}, load {})",
+                start.elapsed(),
+                load_average()
+            );
+            for line in site.warnings().iter().filter(|it| !earlier.contains(it)) {
+                println!("    {line}");
+            }
+            site
+        }));
+        kept = result.ok();
+        if kept.is_none() {
+            println!("{name}: FAILED (load {})", load_average());
+            failed.push(name);
+        }
+    }
+    drop(kept);
+    assert!(failed.is_empty(), "{failed:?}");
+}

@@ -1,0 +1,367 @@
+//! Controllers and three Java brokers, whose disks and links can become sick.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::MetadataResponsePartition as Partition;
+use kafka_protocol::messages::{MetadataRequest, TopicName};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::harness::{
+    Driver, Kind, Machine, Network, Quorum, Server, Voters, call, connect, free_port, hold, kraftd,
+    release, run, until, until_ok,
+};
+
+pub(super) const BROKERS: [i32; 3] = [101, 102, 103];
+/// The broker that gets the fault, and one that shows what clients learn.
+pub(super) const VICTIM: i32 = 101;
+pub(super) const WITNESS: i32 = 103;
+pub(super) const TOPIC: &str = "load";
+pub(super) const PARTITIONS: usize = 6;
+const REPLICAS: &str = "101,102,103;101,103,102;102,101,103;102,103,101;103,101,102;103,102,101";
+pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
+/// More than the longest pause before leadership returns.
+const RETURN_MAX: Duration = Duration::from_secs(400);
+const JAAS: &str = "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
+    required username=u password=p user_u=p;";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Fault {
+    Crash,
+    Frozen,
+    HungDisk,
+    /// The metadata log still works.
+    HungFiles,
+    /// Only for the other brokers.
+    Unreachable,
+}
+
+impl Fault {
+    /// The broker goes on sending heartbeats.
+    pub(super) const SICK: [Self; 3] = [Self::HungDisk, Self::HungFiles, Self::Unreachable];
+
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Crash => "crash",
+            Self::Frozen => "frozen",
+            Self::HungDisk => "hung-disk",
+            Self::HungFiles => "hung-files",
+            Self::Unreachable => "unreachable",
+        }
+    }
+}
+
+/// How the controllers query the brokers.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Access {
+    /// With SASL, at a listener of their own.
+    Login,
+    /// At the listener of the followers, so that a cut link hides the broker from both.
+    Peer,
+    /// At a listener that no broker has.
+    Blind,
+}
+
+pub(super) struct Broker {
+    pub(super) server: Server,
+    machine: Machine,
+    port: u16,
+}
+
+pub(super) struct Site {
+    pub(super) driver: Driver,
+    brokers: BTreeMap<i32, Broker>,
+    /// Between the brokers.
+    links: Network,
+    access: Access,
+    /// Dropped last, with the brokers' directories.
+    pub(super) quorum: Quorum,
+}
+
+impl Site {
+    pub(super) fn start(voters: &[Kind], access: Access) -> Self {
+        let lines = ["leader.imbalance.check.interval.seconds=5"];
+        let mut site = Self {
+            driver: Driver::start(),
+            brokers: BTreeMap::new(),
+            links: Network::default(),
+            access,
+            quorum: Quorum::new(Voters::Dynamic, voters, &lines),
+        };
+        site.write_access();
+        site.quorum.start_on_machines();
+        BROKERS.into_iter().for_each(|id| site.add_broker(id));
+        for broker in site.brokers.values_mut() {
+            broker.server.until_says("Kafka Server started");
+            broker.machine.expect_in_control();
+        }
+        site.job(
+            "create-assigned",
+            &[TOPIC, REPLICAS, "min.insync.replicas=2"],
+        );
+        site.until_calm();
+        site
+    }
+
+    fn add_broker(&mut self, id: i32) {
+        let [port, login, peer] = [(); 3].map(|()| free_port());
+        let proxy = self.links.guard(id, peer);
+        let direct = format!("CLIENT://localhost:{port},LOGIN://localhost:{login}");
+        let lines = format!(
+            "listeners={direct},PEER://localhost:{peer}\n\
+             advertised.listeners={direct},PEER://localhost:{proxy}\n\
+             listener.security.protocol.map=\
+             CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,PEER:PLAINTEXT\n\
+             inter.broker.listener.name=PEER\nauto.create.topics.enable=false\n\
+             sasl.enabled.mechanisms=PLAIN\nlistener.name.login.plain.{JAAS}\n\
+             controller.socket.timeout.ms=30000\nsocket.connection.setup.timeout.ms=10000"
+        );
+        self.quorum.format_broker(id, port, release(), &[&lines]);
+        let machine = Machine::new(self.quorum.path(&format!("machine-{id}")));
+        let server = self.spawn(id, &machine);
+        self.brokers.insert(
+            id,
+            Broker {
+                server,
+                machine,
+                port,
+            },
+        );
+    }
+
+    fn spawn(&self, id: i32, machine: &Machine) -> Server {
+        let (name, config) = (format!("broker {id}"), self.quorum.broker_config(id));
+        Kind::Java(release()).start_on(Some(machine), &name, &config, "")
+    }
+
+    pub(super) fn restart(&mut self, id: i32) {
+        self.broker(id).server = self.spawn(id, &self.brokers[&id].machine);
+        self.broker(id).server.until_says("Kafka Server started");
+    }
+
+    pub(super) fn broker(&mut self, id: i32) -> &mut Broker {
+        self.brokers.get_mut(&id).expect("one of the three")
+    }
+
+    fn write_access(&mut self) {
+        let login = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n{JAAS}");
+        let (listener, text) = match self.access {
+            Access::Login => ("LOGIN", &*login),
+            Access::Peer => ("PEER", ""),
+            Access::Blind => ("MISSING", ""),
+        };
+        let file = self.quorum.path("client.properties");
+        fs::write(&file, text).expect("a writable directory");
+        self.quorum.add_line(&format!(
+            "kraftd.broker.client.listener={listener}\nkraftd.broker.client.config={}",
+            file.display()
+        ));
+    }
+
+    /// Restarts the controllers if they have another access.
+    pub(super) fn set_access(&mut self, access: Access) {
+        if std::mem::replace(&mut self.access, access) != access {
+            self.write_access();
+            for id in self.quorum.ids() {
+                self.quorum.stop(id);
+                self.quorum.start(id);
+                self.quorum.until_caught_up();
+            }
+            self.until_calm();
+        }
+    }
+
+    /// With the command of the documentation.
+    pub(super) fn set_action(&mut self, action: &str) {
+        let words = format!(
+            "--bootstrap-controller {} --alter --entity-type brokers --entity-default \
+             --add-config kraftd.sick.broker.action={action}",
+            self.quorum.controller_addresses()
+        );
+        let words = Vec::from_iter(words.split(' '));
+        let output = self
+            .driver
+            .tool("org.apache.kafka.tools.ConfigCommand", &words);
+        assert_eq!(output.code, 0, "{output:?}");
+    }
+
+    /// Restarts the active controller, which would take the next fault for a relapse, and would
+    /// delay the broker's return by minutes.
+    pub(super) fn forget_faults(&mut self) {
+        let leader = self.quorum.until_led(&[]).leader;
+        self.quorum.stop(leader);
+        self.quorum.start(leader);
+        self.quorum.until_caught_up();
+        // Each broker sends two heartbeats.
+        hold(Duration::from_secs(5));
+    }
+
+    /// Kills the active controller, and starts it again once another one leads.
+    pub(super) fn fail_over(&mut self) {
+        let leader = self.quorum.until_led(&[]).leader;
+        self.quorum.kill(leader);
+        self.quorum.until_led(&[leader]);
+        self.quorum.start(leader);
+    }
+
+    pub(super) fn address(&self, id: i32) -> String {
+        format!("localhost:{}", self.brokers[&id].port)
+    }
+
+    pub(super) fn addresses(&self) -> String {
+        BROKERS.map(|id| self.address(id)).join(",")
+    }
+
+    /// Runs a job whose first argument is the address of the brokers.
+    #[track_caller]
+    pub(super) fn job(&mut self, name: &str, args: &[&str]) -> Vec<String> {
+        let address = self.addresses();
+        self.driver.job(&[&[name, &address], args].concat())
+    }
+
+    /// See [`Machine::delay_files`]. The prefix is relative to the broker's log directory.
+    pub(super) fn delay_files(&self, id: i32, prefix: &str, ms: Option<i64>) {
+        let dir = self
+            .quorum
+            .broker_dir(id)
+            .canonicalize()
+            .expect("a directory");
+        self.brokers[&id].machine.delay_files(&dir.join(prefix), ms);
+    }
+
+    pub(super) fn inject(&mut self, id: i32, fault: Fault) {
+        match fault {
+            Fault::Crash => self.broker(id).server.kill(),
+            Fault::Frozen => self.broker(id).server.signal(Signal::STOP),
+            Fault::HungDisk => self.delay_files(id, "", None),
+            Fault::HungFiles => self.delay_files(id, TOPIC, None),
+            Fault::Unreachable => self.links.cut(id),
+        }
+    }
+
+    /// Ends all faults, and waits until each broker leads its partitions again.
+    #[track_caller]
+    pub(super) fn heal(&mut self) {
+        self.links.heal();
+        for id in self.quorum.ids() {
+            self.quorum.machine(id).heal();
+        }
+        for id in BROKERS {
+            let broker = self.broker(id);
+            broker.machine.heal();
+            match broker.server.is_running() {
+                true => broker.server.signal(Signal::CONT),
+                false => self.restart(id),
+            }
+        }
+        self.until_calm();
+    }
+
+    /// As one broker knows them; an admin client could choose the sick one.
+    pub(super) fn partitions(&self, id: i32, topic: &'static str) -> Option<Vec<Partition>> {
+        let topic = MetadataRequestTopic::default().with_name(Some(TopicName(topic.into())));
+        let request = MetadataRequest::default().with_topics(Some(vec![topic]));
+        let mut stream = connect(self.brokers[&id].port, None).ok()?;
+        let topic = call(&mut stream, 9, &request).ok()?.topics.pop()?;
+        (topic.error_code == 0).then_some(topic.partitions)
+    }
+
+    pub(super) fn have_leaders_moved(&self) -> bool {
+        let has_moved = |it: &Partition| ![VICTIM, -1].contains(&it.leader_id.0);
+        self.partitions(WITNESS, TOPIC)
+            .is_some_and(|all| all.iter().all(has_moved))
+    }
+
+    #[track_caller]
+    pub(super) fn until_in_sync(&self, topic: &'static str) {
+        let is_calm = |it: &Partition| {
+            it.isr_nodes.len() == it.replica_nodes.len() && it.leader_id == it.replica_nodes[0]
+        };
+        for id in BROKERS {
+            until_ok(RETURN_MAX, || match self.partitions(id, topic) {
+                Some(all) if all.iter().all(is_calm) => Ok(()),
+                other => Err(format!("broker {id} has {other:?}")),
+            });
+        }
+    }
+
+    #[track_caller]
+    fn until_calm(&mut self) {
+        self.until_in_sync(TOPIC);
+        until("no broker counts as sick", RETURN_MAX, || {
+            let is_listed = self
+                .kraftd(&["state", "configs"])
+                .contains("kraftd.sick.brokers");
+            // Each look starts a process.
+            hold(Duration::from_secs(is_listed.into()));
+            !is_listed
+        });
+    }
+
+    #[track_caller]
+    fn kraftd(&self, words: &[&str]) -> String {
+        let at = [
+            "--bootstrap-controller",
+            &self.quorum.controller_addresses(),
+        ];
+        let ended = run(kraftd().args(words).args(at).arg("--json"));
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+        ended.out
+    }
+
+    pub(super) fn commit_offset(&mut self) -> i64 {
+        self.quorum.until_led(&[]).high_watermark
+    }
+
+    /// All changes of the metadata from this offset on; polling could miss a short one.
+    pub(super) fn changes(&self, offset: i64) -> Vec<Value> {
+        let lines = self.kraftd(&["history"]);
+        let all = lines.lines().map(|it| it.parse::<Value>().expect("JSON"));
+        all.filter(|it| it["offset"].as_i64() >= Some(offset))
+            .collect()
+    }
+
+    /// The brokers that were fenced or demoted from this offset on.
+    pub(super) fn removed(&self, offset: i64) -> Vec<i32> {
+        let changes = self.changes(offset);
+        let removes = |it: &Value, id: i32| match it["path"].as_str() {
+            Some("configs/BROKER/kraftd.sick.brokers") => {
+                it["after"].to_string().contains(&id.to_string())
+            }
+            path => path == Some(&format!("cluster/brokers/{id}")) && it["after"]["fenced"] == true,
+        };
+        BROKERS
+            .into_iter()
+            .filter(|id| changes.iter().any(|it| removes(it, *id)))
+            .collect()
+    }
+
+    /// Each partition of [`TOPIC`] that got a leader from this offset on, with that leader.
+    pub(super) fn elections(&self, offset: i64) -> Vec<(usize, i32)> {
+        let prefix = format!("topics/byName/{TOPIC}/");
+        let election = |it: &Value| {
+            let partition = it["path"].as_str()?.strip_prefix(&prefix)?.parse().ok()?;
+            Some((partition, it["after"]["leader"].as_i64()?.try_into().ok()?))
+        };
+        self.changes(offset).iter().filter_map(election).collect()
+    }
+
+    /// What the running controllers have logged about sick brokers.
+    pub(super) fn warnings(&mut self) -> Vec<String> {
+        let ids = self.quorum.ids().into_iter();
+        let lines = ids.flat_map(|id| self.quorum.server(id).lines_with(""));
+        let verdicts = [" is hung", " is lagging", " is unreachable", "Verdict on"];
+        lines
+            .filter(|line| verdicts.iter().any(|it| line.contains(it)))
+            .collect()
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        self.links.close();
+    }
+}
