@@ -44,6 +44,11 @@ static BROKERS: LazyLock<i32> = LazyLock::new(|| {
         .filter(|it| *it >= RACKS)
         .expect("BROKERS is a number from 3 on")
 });
+/// A controller connects to its brokers, so they are on this machine. Nothing listens at port 0.
+static PORT: LazyLock<u16> = LazyLock::new(|| {
+    let text = std::env::var("BROKER_PORT");
+    text.map_or(0, |it| it.parse().expect("BROKER_PORT is a port"))
+});
 const FIRST_BROKER: i32 = 101;
 const PARTITIONS_A_TOPIC: u32 = 10;
 const RACKS: i32 = 3;
@@ -192,8 +197,8 @@ fn broker(id: i32, directory: Uuid) -> RegisterBrokerRecord {
         broker_epoch: epoch_of(id),
         end_points: vec![BrokerEndpoint {
             name: "PLAINTEXT".into(),
-            host: format!("broker-{id}.example.com"),
-            port: 9092,
+            host: "127.0.0.1".into(),
+            port: *PORT,
             ..BrokerEndpoint::default()
         }],
         features: features.collect(),
