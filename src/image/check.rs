@@ -45,6 +45,7 @@ impl Image {
             ));
         }
         self.topics.check_pools()?;
+        self.check_filters()?;
         self.check_configs()?;
         for (id, broker) in self.brokers() {
             if broker.id != *id || self.registered_at(*id).is_none() {
@@ -69,6 +70,22 @@ impl Image {
                 return Err(format!(
                     "{name} collides with {other} but not the other way"
                 ));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_filters(&self) -> Result<(), String> {
+        let topics = &self.topics;
+        for (at, topic) in (topics.slot_range()).filter_map(|at| Some((at, topics.slot(at)?))) {
+            let (named, leaders) = (topics.named.get(at), topics.leaders.get(at));
+            for (index, it) in self.view(topic).partitions() {
+                let mut ids = it.replicas().iter().chain(it.elr());
+                if !leaders.may_contain(it.leader())
+                    || !ids.all(|id| named.may_contain(*id) && it.row.brokers.may_contain(*id))
+                {
+                    return Err(format!("a filter lacks a broker of {}-{index}", topic.name));
+                }
             }
         }
         Ok(())

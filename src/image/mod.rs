@@ -14,7 +14,7 @@
 //!    leader is in the ISR;
 //! 3. a partition has as many directories as replicas;
 //! 4. the leader is none or an in-sync replica, and epochs are not negative;
-//! 5. the stored counts, and the configuration that each topic keeps, are correct;
+//! 5. the stored counts and filters, and the configuration that each topic keeps, are correct;
 //! 6. the pools contain all values that rows use, and few others;
 //! 7. replaying the records of [`Image::emit`] on an empty image gives an equal image.
 
@@ -28,6 +28,7 @@ pub mod diff;
 mod directories;
 mod emit;
 mod features;
+mod filters;
 pub mod gap;
 mod quotas;
 mod replay;

@@ -4,9 +4,12 @@ use std::borrow::Cow;
 
 use uuid::Uuid;
 
-use super::topics::{BrokerBits, BrokerList, PartitionRow, Pools, Rest, Topics};
+use super::filters::BrokerBits;
+use super::topics::{BrokerList, PartitionRow, Pools, Rest, Topics};
 use super::{Image, Partition, ReplayFault};
-use crate::records::{PartitionChangeRecord, PartitionRecord, TopicRecord};
+use crate::records::{
+    PartitionChangeRecord, PartitionRecord, Record, TopicRecord, VersionedRecord,
+};
 use crate::types::ids;
 
 /// "No change" in the leader field of a change record.
@@ -15,6 +18,15 @@ const LEADER_UNCHANGED: i32 = -2;
 const RECOVERY_UNCHANGED: i8 = -1;
 
 impl Image {
+    /// Speeds up the replay of many changes: in one short loop, their cache misses overlap.
+    pub fn preload(&self, records: &[VersionedRecord]) {
+        for it in records {
+            if let Record::PartitionChange(change) = &it.record {
+                self.topics.preload_id(change.topic_id);
+            }
+        }
+    }
+
     pub(super) fn add_topic(&mut self, record: &TopicRecord) -> Result<(), ReplayFault> {
         if self.topics.find_name(&record.name).is_some() {
             return Err(ReplayFault::TopicNameTaken(record.name.clone()));

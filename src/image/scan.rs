@@ -1,14 +1,16 @@
 //! Scans of all partitions.
 //!
-//! There is no index from brokers to partitions, which would have to be kept consistent. A scan
-//! skips most topics and rows that do not name the broker, takes milliseconds for a million rows,
-//! and is needed only when a broker is fenced, unfenced, shut down or unregistered. The results are
-//! in the order of [`Image::topics_unordered`], and by index in a topic.
+//! A scan for a broker skips most other topics and rows by their filters. The results are in the
+//! order of [`Image::topics_unordered`], and by index in a topic.
 
 use std::collections::BTreeSet;
+use std::hint::black_box;
+use std::ops::Range;
 
+use smallvec::SmallVec;
 use uuid::Uuid;
 
+use super::topics::{PartitionRow, Topic, Topics};
 use super::{Image, Partition, TopicRef};
 use crate::types::{NodeId, PartitionId};
 
@@ -21,6 +23,98 @@ pub type FoundPartition<'a> = (TopicRef<'a>, PartitionId, Partition<'a>);
 pub struct ScanPosition {
     slot: usize,
     index: i32,
+}
+
+/// The rows that a scan looks at.
+#[derive(Clone, Copy)]
+enum Among {
+    All,
+    /// Those that may name the broker as leader, replica or eligible.
+    Naming(NodeId),
+    LedBy(NodeId),
+}
+
+impl Among {
+    #[inline]
+    fn has(self, row: &PartitionRow) -> bool {
+        match self {
+            Self::All => true,
+            Self::Naming(id) => row.brokers.may_contain(id.0),
+            Self::LedBy(id) => row.leader == id.0,
+        }
+    }
+}
+
+/// So many topics are loaded together.
+const GROUP: usize = 32;
+
+/// The rows of some slots.
+struct Scan<'a> {
+    topics: &'a Topics,
+    among: Among,
+    slots: Range<usize>,
+    /// The loaded topics with their slots. The current one is the last.
+    group: Vec<(usize, &'a Topic)>,
+    /// The next row to look at, if the current topic has this slot.
+    next: (usize, usize),
+}
+
+impl Scan<'_> {
+    /// A scan mostly waits for memory. Each short loop here lets the cache misses of a whole group
+    /// overlap: those of the topics, of their rows, and of the lists of replicas.
+    fn load_group(&mut self) {
+        let (topics, among) = (self.topics, self.among);
+        let slots = std::iter::from_fn(|| match among {
+            Among::All => self.slots.next(),
+            Among::Naming(id) => topics.named.next(&mut self.slots, id.0),
+            Among::LedBy(id) => topics.leaders.next(&mut self.slots, id.0),
+        });
+        let slots: SmallVec<[usize; GROUP]> = slots.take(GROUP).collect();
+        let used = slots.iter().filter_map(|at| Some((*at, topics.slot(*at)?)));
+        self.group.extend(used.rev());
+        if matches!(among, Among::All) {
+            return;
+        }
+        for (_, topic) in &self.group {
+            for pair in topic.first_rows().chunks(2) {
+                black_box(pair[0].leader);
+            }
+        }
+        let first = |it: &(usize, &Topic)| {
+            let mut rows = it.1.first_rows().iter();
+            Some(rows.find(|row| among.has(row))?.replicas)
+        };
+        let lists: SmallVec<[u32; GROUP]> = self.group.iter().filter_map(first).collect();
+        for id in &lists {
+            black_box(topics.pools.replicas.value(*id).len());
+        }
+    }
+}
+
+impl<'a> Iterator for Scan<'a> {
+    type Item = (ScanPosition, FoundPartition<'a>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            while self.group.is_empty() && !self.slots.is_empty() {
+                self.load_group();
+            }
+            let (slot, topic) = *self.group.last()?;
+            let from = if self.next.0 == slot { self.next.1 } else { 0 };
+            let Some((first, run)) = topic.run_from(from) else {
+                self.group.pop();
+                continue;
+            };
+            let found = run.iter().position(|row| self.among.has(row));
+            self.next = (slot, first + found.map_or(run.len(), |at| at + 1));
+            if let Some(at) = found {
+                let (index, row, pools) = ((first + at) as i32, &run[at], &self.topics.pools);
+                let (topic, partition) = (TopicRef { topic, pools }, Partition { row, pools });
+                let position = ScanPosition { slot, index };
+                return Some((position, (topic, PartitionId(index), partition)));
+            }
+        }
+    }
 }
 
 impl Image {
@@ -69,7 +163,7 @@ impl Image {
 
     /// All partitions.
     pub fn partitions(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(None, |_| true)
+        self.scan(Among::All, |_| true)
     }
 
     /// The partitions with `broker` in their ISR, from a position on and around to it. The scan
@@ -90,8 +184,8 @@ impl Image {
         brokers: impl Fn(NodeId) -> bool,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(NodeId::NONE, from, move |it| {
-            it.leader() == NodeId::NONE.0 && it.replicas().iter().any(|id| brokers(NodeId(*id)))
+        self.scan_from(Among::LedBy(NodeId::NONE), from, move |it| {
+            it.replicas().iter().any(|id| brokers(NodeId(*id)))
         })
     }
 
@@ -111,7 +205,7 @@ impl Image {
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(broker, from, is_member(broker))
+        self.scan_from(Among::Naming(broker), from, is_member(broker))
     }
 
     /// The partitions that `broker` leads.
@@ -119,7 +213,7 @@ impl Image {
         &self,
         broker: NodeId,
     ) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(Some(broker), move |it| it.leader() == broker.0)
+        self.scan(Among::LedBy(broker), |_| true)
     }
 
     /// The same from a position to the end.
@@ -128,7 +222,25 @@ impl Image {
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(broker, from, move |it| it.leader() == broker.0)
+        self.scan_from(Among::LedBy(broker), from, |_| true)
+    }
+
+    /// A partition without a leader that has `broker` in its ISR. The search begins at a position,
+    /// so it is short as long as the last result holds.
+    #[must_use]
+    pub fn find_leaderless_in_sync(
+        &self,
+        broker: NodeId,
+        from: ScanPosition,
+    ) -> Option<ScanPosition> {
+        let is_member =
+            |it: Partition<'_>| Among::Naming(broker).has(it.row) && it.isr().contains(&broker.0);
+        let find = |from| {
+            self.scan_from(Among::LedBy(NodeId::NONE), from, is_member)
+                .next()
+        };
+        let start = Some(ScanPosition::default()).filter(|it| *it != from);
+        Some(find(from).or_else(|| find(start?))?.0)
     }
 
     /// The partitions without a leader.
@@ -144,7 +256,7 @@ impl Image {
         directories: &[Uuid],
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(broker, from, |_| true)
+        self.scan_from(Among::Naming(broker), from, |_| true)
             .filter(lies_in(broker, directories))
     }
 
@@ -161,7 +273,7 @@ impl Image {
 
     /// The partitions with a reassignment.
     pub fn partitions_reassigning(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(None, Partition::reassigning)
+        self.scan(Among::All, Partition::reassigning)
     }
 
     fn scan_around<'a>(
@@ -170,49 +282,43 @@ impl Image {
         from: ScanPosition,
         wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
-        let indexes = self.topics.slot_range();
-        let from = from.slot.min(indexes.end);
-        self.scan_slots((from..indexes.end).chain(0..from), Some(broker), wanted)
+        let end = self.topics.slot_range().end;
+        let (among, from) = (Among::Naming(broker), from.slot.min(end));
+        let all = self
+            .rows(among, from..end, 0)
+            .chain(self.rows(among, 0..from, 0));
+        all.filter(move |(_, (.., it))| wanted(*it))
     }
 
     fn scan_from<'a>(
         &'a self,
-        broker: NodeId,
+        among: Among,
         from: ScanPosition,
         wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
         let slots = from.slot..self.topics.slot_range().end;
-        let found = self.scan_slots(slots, Some(broker), wanted);
-        found.skip_while(move |(at, _)| at.slot == from.slot && at.index < from.index)
-    }
-
-    /// With `broker`, only partitions that name it as leader, replica or eligible may be wanted.
-    fn scan_slots<'a>(
-        &'a self,
-        slots: impl Iterator<Item = usize>,
-        broker: Option<NodeId>,
-        wanted: impl Fn(Partition<'a>) -> bool,
-    ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
-        let topics = slots.filter_map(|at| Some((at, self.topics.slot(at)?)));
-        let topics =
-            topics.filter(move |it| broker.is_none_or(|id| it.1.brokers.may_contain(id.0)));
-        let all = topics.flat_map(|(slot, topic)| {
-            let topic = self.view(topic);
-            let partitions = topic.partitions();
-            partitions.map(move |(id, it)| (ScanPosition { slot, index: id.0 }, (topic, id, it)))
-        });
-        all.filter(move |(_, (.., it))| {
-            broker.is_none_or(|id| it.row.brokers.may_contain(id.0)) && wanted(*it)
-        })
+        let all = self.rows(among, slots, from.index as usize);
+        all.filter(move |(_, (.., it))| wanted(*it))
     }
 
     fn scan<'a>(
         &'a self,
-        broker: Option<NodeId>,
+        among: Among,
         wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = FoundPartition<'a>> {
-        self.scan_slots(self.topics.slot_range(), broker, wanted)
+        self.scan_from(among, ScanPosition::default(), wanted)
             .map(|(_, found)| found)
+    }
+
+    /// Begins at `index` of the first slot.
+    const fn rows(&self, among: Among, slots: Range<usize>, index: usize) -> Scan<'_> {
+        Scan {
+            topics: &self.topics,
+            among,
+            next: (slots.start, index),
+            slots,
+            group: Vec::new(),
+        }
     }
 }
 
@@ -263,7 +369,7 @@ mod tests {
             }
         }
         let visited = Cell::new(0);
-        let found = image.scan(Some(NodeId(7)), |it| {
+        let found = image.scan(Among::Naming(NodeId(7)), |it| {
             visited.set(visited.get() + 1);
             it.leader() == 7
         });

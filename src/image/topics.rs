@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use super::configs::ConfigMap;
 use super::directories::{KnownDirectories, Place, Places};
+use super::filters::{BrokerBits, Filters, TopicBits};
 use super::store::index::{Index, hash_of};
 use super::store::intern::Pool;
 use super::store::slots::Slots;
@@ -64,33 +65,6 @@ impl From<&Self> for Rest {
 /// Broker ids. Up to four are stored inline, which makes lookups in a large pool faster.
 pub(super) type BrokerList = SmallVec<[i32; 4]>;
 
-/// A set of brokers that may contain others too (a Bloom filter). With it, a scan reads neither the
-/// rows of most topics nor the lists of most rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct BrokerBits<const WORDS: usize>([u32; WORDS]);
-
-impl<const WORDS: usize> BrokerBits<WORDS> {
-    pub(super) const EMPTY: Self = Self([0; WORDS]);
-
-    /// Two bits, each with its word.
-    fn bits(id: i32) -> [(usize, u32); 2] {
-        let id = id.cast_unsigned();
-        [id, id.wrapping_mul(0x9e37_79b9) >> 25]
-            .map(|it| (it as usize / 32 % WORDS, 1 << (it % 32)))
-    }
-
-    pub(super) fn add(&mut self, ids: &[i32]) {
-        for (word, bit) in ids.iter().flat_map(|id| Self::bits(*id)) {
-            self.0[word] |= bit;
-        }
-    }
-
-    pub(super) fn may_contain(self, id: i32) -> bool {
-        let [one, other] = Self::bits(id).map(|(word, bit)| self.0[word] & bit != 0);
-        one & other
-    }
-}
-
 /// The values of the ids in partition rows. Id 0 is the empty value.
 #[derive(Clone, Debug)]
 pub(super) struct Pools {
@@ -132,6 +106,12 @@ impl Pools {
         }
     }
 
+    /// A list of [`Rest`], which is mostly empty.
+    #[inline]
+    pub(super) fn list(&self, id: u32) -> &[i32] {
+        if id == 0 { &[] } else { self.lists.value(id) }
+    }
+
     /// Whether the first replica is not the leader.
     pub(super) fn is_unpreferred(&self, row: &PartitionRow) -> bool {
         let first = self.replicas.value(row.replicas).first().copied();
@@ -146,8 +126,6 @@ pub(super) struct Topic {
     pub(super) name: Arc<str>,
     /// A copy of the topic's entry in the configurations, which saves a search by name.
     pub(super) config: Option<ConfigMap>,
-    /// Has all brokers that a row names.
-    pub(super) brokers: BrokerBits<4>,
     /// The partitions from 0 to the first gap.
     dense: Table<PartitionRow>,
     /// The partitions after a gap: records may come in any order, and a huge index in a record must
@@ -160,7 +138,6 @@ impl Topic {
         Self {
             id,
             config,
-            brokers: BrokerBits::EMPTY,
             name: Arc::from(name),
             dense: Table::default(),
             sparse: None,
@@ -184,6 +161,23 @@ impl Topic {
             .map(PartitionId)
             .zip(self.dense.iter())
             .chain(sparse.map(|(index, row)| (PartitionId(*index), row)))
+    }
+
+    /// The rows that lie side by side with the first one: all rows of a small topic.
+    #[inline]
+    pub(super) fn first_rows(&self) -> &[PartitionRow] {
+        self.dense.run_from(0).unwrap_or_default()
+    }
+
+    /// The first rows from an index on that lie side by side, with the index of the first of them.
+    #[inline]
+    pub(super) fn run_from(&self, index: usize) -> Option<(usize, &[PartitionRow])> {
+        if let Some(run) = self.dense.run_from(index) {
+            return Some((index, run));
+        }
+        let mut later = self.sparse.as_ref()?.range(i32::try_from(index).ok()?..);
+        let (index, row) = later.next()?;
+        Some((*index as usize, std::slice::from_ref(row)))
     }
 
     /// The indexes of all rows in unshared memory, in any order and possibly twice.
@@ -238,6 +232,10 @@ impl Topic {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Topics {
     slots: Slots<Topic>,
+    /// Have all brokers that a row of the topic names.
+    pub(super) named: Filters,
+    /// Have the leaders of the topic, and -1 for none.
+    pub(super) leaders: Filters,
     by_name: Index,
     by_id: Index,
     /// Contains only names with `.` or `_`, as others cannot collide.
@@ -314,6 +312,11 @@ impl Topics {
         }
     }
 
+    #[inline]
+    pub(super) fn preload_id(&self, id: Uuid) {
+        self.by_id.preload(hash_of(&id));
+    }
+
     /// The topics (other than `name` itself) whose folded names equal that of `name`.
     pub(super) fn colliding(&self, name: &str) -> Vec<&Topic> {
         if !can_collide(name) {
@@ -331,6 +334,8 @@ impl Topics {
     pub(super) fn add(&mut self, name: &str, id: Uuid, config: Option<ConfigMap>) {
         let at = self.slots.add(Topic::new(name, id, config));
         self.last_slot = at;
+        self.named.set(at, TopicBits::EMPTY);
+        self.leaders.set(at, TopicBits::EMPTY);
         self.by_name.insert(hash_of(name), at);
         self.by_id.insert(hash_of(&id), at);
         if can_collide(name) {
@@ -374,16 +379,37 @@ impl Topics {
         let Some(topic) = self.slots.get_mut(at) else {
             return;
         };
+        let old = topic.row(index.cast_signed());
+        let known = old.map_or(&[][..], |it| self.pools.replicas.value(it.replicas));
+        let mut new = SmallVec::<[i32; 8]>::new();
         for ids in named {
-            topic.brokers.add(ids);
-            row.brokers.add(ids);
+            for id in *ids {
+                row.brokers.add(*id);
+                if !known.contains(id) {
+                    new.push(*id);
+                }
+            }
+        }
+        if !new.is_empty() {
+            self.named.add(at, &new);
         }
         self.last_slot = at;
         let (leaderless, unpreferred) = (
             row.leader == NodeId::NONE.0,
             self.pools.is_unpreferred(&row),
         );
-        match topic.set_row(index, row) {
+        let old = topic.set_row(index, row);
+        match old {
+            Some(old) if old.leader == row.leader => {}
+            // A small topic forgets its former leaders.
+            Some(_) if topic.first_rows().len() == topic.len() => {
+                let mut bits = TopicBits::EMPTY;
+                topic.first_rows().iter().for_each(|it| bits.add(it.leader));
+                self.leaders.set(at, bits);
+            }
+            _ => self.leaders.add(at, &[row.leader]),
+        }
+        match old {
             None => self.partition_count += 1,
             Some(old) => {
                 self.leaderless_count -= usize::from(old.leader == NodeId::NONE.0);

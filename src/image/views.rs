@@ -117,12 +117,14 @@ impl std::fmt::Debug for Partition<'_> {
 impl<'a> Partition<'a> {
     /// The assigned brokers; the first one is the preferred leader.
     #[must_use]
+    #[inline]
     pub fn replicas(self) -> &'a [i32] {
         self.pools.replicas.value(self.row.replicas)
     }
 
     /// The in-sync replicas.
     #[must_use]
+    #[inline]
     pub fn isr(self) -> &'a [i32] {
         match self.row.isr {
             AS_REPLICAS => self.replicas(),
@@ -141,26 +143,30 @@ impl<'a> Partition<'a> {
 
     /// Replicas that a reassignment adds; [`Self::replicas`] contains them.
     #[must_use]
+    #[inline]
     pub fn adding(self) -> &'a [i32] {
-        self.pools.lists.value(self.rest().adding)
+        self.pools.list(self.rest().adding)
     }
 
     /// Replicas that a reassignment removes; [`Self::replicas`] still contains them.
     #[must_use]
+    #[inline]
     pub fn removing(self) -> &'a [i32] {
-        self.pools.lists.value(self.rest().removing)
+        self.pools.list(self.rest().removing)
     }
 
     /// Eligible leader replicas (KIP-966).
     #[must_use]
+    #[inline]
     pub fn elr(self) -> &'a [i32] {
-        self.pools.lists.value(self.rest().elr)
+        self.pools.list(self.rest().elr)
     }
 
     /// The last known members of the ELR, for an election without other candidates (KIP-966).
     #[must_use]
+    #[inline]
     pub fn last_known_elr(self) -> &'a [i32] {
-        self.pools.lists.value(self.rest().last_known_elr)
+        self.pools.list(self.rest().last_known_elr)
     }
 
     /// The leader's id, -1 for none.
@@ -183,6 +189,7 @@ impl<'a> Partition<'a> {
 
     /// True after an unclean election until the leader has recovered (KIP-704).
     #[must_use]
+    #[inline]
     pub fn recovering(self) -> bool {
         self.rest().recovering
     }
@@ -234,6 +241,7 @@ impl<'a> Partition<'a> {
         self.rest().lists() == [0; 4]
     }
 
+    #[inline]
     pub(super) fn rest(self) -> Rest {
         *self.pools.rest.value(self.row.rest)
     }

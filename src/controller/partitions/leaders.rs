@@ -251,9 +251,11 @@ impl<'a> ElectionConfigs<'a> {
             let min_isr = value(MIN_ISR).and_then(|value| value.trim().parse().ok());
             config.min_isr = min_isr.unwrap_or(1);
         }
-        let first = topic.partition(PartitionId(0));
-        let replication_factor = first.map_or(1, |it| it.replicas().len());
-        config.min_isr = config.min_isr.min(replication_factor);
+        if config.min_isr > 1 {
+            let first = topic.partition(PartitionId(0));
+            let replication_factor = first.map_or(1, |it| it.replicas().len());
+            config.min_isr = config.min_isr.min(replication_factor);
+        }
         config
     }
 }

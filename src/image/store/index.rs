@@ -54,6 +54,14 @@ impl Index {
         self.shard(hash).positions(tag_of(hash))
     }
 
+    /// Loads the first entry for this hash into the processor's cache.
+    #[inline]
+    pub(in crate::image) fn preload(&self, hash: u64) {
+        let slots = &self.shard(hash).slots;
+        let home = slots.get(home_of(tag_of(hash), slots.len()));
+        std::hint::black_box(home.map(|it| it.tag));
+    }
+
     /// Adds a new position.
     pub(in crate::image) fn insert(&mut self, hash: u64, position: usize) {
         let position = u32::try_from(position).expect("tables hold fewer than 2^32 rows");

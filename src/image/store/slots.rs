@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::table::Table;
 
 /// The number of slots in a chunk: a change of a fork clones this many values.
-const CHUNK: usize = 16;
+const CHUNK: usize = 8;
 
 /// See the module. A clone copies two pointers.
 #[derive(Clone, Debug)]

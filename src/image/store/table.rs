@@ -56,8 +56,16 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
     }
 
     /// The value at a position.
+    #[inline]
     pub(in crate::image) fn get(&self, at: usize) -> Option<&T> {
         self.chunk(at / CHUNK)?.get(at % CHUNK)
+    }
+
+    /// The values from a position to the end of its chunk; at least one.
+    #[inline]
+    pub(in crate::image) fn run_from(&self, at: usize) -> Option<&[T]> {
+        let run = self.chunk(at / CHUNK)?.get(at % CHUNK..);
+        run.filter(|it| !it.is_empty())
     }
 
     /// All values in order of position.
@@ -89,6 +97,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
         self.len().div_ceil(CHUNK)
     }
 
+    #[inline]
     fn chunk(&self, at: usize) -> Option<&[T]> {
         match &self.chunks {
             Chunks::One(chunk) => (at == 0).then_some(chunk),

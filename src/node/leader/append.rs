@@ -145,6 +145,7 @@ impl Node {
         let whole = audit_record(records.len())?;
         let encoded = EncodedRecords::new(&records, atomic, whole.as_ref().map(Vec::len))?;
         let (begin, features_end) = (self.next_offset(), working.features_end());
+        working.image().preload(&records);
         let mut done = 0;
         while done < records.len() {
             let writer = self.leading.writer();
