@@ -9,7 +9,7 @@ use super::verdict::{Copies, Verdict};
 use super::wait::{Judge, Wait};
 use crate::controller::View;
 use crate::controller::configs::own;
-use crate::image::{Broker, FoundPartition, Image};
+use crate::image::{Broker, FoundPartition, Image, ScanPosition};
 use crate::records::{Endpoint, VersionedRecord};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
 use crate::types::{BrokerNote, Instant, NodeId, NoteKind};
@@ -41,6 +41,8 @@ pub struct Comparisons {
     sources: Sources,
     /// For each broker that is Java's choice, one waiting partition on hold and one other.
     examples: BTreeMap<(NodeId, bool), Key>,
+    /// Where the last heartbeat of a doubted broker found a partition that keeps the doubt alive.
+    last_members: BTreeMap<NodeId, ScanPosition>,
     tally: Tally,
 }
 
@@ -60,6 +62,7 @@ impl Comparisons {
             next_sweep: Instant::NEVER,
             sources: Sources::default(),
             examples: BTreeMap::new(),
+            last_members: BTreeMap::new(),
             tally: Tally::default(),
         }
     }
@@ -98,6 +101,8 @@ impl Comparisons {
         known
             .rejections
             .retain(|id, _| view.image.broker(*id).is_some());
+        self.last_members
+            .retain(|id, _| known.shutdowns.contains_key(id));
         self.sources.retain_registered(view);
         if !is_clean {
             known.shutdowns.insert(id, Shutdown::Unclean);
@@ -108,12 +113,13 @@ impl Comparisons {
 
     /// A heartbeat of an active broker.
     pub(in crate::controller) fn heard(&mut self, view: &View<'_>, broker: &Broker) {
-        let is_last_member = || {
-            let mut leaderless = view.image.partitions_without_leader();
-            leaderless.any(|it| it.2.isr().contains(&broker.id.0))
-        };
-        if self.known.shutdowns.contains_key(&broker.id) && !is_last_member() {
-            Arc::make_mut(&mut self.known).shutdowns.remove(&broker.id);
+        if self.known.shutdowns.contains_key(&broker.id) {
+            let from = self.last_members.remove(&broker.id).unwrap_or_default();
+            if let Some(found) = view.image.find_leaderless_in_sync(broker.id, from) {
+                self.last_members.insert(broker.id, found);
+            } else {
+                Arc::make_mut(&mut self.known).shutdowns.remove(&broker.id);
+            }
         }
         if view.doubts.is_some() && own::compare_ms(view) > 0 {
             self.sources.test(view, broker);
