@@ -19,9 +19,9 @@ use super::snapshots::snapshot_state::Snapshots;
 use super::status::Status;
 use super::status::counters::Counters;
 use super::status::vitals::Vitals;
+use crate::controller::Settings;
 use crate::controller::audit::Origin;
 use crate::controller::brokers::ports::Ports;
-use crate::controller::{self, Settings};
 use crate::disk::{Command, Completion, SnapshotPart};
 use crate::image::replayer::Incomplete;
 use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response, Write};
@@ -286,9 +286,7 @@ impl Node {
             return self.raft.next_wakeup();
         }
         let periodic = match &self.leading {
-            Leading::Active { soft, .. } if self.can_run_periodic() => {
-                controller::periodic::next_due(soft)
-            }
+            Leading::Active { soft, .. } if self.can_run_periodic() => self.periodic_due(soft),
             Leading::Activating { .. } if self.can_run_periodic() => Instant(0),
             _ if self.stands_by() => self.ports.due(),
             _ => Instant::NEVER,

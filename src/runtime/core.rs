@@ -203,6 +203,10 @@ impl Core {
             }
             let now = self.clock.now().instant;
             if self.node.next_wakeup() <= now {
+                // Responses and commits do not wait for a step of periodic work.
+                if let Some(end) = self.execute(&mut effects) {
+                    return end;
+                }
                 self.step(Event::WakeUp, &mut effects);
             }
             let status = || self.peers.status();

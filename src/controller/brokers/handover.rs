@@ -31,8 +31,8 @@ use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::partitions::leaders::{self, CHECKS_MAX, Cause, registration_change};
 use crate::image::{Broker, Image, ScanPosition};
-use crate::records::{Record, VersionedRecord};
-use crate::types::{BrokerEpoch, NodeId, Uuid};
+use crate::records::VersionedRecord;
+use crate::types::{BrokerEpoch, Instant, NodeId, Offset, Uuid};
 
 /// The purpose of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +62,12 @@ pub(super) struct Task {
     position: ScanPosition,
     /// The first pass has ended: over the partitions in failed directories, or those that it leads.
     all_checked: bool,
+    /// The record of the last new leader, and until when the next step waits for its commit.
+    pause: Option<(Offset, Instant)>,
 }
+
+/// The limit of that wait, from the start of the step before.
+const PAUSE_MS: u64 = 25;
 
 /// All tasks: at most one per broker, and one more for its failed directories.
 #[derive(Clone, Debug, Default)]
@@ -88,6 +93,16 @@ impl Handovers {
 
     pub(in crate::controller) fn pending(&self) -> bool {
         !self.tasks.is_empty()
+    }
+
+    /// The earliest time for periodic work, if the records below `committed` are committed. A step
+    /// would delay the commit of the last new leaders. The task of another broker does not wait.
+    #[must_use]
+    pub fn paused_until(&self, committed: Offset) -> Instant {
+        match self.tasks.front().and_then(|task| task.pause) {
+            Some((last, until)) if committed <= last && self.tasks.len() == 1 => until,
+            _ => Instant(0),
+        }
     }
 
     /// Whether there is a next step that is not for this broker.
@@ -254,6 +269,7 @@ impl Task {
             goal,
             position: ScanPosition::default(),
             all_checked: false,
+            pause: None,
         }
     }
 
@@ -320,26 +336,23 @@ fn leave(
     if task.all_checked {
         return leaders::leave_in_sync(view, id, task.position, records);
     }
-    let mut members = view.image.partitions_with_isr_member_around(id, start);
-    if task.position == start
-        && members
-            .nth(view.settings.slice.saturating_sub(count))
-            .is_none()
-    {
+    let (image, free) = (view.image, view.settings.slice.saturating_sub(count));
+    // Leaders are members too, and cheaper to find.
+    let mut led = image.partitions_with_leader(id);
+    let mut members = image.partitions_with_isr_member_around(id, start);
+    if task.position == start && led.nth(free).is_none() && members.nth(free).is_none() {
         return leaders::leave_in_sync(view, id, start, records);
     }
+    records.reserve(free.min(leaders::SLICE));
     if let Some(next) = leaders::leave_led(view, id, task.position, records) {
         return Some(next);
     }
     task.all_checked = true;
-    let key = |it: &VersionedRecord| match &it.record {
-        Record::PartitionChange(it) => Some((it.topic_id, it.partition_id)),
-        _ => None,
-    };
-    let written = BTreeSet::from_iter(records[count..].iter().filter_map(key));
-    let members = view.image.partitions_with_isr_member_around(id, start);
-    let rest = members.filter(|(_, (topic, index, _))| !written.contains(&(topic.id(), index.0)));
-    leaders::update_slice(view, Cause::Leaves(id), rest, usize::MAX, records)
+    if records.len() == count {
+        return leaders::leave_in_sync(view, id, start, records);
+    }
+    task.pause = Some((view.last_of(records), view.now.instant.plus_ms(PAUSE_MS)));
+    Some(start)
 }
 
 /// Updates a slice of the partitions with replicas in failed directories. The first pass checks all

@@ -26,7 +26,7 @@ use crate::controller::{
 use crate::raft::Input;
 use crate::records::VersionedRecord;
 use crate::types::log_end::{LogAnswer, Wanted};
-use crate::types::{ApiError, BrokerNote, ErrorCode, NodeId, Now, PortState, Ticket};
+use crate::types::{ApiError, BrokerNote, ErrorCode, Instant, NodeId, Now, PortState, Ticket};
 
 impl Node {
     pub(super) fn controller_request(
@@ -269,12 +269,17 @@ impl Node {
         !self.stopping && !self.halted && !self.leading.writer().is_some_and(Writer::is_busy)
     }
 
+    pub(super) fn periodic_due(&self, soft: &SoftState) -> Instant {
+        let pause = soft.handovers.paused_until(self.metadata.high_watermark());
+        controller::periodic::next_due(soft).max(pause)
+    }
+
     /// Runs one due task: other events come between two tasks.
     pub(super) fn run_periodic(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Leading::Active { soft, .. } = &self.leading else {
             return;
         };
-        if !self.can_run_periodic() || controller::periodic::next_due(soft) > now.instant {
+        if !self.can_run_periodic() || self.periodic_due(soft) > now.instant {
             return;
         }
         if self.with_soft(now, |_, soft| soft.works.take_turn()) {

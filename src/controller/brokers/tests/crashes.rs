@@ -190,5 +190,5 @@ fn led_partitions_come_first_in_a_large_fencing() {
     world.topic("t", TOPIC, all.collect());
     world.settings.slice = 4;
     world.beat(2, |it| it.want_fence = true).unwrap();
-    assert_eq!((world.led_by(2), world.memberships(2)), (0, 8));
+    assert_eq!((world.led_by(2), world.memberships(2)), (0, 9));
 }
