@@ -30,7 +30,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_s
 const READS_MAX: usize = 8;
 /// During a burst the feed of the recent changes reads this seldom, and each read keeps so many
 /// changes of partitions. Meanwhile it holds an old image. A subscriber or a start gets more.
-const BURST_PAUSE: Duration = Duration::from_millis(20);
+const BURST_PAUSE: Duration = Duration::from_millis(100);
 const BURST_EVENTS: usize = 100;
 
 /// Where the events begin.
@@ -65,8 +65,6 @@ pub(super) struct Reader {
     live: Arc<Live>,
     /// Only the events that the recent changes can keep are needed.
     fills_recent: bool,
-    /// The last read had more changes of partitions than that.
-    has_skipped: bool,
     /// The feed has read the log of the node's start.
     has_caught_up: bool,
 }
@@ -91,7 +89,6 @@ impl Reader {
             backlog_end: Offset::ZERO,
             live: Arc::clone(live),
             fills_recent: false,
-            has_skipped: false,
             has_caught_up: false,
         }
     }
@@ -140,10 +137,6 @@ impl Reader {
                 }
                 let is_behind = has_begun && self.feed.end() < published.end.max(self.backlog_end);
                 drop(published);
-                let is_burst = std::mem::take(&mut self.has_skipped) && !is_behind;
-                if is_burst && !self.live.recent().has_subscribers() {
-                    tokio::time::sleep(BURST_PAUSE).await;
-                }
                 if self.feed.end() > before {
                     pause = PAUSES.0;
                     if is_behind {
@@ -163,6 +156,9 @@ impl Reader {
                     _ = commits.changed(), if !is_behind => {}
                     _ = stop.changed() => {}
                 }
+                if self.meets_burst() {
+                    tokio::time::sleep(BURST_PAUSE).await;
+                }
             }
             let _ = ended.send(());
         };
@@ -171,6 +167,14 @@ impl Reader {
             Ok(_) => Ok(end),
             Err(error) => Err(format!("Cannot start a thread for the changes: {error}")),
         }
+    }
+
+    /// Whether the node is writing many records, and no one waits for their events. Reading at once
+    /// would take a core from the node while it moves leaders.
+    fn meets_burst(&self) -> bool {
+        let unread = self.live.published().end.0 - self.feed.end().0;
+        let can_wait = self.fills_recent && !self.live.recent().has_subscribers();
+        can_wait && self.has_caught_up && unread >= EVENTS_MAX as i64
     }
 
     fn read(&mut self, published: &Published, events: &mut Vec<Event>) -> Result<(), String> {
@@ -243,7 +247,6 @@ impl Reader {
         {
             Some(Some(burst)) => {
                 recent.skip(burst.last);
-                self.has_skipped = true;
                 self.feed.apply_burst(&batches, burst, result, events);
             }
             _ => batches.iter().for_each(|it| self.feed.apply(it, events)),
