@@ -2,6 +2,7 @@
 
 mod cluster;
 pub(super) mod random;
+mod scans;
 mod sweep;
 mod topics;
 
