@@ -31,7 +31,7 @@ use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::partitions::leaders::{self, CHECKS_MAX, Cause, registration_change};
 use crate::image::{Broker, Image, ScanPosition};
-use crate::records::VersionedRecord;
+use crate::records::{Record, VersionedRecord};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset, Uuid};
 
 /// The purpose of a task.
@@ -339,8 +339,8 @@ fn leave(
     let (image, free) = (view.image, view.settings.slice.saturating_sub(count));
     // Leaders are members too, and cheaper to find.
     let mut led = image.partitions_with_leader(id);
-    let mut members = image.partitions_with_isr_member_around(id, start);
-    if task.position == start && led.nth(free).is_none() && members.nth(free).is_none() {
+    let members = || image.partitions_with_isr_member_around(id, start);
+    if task.position == start && led.nth(free).is_none() && members().nth(free).is_none() {
         return leaders::leave_in_sync(view, id, start, records);
     }
     records.reserve(free.min(leaders::SLICE));
@@ -348,11 +348,18 @@ fn leave(
         return Some(next);
     }
     task.all_checked = true;
-    if records.len() == count {
-        return leaders::leave_in_sync(view, id, start, records);
+    let mut leaders = members().map(|(_, found)| found.2.leader());
+    if records.len() > count && leaders.any(|it| it >= 0 && it != id.0) {
+        task.pause = Some((view.last_of(records), view.now.instant.plus_ms(PAUSE_MS)));
+        return Some(start);
     }
-    task.pause = Some((view.last_of(records), view.now.instant.plus_ms(PAUSE_MS)));
-    Some(start)
+    let key = |it: &VersionedRecord| match &it.record {
+        Record::PartitionChange(it) => Some((it.topic_id, it.partition_id)),
+        _ => None,
+    };
+    let written = BTreeSet::from_iter(records[count..].iter().filter_map(key));
+    let rest = members().filter(|(_, (topic, at, _))| !written.contains(&(topic.id(), at.0)));
+    leaders::update_slice(view, Cause::Leaves(id), rest, usize::MAX, records)
 }
 
 /// Updates a slice of the partitions with replicas in failed directories. The first pass checks all

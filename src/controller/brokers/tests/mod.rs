@@ -4,6 +4,7 @@ mod crashes;
 mod guard;
 mod handover;
 mod incarnation;
+mod last_leaders;
 mod life;
 
 use kafka_protocol::messages::{
