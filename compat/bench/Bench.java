@@ -28,9 +28,9 @@ public final class Bench {
 
     private static final List<String> MEASURES = List.of("idle", "start", "create", "scale", "large",
         "failover", "quorum-create", "fencing", "heartbeats", "creates", "tls", "logins", "http",
-        "answers");
+        "answers", "leaders", "watch");
     /** These have no figure of Java's to compare with. */
-    private static final List<String> ONLY_KRAFTD = List.of("http", "answers", "large");
+    private static final List<String> ONLY_KRAFTD = List.of("http", "answers", "large", "watch");
 
     private final Servers.Paths paths;
     private final List<Row> rows = new ArrayList<>();
@@ -81,6 +81,8 @@ public final class Bench {
             case "failover" -> new Failover(paths).run(rows);
             case "quorum-create" -> new QuorumCreate(paths).run(rows);
             case "fencing" -> new Fencing(paths, REPEATS).run(rows);
+            case "leaders" -> new Leaders(paths, REPEATS).run(rows);
+            case "watch" -> new Watch(paths).run(rows);
             case "heartbeats" -> new ManyBrokers(paths).run(rows);
             case "creates" -> new Creates(paths).run(rows);
             case "tls" -> new Tls(paths).run(rows);

@@ -14,7 +14,6 @@ final class Heartbeats implements AutoCloseable {
     private static final int BROKERS = 30;
     /** The last broker, which benchmarks silence and fence. */
     static final int FENCED = FIRST + BROKERS - 1;
-    private static final long PAUSE = TimeUnit.MILLISECONDS.toNanos(2);
 
     /** Send time and latency of a heartbeat, in ns. */
     private record Beat(long at, long took) {}
@@ -23,6 +22,8 @@ final class Heartbeats implements AutoCloseable {
     /** The live brokers, each with the time of its last heartbeat. */
     private final Map<Integer, Long> alive = new ConcurrentHashMap<>();
     private final int brokers;
+    /** Between two heartbeats, in ns. */
+    private final long pause;
     private final Connection connection;
     private final Thread thread = new Thread(this::run, "heartbeats");
     private volatile boolean stop;
@@ -33,7 +34,12 @@ final class Heartbeats implements AutoCloseable {
     }
 
     Heartbeats(int port, int brokers) throws IOException {
+        this(port, brokers, TimeUnit.MILLISECONDS.toNanos(2));
+    }
+
+    Heartbeats(int port, int brokers, long pause) throws IOException {
         this.brokers = brokers;
+        this.pause = pause;
         connection = new Connection(port);
         for (int broker = FIRST; broker < FIRST + brokers; broker++) {
             alive.put(broker, 0L);
@@ -59,7 +65,7 @@ final class Heartbeats implements AutoCloseable {
                 synchronized (beats) {
                     beats.add(new Beat(start, took));
                 }
-                TimeUnit.NANOSECONDS.sleep(PAUSE - Math.min(took, PAUSE));
+                TimeUnit.NANOSECONDS.sleep(pause - Math.min(took, pause));
             }
         } catch (IOException | InterruptedException | RuntimeException e) {
             failure = e;
@@ -82,7 +88,7 @@ final class Heartbeats implements AutoCloseable {
         synchronized (beats) {
             for (Beat beat : beats) {
                 long at = beat.at();
-                for (long took = beat.took(); took > 0; took -= PAUSE, at += PAUSE) {
+                for (long took = beat.took(); took > 0; took -= pause, at += pause) {
                     if (at >= from && at < to) {
                         found.add(took / 1e6);
                     }

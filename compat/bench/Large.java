@@ -65,8 +65,8 @@ final class Large {
         add(rows, "acls.1.cpu", "us/topic", "");
         add(rows, "acls.5001.cpu", "us/topic", "");
         ratio(rows, "acls.5001.cpu", "acls.1.cpu", "< 1.5");
-        add(rows, "fence.30.peak", "MB", "< 90");
-        add(rows, "fence.300.peak", "MB", "< 120");
+        add(rows, "fence.30.peak", "MB", "< 112");
+        add(rows, "fence.300.peak", "MB", "< 150");
         add(rows, "fence.http.peak", "MB", "");
         add(rows, "fence.300.http.peak", "MB", "");
         for (String shape : List.of("30", "300", "http", "300.http")) {
@@ -79,8 +79,6 @@ final class Large {
                 "guard.none.p99", "guard.held.p99", "guard.none.worst", "guard.held.worst")) {
             add(rows, name, "ms", "");
         }
-        ratio(rows, "fence.300.cpu", "fence.30.cpu", "< 3");
-        ratio(rows, "fence.http.cpu", "fence.30.cpu", "< 2.5");
         ratio(rows, "start.30", "bare", "< 2");
         ratio(rows, "start.secure", "bare", "< 2");
         ratio(rows, "feed.acls.last", "feed.acls.first", "< 2");

@@ -4,8 +4,11 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 import org.apache.kafka.common.metadata.BrokerRegistrationChangeRecord;
+import org.apache.kafka.common.metadata.PartitionChangeRecord;
+import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
 import org.apache.kafka.common.record.internal.MemoryRecords;
 import org.apache.kafka.common.record.internal.Record;
@@ -19,9 +22,14 @@ final class Observer implements AutoCloseable {
     private static final int PARTITION_CHANGE = 5;
     private static final int REGISTRATION_CHANGE = 17;
     private static final int BYTES = 8 << 20;
+    /** An idle log grows by fewer records in half a second. */
+    private static final int CALM_RECORDS = 5;
 
     /** When a broker's fencing was seen as committed, and how many partitions changed before it. */
     record Fenced(long at, int changes) {}
+
+    /** When the last new leader was seen as committed, and how many partitions got one. */
+    record Moved(long at, int count) {}
 
     /** One fetch response. */
     private record Piece(long at, long committed, MemoryRecords records) {}
@@ -30,7 +38,7 @@ final class Observer implements AutoCloseable {
     private final Thread thread = new Thread(this::run, "observer");
     private final List<Piece> pieces = new ArrayList<>();
     private final int epoch;
-    private long next;
+    private volatile long next;
     private long committed;
     private volatile boolean stop;
     private volatile Exception failure;
@@ -109,11 +117,52 @@ final class Observer implements AutoCloseable {
         throw new IllegalStateException("broker " + broker + " is not fenced");
     }
 
-    private static boolean fences(Record record, int broker) {
+    /** Waits for a burst of records, and for half a second without one. Decodes nothing. */
+    void awaitCalm(long timeoutMs) throws InterruptedException {
+        boolean hadBurst = false;
+        for (long ms = 0; ms < timeoutMs && failure == null; ms += 500) {
+            long before = next;
+            TimeUnit.MILLISECONDS.sleep(500);
+            boolean isBurst = next - before >= CALM_RECORDS;
+            if (hadBurst && !isBurst) {
+                return;
+            }
+            hadBurst |= isBurst;
+        }
+    }
+
+    /** The new leaders in the responses so far, which must all be committed. */
+    Moved leaders() {
+        List<Piece> all;
+        synchronized (pieces) {
+            all = List.copyOf(pieces);
+        }
+        Moved moved = null;
+        int count = 0;
+        long last = Long.MAX_VALUE;
+        for (Piece piece : all) {
+            for (Record record : piece.records.records()) {
+                if (decode(record) instanceof PartitionChangeRecord it && it.leader() >= 0) {
+                    count++;
+                    last = record.offset();
+                    moved = null;
+                }
+            }
+            if (moved == null && piece.committed > last) {
+                moved = new Moved(piece.at, count);
+            }
+        }
+        return Objects.requireNonNull(moved, "no committed change of a leader");
+    }
+
+    private static ApiMessage decode(Record record) {
         ByteBuffer value = record.value();
-        var message = MetadataRecordSerde.INSTANCE.read(
+        return MetadataRecordSerde.INSTANCE.read(
             new ByteBufferAccessor(value), value.remaining()).message();
-        var change = (BrokerRegistrationChangeRecord) message;
+    }
+
+    private static boolean fences(Record record, int broker) {
+        var change = (BrokerRegistrationChangeRecord) decode(record);
         return change.brokerId() == broker && change.fenced() == 1;
     }
 

@@ -108,8 +108,14 @@ final class Servers implements AutoCloseable {
     }
 
     void fill(int partitions, int brokers) throws Exception {
-        run(List.of("env", "BROKERS=" + brokers, paths.generate().toString(),
-            dir.resolve("controller").toString(), Integer.toString(partitions)));
+        fill(partitions, brokers, 0);
+    }
+
+    /** All brokers have registered this port of the local machine. */
+    void fill(int partitions, int brokers, int brokerPort) throws Exception {
+        run(List.of("env", "BROKERS=" + brokers, "BROKER_PORT=" + brokerPort,
+            paths.generate().toString(), dir.resolve("controller").toString(),
+            Integer.toString(partitions)));
     }
 
     /** The folder of the metadata log and its checkpoints. */

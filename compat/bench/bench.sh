@@ -3,6 +3,8 @@
 #   WHAT="idle start create scale"      the benchmarks; also failover, quorum-create (3 voters),
 #                           fencing, heartbeats, creates (1 and 3 voters), tls, logins, http,
 #                           answers (status, history, can-stop, plan and the audit log),
+#                           leaders (the last new leader, with 30 and 300 brokers),
+#                           watch (the cost of looking for sick brokers),
 #                           large (300 brokers, ACLs, HTTP, the start and the shutdown guard)
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
 #                           on an empty one
