@@ -167,7 +167,7 @@ impl<'a> Pattern<'a> {
                 && !self.is_excused(it)
                 && (is_sampled || !self.has_passed_test(it))
         };
-        // With one hung disk of several, the broker still writes as a leader, but its fetchers hang.
+        // With one hung disk of several, a broker still writes as a leader, but its fetchers hang.
         let copied = self.watch.signs(id).and_then(|it| it.copied);
         self.is_outdated(id, self.times.long)
             && !self.is_recent(copied.map(|it| it.by))
@@ -249,20 +249,24 @@ impl<'a> Pattern<'a> {
         if sick.len() > limit(self.image) {
             sick.into_iter().for_each(|it| *it = Illness::Unknown);
         }
-        for pair in self.pairs.iter().filter(|it| !is_explained(it)) {
-            // "Outdated" would claim that writes work.
-            match all.get(&pair.follower.id) {
-                Some(Illness::Outdated) if !pair.follower.is_unaware => {}
-                None if self.is_notable(pair) => {}
-                _ => continue,
+        let unexplained = self.pairs.iter().filter(|it| !is_explained(it));
+        for pair in unexplained.filter(|it| self.is_notable(it)) {
+            all.entry(pair.follower.id).or_insert(Illness::Unknown);
+        }
+        // "Outdated" would claim that writes work.
+        for (id, it) in all.iter_mut().filter(|it| *it.1 == Illness::Outdated) {
+            if self.slow_behind.contains_key(id) {
+                *it = Illness::Unknown;
             }
-            all.insert(pair.follower.id, Illness::Unknown);
         }
         let diagnosis = |(broker, illness)| Diagnosis {
             broker,
             illness,
             peers: match illness {
                 Illness::Unreachable => ids(self.behind(broker).map(|it| it.follower.id)),
+                Illness::Unknown => {
+                    ids(self.slow_behind.get(&broker).into_iter().flatten().copied())
+                }
                 _ => ids(self.of(broker).map(|it| it.leader)),
             },
         };

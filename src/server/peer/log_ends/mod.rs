@@ -49,8 +49,8 @@ async fn open(settings: &PeerSettings, to: &HostPort) -> Result<Connection, Quer
     }
 }
 
-/// Like [`query`], over the `kept` connection or a new one, which is kept if it has worked. A sample
-/// needs only DESCRIBE.
+/// Like [`query`], over the `kept` connection or a new one, which is kept if it has worked.
+/// A sample needs only DESCRIBE.
 ///
 /// # Errors
 /// Why the broker has answered for no partition.
