@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::sickness::Action;
 use crate::image::{Broker, Image};
-use crate::keys::{SICK_ACTION, SICK_BROKERS};
+use crate::keys::{COMPARE_MS, SICK_ACTION, SICK_BROKERS};
 use crate::node::Replica;
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
@@ -177,9 +177,20 @@ impl QuorumView {
     pub fn needs_outside_watch(&self, image: &Image) -> bool {
         use NoteKind::{NoListener, QueryDenied, QueryFailed, QueryRejected};
         let obstacles = [NoListener, QueryRejected, QueryDenied, QueryFailed];
-        (self.is_led_by_java() || self.notes.iter().any(|it| obstacles.contains(&it.kind)))
-            && Action::of(own::stored(image, SICK_ACTION)) != Action::Off
+        (self.is_led_by_java()
+            || self.setting(image, COMPARE_MS) == Some("0")
+            || self.notes.iter().any(|it| obstacles.contains(&it.kind)))
+            && Action::of(self.setting(image, SICK_ACTION)) != Action::Off
             && image.brokers().len() > 1
+    }
+
+    /// The dynamic value of one of kraftd's keys, or else that of the leader's file.
+    pub(super) fn setting<'a>(&'a self, image: &'a Image, key: &str) -> Option<&'a str> {
+        let mut settings = self.notes.iter().filter(|it| it.kind == NoteKind::Setting);
+        let of_file = settings.find_map(|it| it.sentence.strip_prefix(key)?.strip_prefix('='));
+        own::stored(image, key)
+            .or(of_file)
+            .filter(|it| !it.is_empty())
     }
 
     pub fn voter_ids(&self) -> impl Iterator<Item = NodeId> + Clone {

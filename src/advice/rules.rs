@@ -22,11 +22,7 @@ const NEAR_PERCENT: usize = 90;
 impl<'a> Subject<'a> {
     /// A dynamic value, or else that in the file of the leader.
     fn setting(&self, key: &str) -> Option<&'a str> {
-        let mut settings = self.notes(NoteKind::Setting);
-        let of_file = settings.find_map(|it| it.sentence.strip_prefix(key)?.strip_prefix('='));
-        own::stored(self.image(), key)
-            .or(of_file)
-            .filter(|it| !it.is_empty())
+        self.quorum.setting(self.image(), key)
     }
 
     pub(super) fn notes(

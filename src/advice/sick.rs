@@ -66,7 +66,20 @@ fn is_active(subject: &Subject<'_>, id: NodeId) -> bool {
 
 fn diagnosed(subject: &Subject<'_>, it: &Diagnosis) -> Finding {
     let (effects, is_active) = (effects(subject, it), is_active(subject, it.broker));
-    let severities = effects.iter().map(|it| Severity::of(it.condition));
+    // Other verdicts may concern single partitions, so only the ISRs prove an outage then.
+    let is_proven = |effect: &&Effect| {
+        it.illness.is_grave()
+            || subject
+                .partitions(&effect.partitions)
+                .any(|(topic, _, it)| {
+                    let min_isr = subject.counts.default_min_isr.with_config(topic.config());
+                    effect.condition.applies(it, min_isr)
+                })
+    };
+    let severities = effects
+        .iter()
+        .filter(is_proven)
+        .map(|it| Severity::of(it.condition));
     let severity = severities.fold(Severity::Degraded, Severity::min);
     let (mut advice, remedies) = cure(subject, it, severity == Severity::Critical);
     if it.illness.is_grave() && is_active {
@@ -178,8 +191,9 @@ fn cure(subject: &Subject<'_>, it: &Diagnosis, blocks: bool) -> (String, Vec<Rem
         }
         Illness::Outdated => {
             return inspect(format!(
-                "No follower stalls, so writes seem to work, but broker {id} misses each change of \
-                 a leader. Check its log and the disk of its metadata log, then restart it."
+                "Broker {id} misses each change of a leader. No stalled replica is known so far; \
+                 if writes time out, look again after a minute. Check the broker's log and the \
+                 disk of its metadata log, then restart the broker."
             ));
         }
         Illness::Unknown => {
@@ -194,10 +208,13 @@ fn cure(subject: &Subject<'_>, it: &Diagnosis, blocks: bool) -> (String, Vec<Rem
             "Repair the way from the other brokers to the advertised.listeners \
              of broker {id}."
         ),
-        Illness::Lagging => format!(
-            "Check the disks of broker {id} and its connections to those leaders. If a disk hangs, \
-             the partitions that it leads take no writes either."
-        ),
+        Illness::Lagging => {
+            return inspect(format!(
+                "Check the disks of broker {id} and its connections to those leaders. If a disk \
+                 hangs, the partitions that it leads take no writes either. Look again after a \
+                 minute: the leaders drop the broker from their ISRs, which reveals a hung disk."
+            ));
+        }
     };
     if !blocks {
         return inspect(repair);

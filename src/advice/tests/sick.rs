@@ -57,7 +57,7 @@ fn each_verdict_has_its_partitions_and_its_cure() {
     for (illness, cure) in [
         (Hung, "a-0 b-0 c-0 stop-broker"),
         (Unreachable, "a-0 stop-broker"),
-        (Lagging, "b-0 stop-broker"),
+        (Lagging, "b-0 inspect-broker"),
         (Outdated, "inspect-broker"),
         (Unknown, "b-0 inspect-broker"),
     ] {
@@ -114,6 +114,32 @@ fn lone_unreachable_leader_stops_only_without_writes() {
     assert_eq!(both(&cluster), "a-0 stop-broker; yes noReserve []");
     cluster.topic("single", &[&[1]]);
     assert!(both(&cluster).starts_with("a-0 inspect-broker; no final"));
+}
+
+#[test]
+fn stop_is_no_cure_if_the_other_replicas_may_lack_messages() {
+    for (illness, isr, min_isr, is_third_down) in [
+        (Unreachable, &[1, 2, 3][..], "1", false),
+        (Unreachable, &[1], "2", true),
+        (Hung, &[1], "1", false),
+        (Hung, &[1], "2", true),
+    ] {
+        let mut cluster = three().with(1, illness, &[2, 3]);
+        cluster.isr("a", isr);
+        cluster.set(configs::TOPIC, "a", MIN_ISR, min_isr);
+        cluster.change_broker(3, is_third_down.into(), 0);
+        let answer = cluster.brief(question(&[1]));
+        assert!(
+            answer.starts_with("no goesOffline"),
+            "{illness:?}: {answer}"
+        );
+        assert!(
+            !cluster
+                .finding("broker-sick")
+                .advice
+                .contains("Stop broker")
+        );
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ use crate::controller::configs::own;
 use crate::controller::copies::wait::Judge;
 use crate::controller::{SoftState, View};
 use crate::image::Broker;
+use crate::keys::COMPARE_MS;
 use crate::types::{BrokerNote, NodeId, NoteKind};
 
 /// So many notes of one kind fit into a node's own view: with a sentence, and without.
@@ -43,13 +44,16 @@ impl SoftState {
             .iter()
             .filter(|it| view.now.instant.since(*it.1) < RETRY_MS);
         let disks = disks.take(IDS_MAX).map(|it| (*it.0, String::new()));
-        let settings = own::RULES.into_iter().filter_map(|key| {
-            let value = view.settings.static_configs.get(key)?.trim();
-            Some((
-                NodeId::NONE,
-                format!("{key}={}", String::from_iter(value.chars().take(CHARS_MAX))),
-            ))
-        });
+        let settings = own::RULES
+            .into_iter()
+            .chain([COMPARE_MS])
+            .filter_map(|key| {
+                let value = view.settings.static_configs.get(key)?.trim();
+                Some((
+                    NodeId::NONE,
+                    format!("{key}={}", String::from_iter(value.chars().take(CHARS_MAX))),
+                ))
+            });
         let judge = Judge::new(view, &self.new_disks);
         let comparisons = self.comparisons.notes(&judge);
         let comparisons = comparisons.map(|it| BrokerNote {

@@ -11,7 +11,7 @@ use crate::controller::View;
 use crate::controller::configs::own;
 use crate::image::{Broker, FoundPartition, Image, ScanPosition};
 use crate::records::{Endpoint, VersionedRecord};
-use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
+use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure, Wanted};
 use crate::types::{BrokerNote, Instant, NodeId, NoteKind};
 
 /// The pause between two checks of all waits: this time, and a millisecond for so many waits.
@@ -181,6 +181,9 @@ impl Comparisons {
         else {
             return;
         };
+        if query.wanted != Wanted::Extents {
+            return self.sources.sampled(now, broker, answer);
+        }
         self.sources.answered(now, broker, answer);
         let rejections = &mut Arc::make_mut(&mut self.known).rejections;
         match &answer.ends {

@@ -42,6 +42,8 @@ enum Access {
 struct Source {
     epoch: BrokerEpoch,
     access: Access,
+    /// The last answer that was not a mere failure has shown a working login.
+    has_worked: bool,
     wanted: BTreeSet<Key>,
     next_query: Instant,
     failures: u64,
@@ -61,6 +63,7 @@ impl Sources {
         let new = || Source {
             epoch: broker.epoch,
             access: Access::Unknown,
+            has_worked: false,
             wanted: BTreeSet::new(),
             next_query: Instant(0),
             failures: 0,
@@ -167,13 +170,31 @@ impl Sources {
                 broker.id
             );
         }
+        if !matches!(access, Access::Failed(..)) {
+            source.has_worked = access == Access::Works;
+        }
         source.access = access;
     }
 
-    /// Whether the last answer of this registration shows a working login.
+    /// A sample shows when the access to a broker ends, and when it returns. It delays no query.
+    pub(super) fn sampled(&mut self, now: Instant, broker: &Broker, answer: &LogAnswer) {
+        let source = self.of(broker);
+        match (&answer.ends, &source.access) {
+            (Ok(_), Access::Failed(..)) if source.has_worked => source.access = Access::Works,
+            (Err(QueryFailure::Failed(why)), Access::Works) => {
+                source.access = Access::Failed(now, why.clone())
+            }
+            (Err(QueryFailure::Rejected(why)), _) => {
+                (source.access, source.has_worked) = (Access::Rejected(why.clone()), false);
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether the login works at this registration, as far as is known.
     pub(super) fn works(&self, broker: &Broker) -> bool {
         let source = self.brokers.get(&broker.id);
-        source.is_some_and(|it| it.epoch == broker.epoch && it.access == Access::Works)
+        source.is_some_and(|it| it.epoch == broker.epoch && it.has_worked)
     }
 
     /// What keeps the controller from querying this broker.

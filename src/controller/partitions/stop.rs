@@ -107,12 +107,17 @@ impl Stop<'_> {
         replicas
             .clone()
             .find(|id| (self.stops)(*id) && is_up(*id))?;
-        let is_down = |id| (self.is_silent)(id) || !runs(id);
+        let is_down = |id| (self.is_silent)(id) || !runs(id) || self.is_left_behind(partition, id);
         let before = self.without(found, &is_down);
         let after = self.without(found, &|id| is_down(id) || (self.stops)(id));
         let outcome = self.outcome(partition, &before, &after);
         let is_useless = |id| self.is_useless(partition, id, &is_down);
+        // An election afterwards needs a running replica with all committed messages.
+        let may_lack_heir = outcome == Some(Outcome::GoesOffline)
+            && partition.replicas().len() > 1
+            && (before.needed < 2 || replicas.clone().any(is_down));
         let is_cure = outcome != Some(Outcome::LosesData)
+            && !may_lack_heir
             && replicas
                 .clone()
                 .filter(|id| (self.stops)(*id))
@@ -130,6 +135,17 @@ impl Stop<'_> {
             after,
             is_cure,
         })
+    }
+
+    /// Whether an unreachable leader that is to stop can drop this follower at any moment, and then
+    /// acknowledge writes alone.
+    fn is_left_behind(&self, it: Partition<'_>, id: i32) -> bool {
+        let is_leader =
+            |sick: &Diagnosis| (sick.broker.0, sick.illness) == (it.leader(), Illness::Unreachable);
+        self.sick.iter().any(is_leader)
+            && id != it.leader()
+            && (self.stops)(it.leader())
+            && self.min_isr.needed(it) < 2
     }
 
     /// An unreachable broker works as a follower, and as a leader that needs or has no follower.

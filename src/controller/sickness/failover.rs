@@ -114,6 +114,11 @@ impl Sickness {
         let has_moved = self.watch.pulse(id).is_some_and(|it| it.offset != offset);
         self.watch.applied(broker, offset, view.last_of(&[]).0, now);
         let is_still = self.watch.pulse(id).is_some_and(|it| it.still_ms() > 0);
+        self.watch.remember(
+            view.image,
+            broker,
+            is_still && Action::current(view) == Action::Failover,
+        );
         let all = listed(view.image);
         self.is_awake =
             self.is_awake || is_still || all.0.is_some() || logins.listener(view, broker).is_some();
@@ -298,7 +303,7 @@ impl Sickness {
         records
     }
 
-    /// Brokers that are listed, or have faltered lately, count against the limit.
+    /// Running brokers that are listed, or have faltered lately, count against the limit.
     fn may_act(&self, view: &View<'_>, id: NodeId) -> bool {
         let (now, times) = (view.now.instant, self.watch.times);
         let is_steady = |id| {
@@ -308,7 +313,11 @@ impl Sickness {
         };
         let others = view.image.brokers().values().filter(|it| it.id != id);
         let others = others.filter(|it| {
-            self.probations.contains_key(&it.id) || (it.is_active() && !is_steady(it.id))
+            let runs = self
+                .watch
+                .pulse(it.id)
+                .is_some_and(|it| it.is_present(times, now));
+            (runs && self.probations.contains_key(&it.id)) || (it.is_active() && !is_steady(it.id))
         });
         others.count() < limit(view.image)
     }

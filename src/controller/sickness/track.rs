@@ -58,7 +58,7 @@ pub(super) struct Replica {
     pub id: NodeId,
     epoch: BrokerEpoch,
     pub is_in_sync: bool,
-    /// The broker has answered that it lacks the replica, or knows another leader epoch.
+    /// The broker lacks the replica, or knows another leader epoch.
     pub is_unaware: bool,
     /// The end offset, and the time of its query.
     pub end: Option<(i64, Between)>,
@@ -118,6 +118,7 @@ impl Track {
         match self.replica(broker.id) {
             Some(known) => {
                 known.stall.take_if(|_| is_in_sync && !known.is_in_sync);
+                known.is_unaware &= known.is_in_sync || !is_in_sync;
                 known.is_in_sync = is_in_sync;
             }
             None => self.replicas.push(Replica {

@@ -66,7 +66,8 @@ impl<'a> Pattern<'a> {
         for (&key, track) in &watch.sample.tracks {
             for (follower, stall) in track.stalls() {
                 let leader = track.leader;
-                if all.has_begun(stall) {
+                // A replica that has failed for good says nothing about its broker.
+                if all.has_begun(stall) && (follower.is_in_sync || !follower.is_unaware) {
                     all.slow_behind
                         .entry(follower.id)
                         .or_default()

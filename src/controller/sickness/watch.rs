@@ -29,6 +29,8 @@ pub(super) struct Signs {
     pub copied: Option<Between>,
     /// When a follower has last kept up with this broker.
     pub served_at: Option<Instant>,
+    /// The metadata from the time at which the broker stopped applying it.
+    known: Option<Box<Image>>,
     answered_at: Option<Instant>,
     next_query: Instant,
 }
@@ -93,6 +95,15 @@ impl Watch {
         }
     }
 
+    /// Keeps the metadata while an active broker `is_still`. Such a broker cannot follow a later
+    /// leader, so a stall behind that leader says nothing about its disk.
+    pub(super) fn remember(&mut self, image: &Image, broker: &Broker, is_still: bool) {
+        let known = &mut self.signs_mut(broker).known;
+        let kept = known.take();
+        *known = (is_still && broker.is_active())
+            .then(|| kept.unwrap_or_else(|| Box::new(image.clone())));
+    }
+
     /// Adds a partition to the sample, if its leader has a place left.
     pub fn include(&mut self, image: &Image, found: FoundPartition<'_>, now: Instant) {
         self.sample
@@ -122,7 +133,15 @@ impl Watch {
         let Some(track) = track else {
             return;
         };
-        dropped.for_each(|id| track.drop_follower(times, NodeId(*id), now));
+        for id in dropped.map(|id| NodeId(*id)) {
+            track.drop_follower(times, id, now);
+            let known = self.brokers.get(&id).and_then(|it| it.1.known.as_ref());
+            if let Some((known, replica)) = known.zip(track.replica(id)) {
+                let then = known.partition(found.0.id(), found.1);
+                replica.is_unaware |=
+                    then.is_none_or(|it| it.2.leader_epoch() != found.2.leader_epoch());
+            }
+        }
         for it in track
             .replicas
             .iter_mut()
@@ -160,6 +179,12 @@ impl Watch {
         let times = self.times;
         self.brokers
             .retain(|id, it| image.broker(*id).is_some_and(|broker| broker.epoch == it.0));
+        for (_, it) in self.brokers.values_mut() {
+            it.known.take_if(|_| {
+                it.pulse
+                    .is_none_or(|it| now.since(it.heard_at) > times.session)
+            });
+        }
         self.sample.update(image, times, now);
         let turns = Self::turns(image);
         let cycle_ms = turns as u64 * times.period;

@@ -25,7 +25,7 @@ use crate::controller::{
 };
 use crate::raft::Input;
 use crate::records::VersionedRecord;
-use crate::types::log_end::{LogAnswer, Wanted};
+use crate::types::log_end::LogAnswer;
 use crate::types::{ApiError, BrokerNote, ErrorCode, Instant, NodeId, Now, PortState, Ticket};
 
 impl Node {
@@ -311,9 +311,9 @@ impl Node {
 
     pub(super) fn log_ends_received(&mut self, now: Now, answer: &LogAnswer) {
         if self.leading.is_active() {
-            self.with_soft(now, |view, soft| match answer.query.wanted {
-                Wanted::Extents => soft.comparisons.answered(view, answer),
-                _ => soft.sickness.answered(view, answer),
+            self.with_soft(now, |view, soft| {
+                soft.comparisons.answered(view, answer);
+                soft.sickness.answered(view, answer);
             });
         }
     }

@@ -227,9 +227,9 @@ impl Cluster {
             })
             .collect());
         let answer = LogAnswer { query, ends };
-        self.world.rule(|view, soft| match answer.query.wanted {
-            Wanted::Extents => soft.comparisons.answered(view, &answer),
-            _ => soft.sickness.answered(view, &answer),
+        self.world.rule(|view, soft| {
+            soft.comparisons.answered(view, &answer);
+            soft.sickness.answered(view, &answer);
         });
     }
 }

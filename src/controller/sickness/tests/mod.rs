@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use self::cluster::{Cluster, Fault};
 use super::Watch;
 use crate::controller::tests::{World, partition};
-use crate::keys::{BROKER, SICK_ACTION, TOPIC};
+use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS, TOPIC};
 use crate::types::log_end::{LogAnswer, LogEnd};
-use crate::types::{Illness, Instant, Uuid};
+use crate::types::{Illness, Instant, PartitionId, Uuid};
 
 const FAULTS: [(Fault, Illness, u64); 3] = [
     (Fault::Disk, Illness::Hung, 15),
@@ -106,6 +106,31 @@ fn last_candidate_is_not_fenced() {
         assert!(!it.within(100, |it| it.is_fenced(1)));
         assert_eq!((it.world.led_by(1), it.world.memberships(1)), (1, 1));
     }
+}
+
+#[test]
+fn outdated_broker_is_not_fenced_for_a_topic_that_it_cannot_know() {
+    let [.., (_, mut it)] = Cluster::all("failover");
+    it.faults[1] = Fault::Metadata;
+    assert!(!it.within(10, Cluster::has_list));
+    let id = Uuid::from_u128(0x71);
+    it.world
+        .topic("u", id, vec![partition(&[2, 3, 1], &[2, 3, 1], 2)]);
+    assert!(it.world.rule(|view, soft| {
+        let found = view.image.partition(id, PartitionId(0)).unwrap();
+        soft.sickness.allows_isr(view, found, &[2, 3], 2)
+    }));
+    assert!(!it.within(30, Cluster::has_list));
+}
+
+#[test]
+fn listed_broker_that_is_down_blocks_no_action() {
+    let [(_, mut it), ..] = Cluster::all("failover");
+    it.world.broker(4, &[]);
+    it.world.change(4, |it| it.fenced = 1);
+    it.world.config(BROKER, "", SICK_BROKERS, "4");
+    it.faults[1] = Fault::Disk;
+    assert!(it.within(15, |it| it.is_fenced(1)));
 }
 
 #[test]
