@@ -52,7 +52,14 @@ pub(super) fn explains(
         Cause::Down(id) => {
             illness(id) == Some(Illness::Hung) && lists[Condition::Offline as usize].count == 0
         }
-        Cause::Lagging(id) => stalls(id) || partitions.all(has_sick_leader),
+        Cause::Lagging(id) => {
+            // A trial takes a healthy follower out of one ISR.
+            let listed = Vec::from_iter(subject.quorum.listed_as_sick(subject.image()));
+            let is_trial = |it: Partition<'_>| {
+                listed.contains(&it.leader()) && lists[Condition::UnderMinIsr as usize].count == 0
+            };
+            stalls(id) || partitions.all(|it| has_sick_leader(it) || is_trial(it))
+        }
         Cause::Unfollowed(leader) => partitions.all(|it| {
             has_sick_leader(it) || it.replicas().iter().all(|id| *id == leader || stalls(*id))
         }),

@@ -1,6 +1,8 @@
 //! The address and the login in a printed command.
 
+use crate::controller::configs::own::{self, BrokerList};
 use crate::image::Image;
+use crate::keys::SICK_BROKERS;
 use crate::node::Replica;
 use crate::records::Endpoint;
 use crate::types::SecurityProtocol;
@@ -59,8 +61,9 @@ impl Connection {
         }
         let own = login.map_or(PLAINTEXT, |it| it.protocol.id());
         let brokers = image.into_iter().flat_map(|it| it.brokers().values());
+        let sick = BrokerList(image.and_then(|it| own::stored(it, SICK_BROKERS)));
         let endpoints = brokers
-            .filter(|it| it.is_active())
+            .filter(|it| it.is_active() && !sick.contains(it.id.0))
             .flat_map(|it| &it.endpoints);
         let best = endpoints.min_by_key(|it| (it.security_protocol != own, is_secure(it)));
         let Some(best) = best else {

@@ -250,9 +250,13 @@ pub(super) fn yes(
             _ => "",
         };
         let (id, illness) = (it.broker, it.illness.name());
-        lines.push(format!(
-            "Broker {id} is {illness}, so its stop is the cure.{how}"
-        ));
+        // A broker that is kept fenced stalls behind no leader.
+        let why = if it.peers.is_empty() {
+            ""
+        } else {
+            ", so its stop is the cure"
+        };
+        lines.push(format!("Broker {id} is {illness}{why}.{how}"));
     }
     lines.extend(effects(forecast, question.lists_all).flatten());
     lines.extend(election(forecast));

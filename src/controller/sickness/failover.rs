@@ -14,7 +14,7 @@ use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::copies::Comparisons;
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, ScanPosition};
-use crate::keys::{SICK_ACTION, SICK_BROKERS};
+use crate::keys::{BROKER_CLIENT_LISTENER, SICK_ACTION, SICK_BROKERS};
 use crate::records::{Record, VersionedRecord};
 use crate::types::format::list;
 use crate::types::log_end::{LogAnswer, LogQuery};
@@ -66,8 +66,10 @@ pub struct Sickness {
 
 impl Sickness {
     pub(in crate::controller) fn new(settings: &Settings, image: &Image) -> Self {
+        let mut watch = Watch::new(settings.session_timeout_ms, Watch::PARTITIONS);
+        watch.takes_any_listener = !settings.static_configs.contains_key(BROKER_CLIENT_LISTENER);
         Self {
-            watch: Watch::new(settings.session_timeout_ms, Watch::PARTITIONS),
+            watch,
             queries: Vec::new(),
             diagnoses: Vec::new(),
             next_round: Instant(0),

@@ -33,6 +33,23 @@ pub(super) struct Signs {
     known: Option<Box<Image>>,
     answered_at: Option<Instant>,
     next_query: Instant,
+    /// The last query has had no valid answer; so many queries have ended in that way.
+    is_unanswered: bool,
+    misses: usize,
+}
+
+impl Signs {
+    /// Notes a query, and returns which of the broker's `listeners` gets it. The first one can be
+    /// that for replication, which a firewall may hide from this process too.
+    fn send<'a>(&mut self, listeners: &[&'a Endpoint], times: Times, now: Instant) -> &'a Endpoint {
+        let is_repeated = std::mem::replace(&mut self.is_unanswered, true);
+        self.misses += usize::from(is_repeated);
+        self.next_query = now.plus_ms(match is_repeated || listeners.len() == 1 {
+            true => times.session,
+            false => 2 * times.period,
+        });
+        listeners[self.misses % listeners.len()]
+    }
 }
 
 #[derive(Debug)]
@@ -41,6 +58,8 @@ pub struct Watch {
     pub(super) sample: Sample,
     brokers: BTreeMap<NodeId, (BrokerEpoch, Signs)>,
     pub(super) rounds: usize,
+    /// No listener is configured, so any with the same protocol serves.
+    pub(super) takes_any_listener: bool,
 }
 
 impl Watch {
@@ -55,6 +74,7 @@ impl Watch {
             sample: Sample::new(partitions),
             brokers: BTreeMap::new(),
             rounds: 0,
+            takes_any_listener: false,
         }
     }
 
@@ -177,14 +197,7 @@ impl Watch {
         listener: impl Fn(&'a Broker) -> Option<&'a Endpoint>,
     ) -> Vec<LogQuery> {
         let times = self.times;
-        self.brokers
-            .retain(|id, it| image.broker(*id).is_some_and(|broker| broker.epoch == it.0));
-        for (_, it) in self.brokers.values_mut() {
-            it.known.take_if(|_| {
-                it.pulse
-                    .is_none_or(|it| now.since(it.heard_at) > times.session)
-            });
-        }
+        self.forget(image, now);
         self.sample.update(image, times, now);
         let turns = Self::turns(image);
         let cycle_ms = turns as u64 * times.period;
@@ -220,9 +233,11 @@ impl Watch {
         }
         let mut queries = Vec::new();
         for ((broker, listener), keys) in targets.into_iter().zip(keys.into_values()) {
-            if !keys[0].is_empty() {
-                self.signs_mut(broker).next_query = now.plus_ms(times.session);
+            if keys[0].is_empty() {
+                continue;
             }
+            let listeners = self.listeners(broker, listener);
+            let listener = self.signs_mut(broker).send(&listeners, times, now);
             for (wanted, keys) in [Wanted::Ends(now), Wanted::Watermarks(now)]
                 .into_iter()
                 .zip(keys)
@@ -232,6 +247,27 @@ impl Watch {
             }
         }
         queries
+    }
+
+    fn forget(&mut self, image: &Image, now: Instant) {
+        self.brokers.retain(|id, (epoch, it)| {
+            let has_left = it
+                .pulse
+                .is_none_or(|it| now.since(it.heard_at) > self.times.session);
+            it.known.take_if(|_| has_left);
+            image
+                .broker(*id)
+                .is_some_and(|broker| broker.epoch == *epoch)
+        });
+    }
+
+    fn listeners<'a>(&self, broker: &'a Broker, first: &'a Endpoint) -> Vec<&'a Endpoint> {
+        let others = broker.endpoints.iter().filter(|it| {
+            self.takes_any_listener
+                && it.security_protocol == first.security_protocol
+                && it.name != first.name
+        });
+        [first].into_iter().chain(others).collect()
     }
 
     fn silent(&self, image: &Image, now: Instant, ms: u64) -> BTreeSet<NodeId> {
@@ -259,7 +295,9 @@ impl Watch {
         let signs = self.signs_mut(broker);
         match &answer.ends {
             _ if !has_ends => {}
-            Ok(_) => (signs.answered_at, signs.next_query) = (Some(now), now),
+            Ok(_) => {
+                (signs.answered_at, signs.next_query, signs.is_unanswered) = (Some(now), now, false)
+            }
             Err(QueryFailure::Rejected(_)) => signs.next_query = now.plus_ms(REFUSED_MS),
             Err(QueryFailure::Failed(_)) => signs.next_query = now.plus_ms(times.period),
         }

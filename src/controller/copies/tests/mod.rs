@@ -231,7 +231,14 @@ fn only_a_refusal_ends_the_wait_early_and_outdated_answers_do_not_count() {
 
 #[test]
 fn nothing_waits_without_a_listener_or_with_the_rule_off() {
-    for (key, value, notes) in [(BROKER_CLIENT_LISTENER, "OTHER", 2), (COMPARE_MS, "0", 0)] {
+    for (key, value, notes) in [
+        (
+            BROKER_CLIENT_LISTENER,
+            "OTHER",
+            &[NoteKind::NoListener; 2][..],
+        ),
+        (COMPARE_MS, "0", &[NoteKind::Setting]),
+    ] {
         let mut world = offline();
         world
             .settings
@@ -239,7 +246,7 @@ fn nothing_waits_without_a_listener_or_with_the_rule_off() {
             .insert(key.into(), value.into());
         world.request_elections(false, 60_000);
         assert_eq!(world.led_by(1), 5);
-        assert_eq!(world.note_kinds(), vec![NoteKind::NoListener; notes]);
+        assert_eq!(world.note_kinds(), notes);
     }
 }
 

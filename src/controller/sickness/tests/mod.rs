@@ -8,7 +8,8 @@ use self::cluster::{Cluster, Fault};
 use super::Watch;
 use crate::controller::tests::{World, partition};
 use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS, TOPIC};
-use crate::types::log_end::{LogAnswer, LogEnd};
+use crate::records::{Endpoint, Record, RegisterBrokerRecord};
+use crate::types::log_end::{LogAnswer, LogEnd, Wanted};
 use crate::types::{Illness, Instant, PartitionId, Uuid};
 
 const FAULTS: [(Fault, Illness, u64); 3] = [
@@ -158,6 +159,39 @@ fn pauses_grow_until_the_action_is_turned_off() {
     }
     it.world.config(BROKER, "", SICK_ACTION, "report");
     assert!(it.within(2, |it| it.world.led_by(1) == 2 && !it.has_list()));
+}
+
+#[test]
+fn silent_listener_is_replaced_unless_it_is_configured() {
+    let mut world = World::with_brokers(&[2]);
+    let endpoint = |(port, security_protocol)| Endpoint {
+        name: format!("L{port}"),
+        port,
+        security_protocol,
+        ..Default::default()
+    };
+    let end_points = [(1, 0), (2, 1), (3, 0)].map(endpoint).into();
+    let record = RegisterBrokerRecord {
+        broker_id: 1,
+        end_points,
+        fenced: false,
+        ..Default::default()
+    };
+    world.replay(&Record::RegisterBroker(record).at(3));
+    world.topic(
+        "t",
+        Uuid::from_u128(0x70),
+        vec![partition(&[1, 2], &[1, 2], 1)],
+    );
+    for (takes_any, expected) in [(true, &[1, 3][..]), (false, &[1])] {
+        let mut watch = Watch::new(9_000, 20);
+        watch.takes_any_listener = takes_any;
+        let all = (0..3).flat_map(|it| {
+            watch.round(&world.image, Instant(it * 1_000), |it| it.endpoints.first())
+        });
+        let own = all.filter(|it| it.broker.0 == 1 && matches!(it.wanted, Wanted::Ends(_)));
+        assert_eq!(Vec::from_iter(own.map(|it| it.port)), expected);
+    }
 }
 
 #[test]
