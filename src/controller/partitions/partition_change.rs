@@ -391,7 +391,9 @@ impl<'a> Change<'a> {
     pub(super) fn choice(&self) -> Option<Choice> {
         let chosen = |claim, broker| Some(Choice { broker, claim });
         let clean = |broker| chosen(Claim::Member, broker);
+        // A sick leader is on trial, or has no successor that is well.
         if self.election == Election::Preferred
+            && !self.rules.sick.contains(self.old.leader())
             && let Some(preferred) = self.rules.first_of(&self.replicas, |_| true)
             && self.is_valid(preferred)
         {

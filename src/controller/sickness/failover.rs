@@ -122,8 +122,10 @@ impl Sickness {
             is_still && Action::current(view) == Action::Failover,
         );
         let all = listed(view.image);
-        self.is_awake =
-            self.is_awake || is_still || all.0.is_some() || logins.listener(view, broker).is_some();
+        let has_facts = || is_still || logins.listener(view, broker).is_some();
+        self.is_awake = self.is_awake
+            || all.0.is_some()
+            || (has_facts() && Action::current(view) != Action::Off);
         if !all.contains(id.0) || Action::current(view) != Action::Failover {
             return true;
         }
@@ -138,7 +140,7 @@ impl Sickness {
     }
 
     /// A leader wants this ISR. Returns false if the request must be refused for now: without its
-    /// followers, the leader could take no writes, and nobody could replace it.
+    /// followers, the leader could take no writes, and no replica could replace it.
     pub(in crate::controller) fn allows_isr(
         &mut self,
         view: &View<'_>,
@@ -147,9 +149,12 @@ impl Sickness {
         min_isr: usize,
     ) -> bool {
         let (old, leader, now) = (found.2.isr(), NodeId(found.2.leader()), view.now.instant);
-        self.watch.isr_requested(view.image, found, isr, now);
-        self.is_awake |= isr.len() < old.len();
-        if isr.len() > 1 || old.len() == 1 || Action::current(view) != Action::Failover {
+        let action = Action::current(view);
+        if action != Action::Off {
+            self.watch.isr_requested(view.image, found, isr, now);
+            self.is_awake |= isr.len() < old.len();
+        }
+        if isr.len() > 1 || old.len() == 1 || action != Action::Failover {
             return true;
         }
         let times = self.watch.times;

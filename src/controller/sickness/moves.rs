@@ -30,11 +30,14 @@ impl<'a> Moves<'a> {
         }
     }
 
-    /// Whether the broker sends heartbeats, applies metadata and is not listed as sick.
-    pub(super) fn is_well(&self, id: i32) -> bool {
+    /// Whether the broker sends heartbeats and applies metadata.
+    fn applies(&self, id: i32) -> bool {
         let pulse = self.watch.pulse(NodeId(id));
         pulse.is_some_and(|it| it.is_well(self.watch.times, self.view.now.instant))
-            && !self.rules.sick.contains(id)
+    }
+
+    pub(super) fn is_well(&self, id: i32) -> bool {
+        self.applies(id) && !self.rules.sick.contains(id)
     }
 
     /// Whether the ISR can lose a follower, and then still takes writes and has another candidate.
@@ -43,6 +46,12 @@ impl<'a> Moves<'a> {
         let suffices =
             |id: &i32| it.isr().len() > minimum.needed_with(*id, it.replicas().len()).max(2);
         it.leader() >= 0 && !it.reassigning() && it.isr().iter().all(suffices)
+    }
+
+    /// Whether the ISR has just enough members for writes. Taking a hung one out restores no
+    /// writes, and ends them if only the metadata of that broker hangs.
+    fn needs_all(&self, (topic, _, it): FoundPartition<'_>) -> bool {
+        it.isr().len() == self.minimums.with_config(topic.config()).needed(it)
     }
 
     /// The change to this leader and ISR. `None` if the partition would get another leader or none,
@@ -65,10 +74,12 @@ impl<'a> Moves<'a> {
         self.change(found, is_possible.then_some(leader)?, without(found, id.0))
     }
 
-    /// Changes nothing but the order of the ISR.
+    /// Changes nothing but the order of the ISR. A leader that misses a change can no longer shrink
+    /// its ISR.
     pub(super) fn touch(&self, found: FoundPartition<'a>) -> Option<VersionedRecord> {
         let isr = found.2.isr().iter().rev().copied().collect();
-        self.change(found, found.2.leader(), isr)
+        let leader = Some(found.2.leader()).filter(|id| self.applies(*id))?;
+        self.change(found, leader, isr)
     }
 
     /// An eligible replica can lack many `acks=1` messages, so it leads only after a verdict.
@@ -78,6 +89,9 @@ impl<'a> Moves<'a> {
         illness: Option<Illness>,
     ) -> Option<VersionedRecord> {
         let (old, is_alone) = (found.2, found.2.isr().len() == 1);
+        if !self.applies(old.leader()) && self.needs_all(found) {
+            return None;
+        }
         let heirs = if is_alone && illness.is_some() {
             old.elr()
         } else {
@@ -146,7 +160,9 @@ impl Pass {
             Stage::Followers => {
                 let all = image.partitions_with_member_from(id, from);
                 (
-                    slice(all, max, records, |it| moves.remove(it, id)),
+                    slice(all, max, records, |it| {
+                        moves.remove(it, id).filter(|_| !moves.needs_all(it))
+                    }),
                     Stage::Fence,
                 )
             }
@@ -192,7 +208,7 @@ fn slice<'a>(
 pub(super) struct LinkTest {
     pub key: Key,
     pub leader: i32,
-    /// Without a follower to spare, the test passes if the leader drops nobody until the deadline.
+    /// Without a follower to spare, the test passes if the leader drops none until the deadline.
     pub follower: Option<i32>,
     pub deadline: Instant,
 }

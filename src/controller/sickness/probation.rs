@@ -23,6 +23,18 @@ pub(super) fn pause_ms(view: &View<'_>, failures: u32) -> u64 {
     lag_ms(view) * 2_u64.saturating_pow(failures).min(PAUSES_MAX)
 }
 
+/// Whether the broker has kept partitions, and no follower has returned to any of them. A trial
+/// would then only stop the writes of another partition.
+fn lacks_followers(moves: &Moves<'_>, broker: &Broker) -> bool {
+    let image = moves.view.image;
+    let led = image.partitions_with_leader_from(broker.id, ScanPosition::default());
+    let led = led.take(CHECKS_MAX).map(|it| it.1.2).filter(|it| {
+        let could_follow = |id: &i32| moves.is_well(*id) && moves.rules.may_lead(*it, *id);
+        !it.reassigning() && it.replicas().iter().any(could_follow)
+    });
+    led.map(|it| it.isr().len()).max() == Some(1)
+}
+
 #[derive(Debug)]
 pub(super) struct Probation {
     /// The verdict on this registration, while its consequences are due.
@@ -118,6 +130,9 @@ impl Probation {
                 return true;
             }
             self.next_trial = now.plus_ms(times.session);
+            if lacks_followers(moves, broker) {
+                return false;
+            }
             records.extend(self.begin_trial(moves, broker));
             let is_shared = |it: &[i32]| it.len() > 1 && it.contains(&broker.id.0);
             return self.trial.is_none()
