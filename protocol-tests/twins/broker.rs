@@ -4,12 +4,12 @@
 use std::collections::VecDeque;
 
 use kafka_protocol::messages::{
-    self as km, assign_replicas_to_dirs_request as assigned,
+    self as km, alter_partition_request as altered, assign_replicas_to_dirs_request as assigned,
     broker_registration_request as registered,
 };
 use kraftd::controller::brokers::crashes::Sign;
 use kraftd::controller::{Reply, Request};
-use kraftd::image::Image;
+use kraftd::image::{Image, Partition};
 use kraftd::records::rpc::BrokerHeartbeatRequest;
 use kraftd::types::log_end::{LogEnd, LogEnds, LogQuery, QueryFailure};
 use kraftd::types::{NodeId, PortState, Uuid};
@@ -53,6 +53,8 @@ pub(crate) struct Broker {
     pub unassigned: Vec<i32>,
     /// The controller has failed over since the last report of them.
     pub is_report_forgotten: bool,
+    /// It applies no metadata after this offset.
+    pub frozen_at: Option<i64>,
     expired: [Messages; 3],
     is_mute: bool,
     backoff: u32,
@@ -229,11 +231,31 @@ impl Broker {
         self.unassigned = refused;
     }
 
+    pub(crate) fn request_isr(
+        &self,
+        controller: &mut Controller<'_>,
+        (index, partition): (i32, Partition<'_>),
+        isr: Vec<i32>,
+    ) {
+        let change = altered::PartitionData::default()
+            .with_partition_index(index)
+            .with_leader_epoch(partition.leader_epoch())
+            .with_partition_epoch(partition.partition_epoch())
+            .with_new_isr(isr.into_iter().map(Into::into).collect());
+        let topic = altered::TopicData::default().with_topic_id(TOPIC);
+        let request = km::AlterPartitionRequest::default()
+            .with_broker_id(partition.leader().into())
+            .with_broker_epoch(self.epoch)
+            .with_topics(vec![topic.with_partitions(vec![change])]);
+        let reply = controller.call(2, Request::AlterPartition(request));
+        reply.expect("a registered broker");
+    }
+
     fn heartbeat(&mut self, controller: &mut Controller<'_>) {
         let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
             broker_id: self.id,
             broker_epoch: self.epoch,
-            current_metadata_offset: controller.end - 1,
+            current_metadata_offset: self.frozen_at.unwrap_or(controller.end - 1),
             want_shut_down: self.process == Process::Stopping,
             ..BrokerHeartbeatRequest::default()
         });

@@ -8,16 +8,17 @@ use kraftd::controller::{
     self, Context, Reply, Request, Settings, SoftState, View, periodic, works,
 };
 use kraftd::image::Image;
-use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, TRUSTED_DISKS};
+use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, SICK_ACTION, TRUSTED_DISKS};
 use kraftd::records::{Record, VersionedRecord};
 use kraftd::types::log_end::{LogAnswer, LogEnds, LogQuery};
 use kraftd::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, Timestamp};
 
 /// With these lines, `make diff-java` shows that kraftd decides as Java's controller does.
-pub(crate) const AS_JAVA: [(&str, &str); 3] = [
+pub(crate) const AS_JAVA: [(&str, &str); 4] = [
     (COMPARE_MS, "0"),
     (CRASH_DETECTION, "false"),
     (TRUSTED_DISKS, "*"),
+    (SICK_ACTION, "off"),
 ];
 
 pub(crate) fn settings(lines: &[(&str, &str)]) -> Settings {
@@ -122,6 +123,16 @@ impl<'a> Controller<'a> {
         while periodic::next_due(&self.soft) <= self.now.instant {
             let records = self.rule(periodic::run);
             self.append_all(&records);
+        }
+    }
+
+    pub(crate) fn answer_samples(&mut self, ends: impl Fn(&LogQuery) -> LogEnds) {
+        for query in self.soft.sickness.take_queries() {
+            let answer = LogAnswer {
+                ends: ends(&query),
+                query,
+            };
+            self.rule(|view, soft| soft.sickness.answered(view, &answer));
         }
     }
 

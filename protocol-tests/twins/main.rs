@@ -11,6 +11,7 @@ mod controller;
 mod judge;
 mod play;
 mod scene;
+mod sick;
 mod traps;
 
 use std::collections::BTreeMap;

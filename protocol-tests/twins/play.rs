@@ -1,7 +1,6 @@
 //! Plays one scene under one controller: replication, writes, and what the users got.
 
-use kafka_protocol::messages::{self as km, alter_partition_request as altered};
-use kraftd::controller::{Request, Settings};
+use kraftd::controller::Settings;
 use kraftd::image::{Image, Partition, configs};
 use kraftd::records::{ConfigRecord, FeatureLevelRecord, PartitionRecord, Record, TopicRecord};
 use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
@@ -124,6 +123,13 @@ impl Stage {
         }
     }
 
+    pub(crate) fn cluster<'a>(&self, settings: &'a Settings) -> (Controller<'a>, [Broker; 3]) {
+        (
+            Controller::new(settings, self.image.clone(), self.end),
+            self.brokers.clone(),
+        )
+    }
+
     /// A producer writes one message to each partition after each step. In the end, each broker
     /// that is down starts.
     pub(crate) fn play(&self, settings: &Settings, steps: &[Step]) -> Outcome {
@@ -132,10 +138,11 @@ impl Stage {
 
     /// The same, but the sessions of dead brokers end at the steps that have a bit in `noticed`.
     pub(crate) fn play_sooner(&self, settings: &Settings, steps: &[Step], noticed: u32) -> Outcome {
+        let (controller, brokers) = self.cluster(settings);
         let mut play = Play {
             variant: self.variant,
-            controller: Controller::new(settings, self.image.clone(), self.end),
-            brokers: self.brokers.clone(),
+            controller,
+            brokers,
             fates: Default::default(),
             disks: Default::default(),
             unled: [0; 3],
@@ -271,7 +278,7 @@ impl Play<'_> {
         let Some(leader) = self.leader(partition) else {
             return;
         };
-        let (log, epoch) = (leader.logs[index as usize], leader.epoch);
+        let log = leader.logs[index as usize];
         let mut isr = partition.isr().to_vec();
         for id in partition.replicas() {
             let follower = &mut self.brokers[*id as usize - 1];
@@ -283,18 +290,8 @@ impl Play<'_> {
         if isr == partition.isr() && !partition.recovering() {
             return;
         }
-        let change = altered::PartitionData::default()
-            .with_partition_index(index)
-            .with_leader_epoch(partition.leader_epoch())
-            .with_partition_epoch(partition.partition_epoch())
-            .with_new_isr(isr.into_iter().map(Into::into).collect());
-        let topic = altered::TopicData::default().with_topic_id(TOPIC);
-        let request = km::AlterPartitionRequest::default()
-            .with_broker_id(partition.leader().into())
-            .with_broker_epoch(epoch)
-            .with_topics(vec![topic.with_partitions(vec![change])]);
-        let reply = self.controller.call(2, Request::AlterPartition(request));
-        reply.expect("a registered broker");
+        let leader = &self.brokers[partition.leader() as usize - 1];
+        leader.request_isr(&mut self.controller, (index, partition), isr);
     }
 
     fn note(&mut self, index: i32, partition: Partition<'_>) {

@@ -1,0 +1,102 @@
+//! Twins with sick brokers: `kraftd.sick.broker.action=failover` against Java's rules, by the time
+//! in which a partition takes no `acks=all` writes.
+
+mod play;
+mod scene;
+
+use std::collections::BTreeMap;
+
+use kraftd::keys::SICK_ACTION;
+
+use crate::controller::{AS_JAVA, settings};
+use crate::play::{COMPARE_TICKS, Stage};
+use crate::scene::Variant;
+use play::{Moment, play};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Verdict {
+    Equal,
+    Better,
+    Trial,
+    OtherLeader,
+    MissedChange,
+    Worse,
+}
+
+/// The rows in `docs/differences.md` for the verdicts between `Better` and `Worse`.
+const ROWS: [&str; 3] = [
+    "| with `failover`, a broker is still unreachable at its trial",
+    "| with `failover`, a second fault follows the move of a leader",
+    "| with `failover`, a broker with working data files applies no metadata",
+];
+
+fn verdict(ours: &[Moment], java: &[Moment]) -> Verdict {
+    let outage = |all: &[Moment]| all.iter().filter(|it| !it.takes_writes).count();
+    let is_worse_without = |is_excused: fn(&Moment, &Moment) -> bool| {
+        let counts = |it: &(&Moment, &Moment)| !it.0.takes_writes && !is_excused(it.0, it.1);
+        ours.iter().zip(java).filter(counts).count() > outage(java) + COMPARE_TICKS
+    };
+    if outage(ours) + COMPARE_TICKS < outage(java) {
+        Verdict::Better
+    } else if !is_worse_without(|_, _| false) {
+        Verdict::Equal
+    } else if !is_worse_without(|it, _| it.is_leader_listed) {
+        Verdict::Trial
+    } else if !is_worse_without(|it, java| it.leader != java.leader) {
+        Verdict::OtherLeader
+    } else if !is_worse_without(|it, java| {
+        it.leader != java.leader || it.is_leader_listed || it.is_unknown
+    }) {
+        Verdict::MissedChange
+    } else {
+        Verdict::Worse
+    }
+}
+
+/// The leader in each tick; a letter if it takes no writes.
+fn picture(moments: &[Moment]) -> String {
+    let sign =
+        |it: &Moment| [b"-abc", b"-123"][usize::from(it.takes_writes)][it.leader.max(0) as usize];
+    moments.iter().map(sign).map(char::from).collect()
+}
+
+#[test]
+fn failover_is_worse_than_java_only_in_the_listed_exceptions() {
+    let strides = match std::env::var("TWIN_STEPS") {
+        Ok(_) => [1, 7, 3_001],
+        Err(_) => [3, 307, 60_013],
+    };
+    let (java, mut tally) = (settings(&AS_JAVA), BTreeMap::new());
+    let scenes = [1, 2, 3].map(scene::scenes);
+    let variants = Variant::all().filter(|it| it.has_directory_ids && !it.allows_unclean);
+    let variants = variants.flat_map(|it| [(it, false), (it, true)]);
+    for (phase, (variant, has_login)) in variants.enumerate() {
+        let lines = &AS_JAVA[usize::from(has_login)..];
+        let kraftd = settings(&[lines, &[(SICK_ACTION, "failover")]].concat());
+        let stage = Stage::new(variant, &java);
+        let all = scenes.iter().zip(strides);
+        for steps in
+            all.flat_map(|(all, stride)| all.iter().skip(1_877 * phase % stride).step_by(stride))
+        {
+            let [ours, java] = [&kraftd, &java].map(|it| play(&stage, it, steps));
+            let verdicts = (0..3).map(|at| (verdict(&ours[at], &java[at]), at));
+            let (verdict, at) = verdicts.max().expect("three partitions");
+            // The other exceptions need a second fault.
+            assert!(
+                steps.len() > 1 || verdict <= Verdict::Trial,
+                "{steps:?} {variant:?}"
+            );
+            *tally.entry(verdict).or_insert(0) += 1;
+            if verdict > Verdict::Better {
+                let [ours, java] = [&ours[at], &java[at]].map(|it| picture(it));
+                println!(
+                    "{verdict:?} {steps:?}; {variant:?}; login: {has_login}\n  {ours}\n  {java}"
+                );
+            }
+        }
+    }
+    println!("{tally:?}");
+    let table = include_str!("../../../docs/differences.md");
+    assert!(ROWS.iter().all(|it| table.contains(it)));
+    assert!(tally.contains_key(&Verdict::Better) && !tally.contains_key(&Verdict::Worse));
+}
