@@ -32,6 +32,10 @@ struct Contact {
 
 #[derive(Default)]
 pub(crate) struct Law {
+    /// Brokers with a symptom, which need not count as in sync.
+    pub suspects: Vec<i32>,
+    /// Hung, unreachable or listed brokers, whose stop is the cure.
+    pub sick: Vec<i32>,
     limit_ms: u64,
     session_ms: u64,
     /// By the epoch of the controller, the broker, and its epoch.
@@ -106,6 +110,7 @@ impl Law {
                     .doubted_at(image, epoch, other)
                     .filter(|_| counts_doubts);
                 let last = last.filter(|it| doubted < Some(it.0));
+                let last = last.filter(|_| !self.suspects.contains(&other));
                 let is_recent =
                     |(at, replied)| replied < arrived && now - at < at_least(self.session_ms / 2);
                 other == id || (it.isr().contains(&other) && last.is_some_and(is_recent))
@@ -172,6 +177,7 @@ impl Law {
             let (all, needed) = (others.clone().count(), min_isr(image, name, it));
             let is_avoidable = (left < needed && all >= needed) || (left == 0 && all > 0);
             counts(id)
+                && !self.sick.contains(&id)
                 && !it.reassigning()
                 && is_avoidable
                 && others
