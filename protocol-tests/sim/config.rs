@@ -6,7 +6,7 @@ use kraftd::types::SplitMix;
 
 use crate::chance::{Chance, Span, pick, rate};
 use crate::cluster::{Cluster, NEWEST_LEVEL};
-use crate::edges::Edge;
+use crate::edges::{Edge, Ward};
 use crate::scenarios::{Episode, Failover, Scenario, Story, Takeover};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,6 +123,8 @@ pub(crate) struct Faults {
 pub(crate) struct Config {
     pub kind: Kind,
     pub cluster: Cluster,
+    /// The run is about sick brokers.
+    pub is_ward: bool,
     pub kraft_version: u16,
     pub voters: usize,
     pub observers: usize,
@@ -174,6 +176,43 @@ pub(crate) struct Config {
 
 impl Config {
     pub(crate) fn draw(rng: &mut SplitMix, script: Option<Scenario>) -> Self {
+        let Some(Scenario::Edge(Edge::Ward(scene))) = script else {
+            return Self::plain(rng, script);
+        };
+        let mut config = match scene {
+            Ward::Mixed => Self::with_rare_faults(rng),
+            _ => Self::plain(rng, script),
+        };
+        let cluster = &mut config.cluster;
+        (cluster.session_ms, cluster.tick_ms) = (1_500, Span(20, 120));
+        cluster.has_elr &= Chance(700).hits(rng);
+        config.is_ward = true;
+        config
+    }
+
+    fn with_rare_faults(rng: &mut SplitMix) -> Self {
+        let mut config = Self::random(rng, Kind::Random);
+        config.calm_quorum(rng);
+        let faults = &mut config.faults;
+        (faults.crash, faults.pause, faults.cut) =
+            (3 * faults.crash, 2 * faults.pause, 2 * faults.cut);
+        if Chance(700).hits(rng) {
+            (config.network.lost, config.network.late) = (Chance(0), Chance(0));
+            config.disk = Span(0, 3);
+        }
+        (config.listed, config.fault_ms) = (config.voters, 30_000);
+        config.cluster = Cluster {
+            brokers: pick(rng, &[3, 3, 4]),
+            broker_fault: rate(rng, 600, 4_000),
+            random_request: 0,
+            ..Cluster::draw(rng, config.kraft_version > 0, true)
+        };
+        config.cluster.tasks &= rng.next_u64();
+        config.cluster.tasks |= 1;
+        config
+    }
+
+    fn plain(rng: &mut SplitMix, script: Option<Scenario>) -> Self {
         let kind = match (script, rng.below(10)) {
             (Some(scenario), _) => Kind::Script(scenario),
             (None, 0) => Kind::BadConnections,
@@ -343,6 +382,7 @@ impl Config {
         Self {
             kind,
             cluster: Cluster::draw(rng, true, false),
+            is_ward: false,
             kraft_version,
             voters,
             observers,

@@ -1,4 +1,7 @@
-//! The scripts of `world/edges.rs` and `world/comparisons.rs`.
+//! The scripts of `world/edges.rs`, `world/comparisons.rs` and `world/ward.rs`.
+
+/// Earlier seeds have no sick brokers, and `kraftd.sick.broker.action=off`.
+pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
@@ -8,6 +11,30 @@ pub(crate) enum Edge {
     AfterUncleanElection,
     SlowSurvivor,
     Comparison(Comparison),
+    Ward(Ward),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ward {
+    HungDisk,
+    HungFiles,
+    Unreachable,
+    FalseAlarms,
+    /// Random ailments, and so few other faults that the controller reaches verdicts.
+    Mixed,
+}
+
+impl Ward {
+    pub(crate) fn of_seed(seed: u64) -> Option<Self> {
+        match seed % 100 {
+            _ if seed < FIRST_AILING_SEED => None,
+            27 => Some(Self::HungDisk),
+            47 => Some(Self::HungFiles),
+            67 => Some(Self::Unreachable),
+            87 => Some(Self::FalseAlarms),
+            _ => (seed % 9 == 3).then_some(Self::Mixed),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +48,7 @@ pub(crate) enum Comparison {
 }
 
 impl Edge {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 16] = [
         Self::RepeatedRegistration,
         Self::DoubtedSnapshot,
         Self::FarHungLeader,
@@ -33,6 +60,11 @@ impl Edge {
         Self::Comparison(Comparison::LateStarter),
         Self::Comparison(Comparison::NewDisks),
         Self::Comparison(Comparison::LateAcknowledgement),
+        Self::Ward(Ward::HungDisk),
+        Self::Ward(Ward::HungFiles),
+        Self::Ward(Ward::Unreachable),
+        Self::Ward(Ward::FalseAlarms),
+        Self::Ward(Ward::Mixed),
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -50,13 +82,23 @@ impl Edge {
                 Comparison::NewDisks => "a copied disk leads, and an empty one does not",
                 Comparison::LateAcknowledgement => "a newer write beats a later acknowledgement",
             },
+            Self::Ward(scene) => match scene {
+                Ward::HungDisk => "a broker with a hung disk is fenced until it is well",
+                Ward::HungFiles => "a broker with hung data files is fenced until it is well",
+                Ward::Unreachable => "an unreachable broker leads at most one partition",
+                Ward::FalseAlarms => "no broker is listed where an election cannot help",
+                Ward::Mixed => "brokers fall sick among other faults",
+            },
         }
     }
 
     pub(crate) fn has_brokers(self) -> bool {
         matches!(
             self,
-            Self::RepeatedRegistration | Self::AfterUncleanElection | Self::Comparison(_)
+            Self::RepeatedRegistration
+                | Self::AfterUncleanElection
+                | Self::Comparison(_)
+                | Self::Ward(_)
         )
     }
 }

@@ -73,6 +73,9 @@ const SEEDS: u64 = 200;
 /// Number of further seeds, with audit records and the shutdown guard.
 const AUDITED_SEEDS: usize = 40;
 
+/// Number of further seeds, with sick brokers.
+const AILING_SEEDS: usize = 20;
+
 /// Number of seeds for each script.
 const SEEDS_PER_SCRIPT: u64 = 2;
 
@@ -212,7 +215,12 @@ fn cases(args: &Args, began: Instant) -> Box<dyn Iterator<Item = Case> + Send> {
     let (scripts, count) = (Scenario::all(), args.per_script.unwrap_or(SEEDS_PER_SCRIPT));
     let scripts = scripts.flat_map(move |it| (1..=count).map(move |seed| (seed, Some(it))));
     let audited = (config::FIRST_AUDITED_SEED..).take(AUDITED_SEEDS);
-    let all = (1..=SEEDS).chain(audited).map(random).chain(scripts);
+    let ailing = (edges::FIRST_AILING_SEED..).take(AILING_SEEDS);
+    let all = (1..=SEEDS)
+        .chain(audited)
+        .chain(ailing)
+        .map(random)
+        .chain(scripts);
     let is_short = args.is_short;
     Box::new(all.filter(move |(seed, _)| !is_short || seed % 3 == 2))
 }

@@ -1,7 +1,7 @@
 //! The scenarios of Kafka's own raft simulation, of recovery and of failover, with the laws of the
 //! random runs.
 
-use crate::edges::Edge;
+use crate::edges::{Edge, Ward};
 use crate::mishaps::Mishap;
 use crate::studies::Study;
 
@@ -226,6 +226,12 @@ impl Counterexample {
 }
 
 impl Scenario {
+    /// Some of the seeds after the fixed ones run a script.
+    pub(crate) fn of_seed(seed: u64) -> Option<Self> {
+        let ward = Ward::of_seed(seed).map(|it| Self::Edge(Edge::Ward(it)));
+        Mishap::of_seed(seed).map(Self::Mishap).or(ward)
+    }
+
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let failovers = Failover::ALL.map(Self::Failover);
         let studies = Study::all().map(Self::Study);

@@ -1,6 +1,6 @@
 //! What a broker answers to the controller's query for the ends of its logs.
 
-use kraftd::types::log_end::{LogAnswer, LogEnd, LogQuery, NoLogEnd, QueryFailure};
+use kraftd::types::log_end::{LogAnswer, LogEnd, LogQuery, NoLogEnd, QueryFailure, Wanted};
 
 use super::broker::Broker;
 use super::replica::{Key, Message, Role};
@@ -32,6 +32,9 @@ impl Broker {
             let key = (it.topic_id, it.index.0);
             match self.log_end(key, it.leader_epoch) {
                 _ if is_denied => (Err(NoLogEnd::Denied), Vec::new()),
+                Ok(_) if query.wanted != Wanted::Extents => {
+                    (self.sample(key, query.wanted), Vec::new())
+                }
                 Ok(end) => (Ok(end), self.replicas[&key].log.clone()),
                 error => (error, Vec::new()),
             }
@@ -44,6 +47,20 @@ impl Broker {
             },
             logs,
         }
+    }
+
+    /// A new leader reports no high watermark below the start of its epoch.
+    fn sample(&self, key: Key, wanted: Wanted) -> Result<LogEnd, NoLogEnd> {
+        let replica = &self.replicas[&key];
+        let end = match (wanted, &replica.role) {
+            (Wanted::Ends(_), _) => replica.log.len(),
+            (_, Role::Leader(it)) if replica.high_watermark >= it.start => replica.high_watermark,
+            _ => return Err(NoLogEnd::Unavailable),
+        };
+        Ok(LogEnd {
+            end: end as i64,
+            ..LogEnd::default()
+        })
     }
 
     pub(crate) fn has_open_ports(&self) -> bool {

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kraftd::image::Image;
 use kraftd::types::ids::is_reserved;
-use kraftd::types::{NodeId, SplitMix, Uuid};
+use kraftd::types::{NodeId, PartitionId, SplitMix, Uuid};
 
+use super::ailment::Health;
 use super::metadata::Metadata;
 use super::replica::{Key, Replica, Role, min_isr};
 use crate::chance::any;
@@ -86,6 +88,9 @@ pub(crate) struct Broker {
     /// The newest request of each channel that has reached a controller.
     pub delivered: [u64; 5],
     pub troubles: Troubles,
+    pub health: Health,
+    /// When it last got new metadata.
+    pub fetched_at: u64,
 }
 
 /// What lasts until an operator acts.
@@ -123,6 +128,8 @@ impl Broker {
             rejected_until: 0,
             delivered: [0; 5],
             troubles: Troubles::default(),
+            health: Health::default(),
+            fetched_at: 0,
         }
     }
 
@@ -236,6 +243,16 @@ impl Broker {
 
     pub(crate) fn is_running(&self) -> bool {
         self.session.iter().any(|it| it.stage != Stage::Starting)
+    }
+
+    /// Whether a partition that it follows has changed since the `old` image.
+    pub(crate) fn needs_fetcher(&self, old: &Image) -> bool {
+        self.replicas.iter().any(|(key, replica)| {
+            let epoch =
+                |it: &Image| Some(it.partition(key.0, PartitionId(key.1))?.2.partition_epoch());
+            matches!(replica.role, Role::Follower { .. })
+                && epoch(old) != epoch(&self.metadata.image)
+        })
     }
 
     /// Creates and deletes replicas and gives them their roles, as the image says.

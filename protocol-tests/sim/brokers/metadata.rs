@@ -21,6 +21,8 @@ pub(crate) struct Metadata {
     /// The newest epoch of the quorum that it knows, and the node that leads it.
     pub epoch: Epoch,
     pub leader: Option<usize>,
+    /// It applies nothing, but still finds the leader.
+    pub is_frozen: bool,
     download: Option<(OffsetAndEpoch, BytesMut)>,
 }
 
@@ -59,7 +61,7 @@ impl Metadata {
         if is_current {
             self.epoch = hint.epoch;
         }
-        is_current && error == RaftError::None
+        is_current && error == RaftError::None && !self.is_frozen
     }
 
     pub(crate) fn fetched(&mut self, id: i32, response: FetchResponse, laws: &mut Laws) {

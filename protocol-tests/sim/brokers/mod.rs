@@ -3,6 +3,7 @@
 //! A fetch between two brokers takes no time. Everything that involves the controller is a message
 //! that can be late or lost, so brokers act on old metadata. `world/brokers.rs` runs them.
 
+pub(crate) mod ailment;
 pub(crate) mod answers;
 pub(crate) mod broker;
 pub(crate) mod metadata;

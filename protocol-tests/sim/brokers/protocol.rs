@@ -134,7 +134,7 @@ impl Broker {
         (!request.directories.is_empty()).then_some(Request::AssignReplicasToDirs(request))
     }
 
-    pub(crate) fn replied(&mut self, reply: Result<Reply, ApiError>) -> Outcome {
+    pub(crate) fn replied(&mut self, reply: Result<Reply, ApiError>, now: u64) -> Outcome {
         let Some(session) = &mut self.session else {
             return Outcome::Nothing;
         };
@@ -160,7 +160,7 @@ impl Broker {
                 session.producer_ids = start..start + PRODUCER_IDS;
             }
             Ok(Reply::AssignReplicasToDirs(_)) => session.unassigned.clear(),
-            Ok(Reply::AlterPartition(reply)) => return self.altered(&reply),
+            Ok(Reply::AlterPartition(reply)) => return self.altered(&reply, now),
             Ok(reply) => unreachable!("no broker requests {reply:?}"),
             Err(error) => match error.code {
                 ErrorCode::NotController => self.metadata.leader = None,
@@ -171,7 +171,7 @@ impl Broker {
         Outcome::Nothing
     }
 
-    fn altered(&mut self, reply: &km::AlterPartitionResponse) -> Outcome {
+    fn altered(&mut self, reply: &km::AlterPartitionResponse, now: u64) -> Outcome {
         let mut outcome = Outcome::Nothing;
         for topic in &reply.topics {
             let state = &topic.partitions[0];
@@ -194,6 +194,9 @@ impl Broker {
                 (ErrorCode::IneligibleReplica, _) => {
                     leader.proposal = None;
                     outcome = Outcome::Event("ineligible replica rejected");
+                }
+                (ErrorCode::OperationNotAttempted, _) => {
+                    (leader.proposal, leader.refused_at) = (None, Some(now));
                 }
                 (ErrorCode::NotController, _) => self.metadata.leader = None,
                 (_, Some(proposal)) => proposal.is_rejected = true,

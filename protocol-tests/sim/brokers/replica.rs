@@ -16,8 +16,14 @@ pub(crate) struct Message {
     pub producer_id: i64,
 }
 
-/// `replica.lag.time.max.ms`
-const LAG_MS: u64 = 900;
+/// When a leader drops a follower.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Lag {
+    /// `replica.lag.time.max.ms`
+    pub ms: u64,
+    /// As in Kafka, a follower at the end of the log stays. Without this, ISRs change more often.
+    pub needs_gap: bool,
+}
 
 /// The incarnation of a broker contains the number of its process.
 pub(crate) fn incarnation(id: i32, life: u64) -> Uuid {
@@ -100,6 +106,8 @@ pub(crate) struct Leader {
     pub followers: BTreeMap<i32, Progress>,
     /// Followers count as caught up at this time.
     pub since: u64,
+    /// The controller has refused to shrink the ISR at this time.
+    pub refused_at: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -147,6 +155,7 @@ impl Replica {
             proposal: None,
             followers: BTreeMap::new(),
             since: now,
+            refused_at: None,
         };
         if let Role::Leader(old) = &mut self.role
             && old.epoch == epoch
@@ -155,7 +164,7 @@ impl Replica {
             if old.partition_epoch >= new.partition_epoch {
                 return;
             }
-            (new.start, new.since) = (old.start, old.since);
+            (new.start, new.since, new.refused_at) = (old.start, old.since, old.refused_at);
             new.followers = std::mem::take(&mut old.followers);
         }
         self.role = Role::Leader(new);
@@ -173,6 +182,12 @@ impl Replica {
             }
             _ => false,
         }
+    }
+
+    /// Whether a producer waits for this leader.
+    pub(crate) fn has_open_write(&self) -> bool {
+        matches!(&self.role, Role::Leader(it) if it.isr.len() >= it.min_isr)
+            && self.high_watermark < self.log.len()
     }
 
     /// Serves a fetch, and lets the follower truncate or append.
@@ -210,14 +225,15 @@ impl Replica {
     }
 
     /// The work of leader `id`. If the high watermark advances, returns its epoch and min ISR.
-    pub(crate) fn lead(&mut self, id: i32, now: u64) -> Option<(i32, usize)> {
+    pub(crate) fn lead(&mut self, id: i32, lag: Lag, now: u64) -> Option<(i32, usize)> {
         let Role::Leader(leader) = &mut self.role else {
             return None;
         };
         let progress = |broker: &i32| leader.followers.get(broker);
         let is_in_sync = |broker: &i32| {
             *broker == id
-                || progress(broker).map_or(leader.since, |it| it.fetched_at) + LAG_MS > now
+                || progress(broker).map_or(leader.since, |it| it.fetched_at) + lag.ms > now
+                || (lag.needs_gap && progress(broker).is_some_and(|it| it.end == self.log.len()))
         };
         // Members of a proposed ISR count, since the controller may have elected one already.
         let proposed = leader.proposal.iter().flat_map(|it| &it.isr);
@@ -225,7 +241,8 @@ impl Replica {
         let ends = members.filter(|broker| **broker != id);
         let ends = ends.map(|broker| progress(broker).map_or(0, |it| it.end));
         let end = ends.min().unwrap_or(self.log.len());
-        if leader.is_recovering || !leader.isr.iter().all(is_in_sync) {
+        let checks = leader.refused_at.is_none_or(|it| it + lag.ms / 2 <= now);
+        if leader.is_recovering || (checks && !leader.isr.iter().all(is_in_sync)) {
             leader.propose(leader.isr.iter().copied().filter(is_in_sync).collect());
         }
         let advances = end > self.high_watermark && leader.isr.len() >= leader.min_isr;

@@ -25,6 +25,7 @@ pub(crate) mod loss_admitted;
 pub(crate) mod messages_never_lost;
 pub(crate) mod numbers_unique;
 pub(crate) mod one_leader_an_epoch;
+pub(crate) mod only_sick_listed;
 pub(crate) mod replacements_noticed;
 pub(crate) mod replies_true;
 pub(crate) mod shutdowns_guarded;
@@ -46,6 +47,7 @@ pub(crate) struct Laws {
     pub guard: shutdowns_guarded::Law,
     pub images: images_equal::Law,
     pub leaders: one_leader_an_epoch::Law,
+    pub listed: only_sick_listed::Law,
     pub logs: log_matching::Law,
     pub losses: loss_admitted::Law,
     pub messages: messages_never_lost::Law,

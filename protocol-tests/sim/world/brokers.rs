@@ -9,10 +9,11 @@ use super::calls::TIMEOUT_MS;
 use super::link::{Call, Caller};
 use super::{Event, Phase, World};
 use crate::brokers::FIRST;
+use crate::brokers::ailment::Ailment;
 use crate::brokers::broker::{Broker, Channel, Stage};
 use crate::brokers::metadata::Metadata;
 use crate::brokers::protocol::Outcome;
-use crate::brokers::replica::{Fetch, Key, Message, Role, is_throttled};
+use crate::brokers::replica::{Fetch, Key, Message, Replica, Role, is_throttled};
 use crate::chance::{Chance, Span, pick};
 use crate::cluster::DYNAMIC_LEVEL;
 use crate::host::LISTENER;
@@ -48,6 +49,9 @@ impl World {
     pub(super) fn stop_broker(&mut self, at: usize, clean_epoch: i64) {
         self.brokers[at].stop(clean_epoch, &mut self.laws.messages);
         self.log_broker(at, if clean_epoch < 0 { "crashes" } else { "stops" });
+        if !self.brokers[at].health.has(Ailment::Unreachable) {
+            self.cure_broker(at);
+        }
         self.disconnect_broker(at);
         let down = TROUBLE_MS.draw(&mut self.rng.brokers) / 2;
         self.at(down, Event::BrokerStart(at));
@@ -76,7 +80,16 @@ impl World {
         let after = self.config.cluster.tick_ms.draw(&mut self.rng.brokers);
         self.at(after, Event::BrokerTick(at, life));
         self.trace.note(self.now, at, &[life]);
-        for key in Vec::from_iter(self.brokers[at].replicas.keys().copied()) {
+        self.examine(at);
+        if self.brokers[at].health.has(Ailment::Paused) {
+            return;
+        }
+        let mut keys = Vec::from_iter(self.brokers[at].replicas.keys().copied());
+        if self.ailments.do_producers_wait {
+            let first = self.ailments.rng.below(keys.len() as u64 + 1);
+            keys.rotate_left(first as usize);
+        }
+        for key in keys {
             self.follow(at, key);
             self.lead(at, key);
         }
@@ -108,26 +121,41 @@ impl World {
         let is_blocked = follower.troubles.is_slow
             || leader.troubles.is_unreachable
             || is_throttled(&follower.metadata.image, follower.id, key);
-        if follower.apart_until.max(leader.apart_until) <= self.now && !is_blocked {
-            source.serve(&fetch, follower.replicas.get_mut(&key).expect("a replica"));
+        let is_cut = is_blocked
+            || follower.apart_until.max(leader.apart_until) > self.now
+            || follower.health.has(Ailment::LostLink(leader.id))
+            || !leader.health.serves();
+        let own = follower.replicas.get_mut(&key).expect("a replica");
+        let is_known = matches!(&source.role, Role::Leader(it) if it.epoch == epoch);
+        let health = &mut follower.health;
+        health.has_hung_fetcher |=
+            !health.can_append() && !is_cut && is_known && own.log != source.log;
+        if is_cut || health.has_hung_fetcher || !is_known {
+            let pair = (follower.id, leader.id);
+            self.laws.listed.fetch_failed(pair, is_cut, self.now);
+        } else {
+            source.serve(&fetch, own);
         }
     }
 
     fn lead(&mut self, at: usize, key: Key) {
         let (broker, rng) = (&mut self.brokers[at], &mut self.rng.brokers);
+        let waits = self.ailments.do_producers_wait
+            && broker.replicas.values().any(Replica::has_open_write);
         let (Some(session), Some(replica)) = (&mut broker.session, broker.replicas.get_mut(&key))
         else {
             return;
         };
         let ids = &mut session.producer_ids;
-        if !ids.clone().is_empty() && Chance(500).hits(rng) && replica.produce(ids.start) {
+        let may_write = !ids.clone().is_empty() && !waits && broker.health.can_append();
+        if may_write && Chance(500).hits(rng) && replica.produce(ids.start) {
             ids.start += 1;
         }
         if Chance(30).hits(rng) {
             replica.flushed = replica.log.len();
         }
         let before = replica.high_watermark;
-        let Some((epoch, min_isr)) = replica.lead(broker.id, self.now) else {
+        let Some((epoch, min_isr)) = replica.lead(broker.id, self.ailments.lag, self.now) else {
             return;
         };
         let acknowledged = &replica.log[..replica.high_watermark];
@@ -181,6 +209,7 @@ impl World {
         self.calls += 1;
         let is_stuck = channel == Channel::Partitions
             && self.phase == Phase::Faults
+            && self.ailments.has_stuck_requests
             && Chance(150).hits(&mut self.rng.brokers);
         let late = if is_stuck { STUCK_MS } else { 0 };
         if let Some(session) = &mut broker.session {
@@ -237,17 +266,23 @@ impl World {
         let mut outcome = Outcome::Nothing;
         match answer {
             Some(Answer::Raft(Response::Fetch(response))) => {
+                let old = (broker.health.has_hung_fetcher).then(|| broker.metadata.image.clone());
                 broker.metadata.fetched(broker.id, response, &mut self.laws);
+                if let Some(old) = old.filter(|it| broker.needs_fetcher(it)) {
+                    let it = &mut broker.metadata;
+                    (it.image, it.applied, it.is_frozen) = (old, applied, true);
+                }
             }
             Some(Answer::Raft(Response::FetchSnapshot(response))) => {
                 if broker.metadata.fetched_part(response, &self.laws) {
                     outcome = Outcome::Event("broker loaded a snapshot");
                 }
             }
-            Some(Answer::Controller(reply)) => outcome = broker.replied(reply),
+            Some(Answer::Controller(reply)) => outcome = broker.replied(reply, self.now),
             _ => broker.metadata.leader = None,
         }
         if broker.metadata.applied > applied || outcome == Outcome::CaughtUp {
+            broker.fetched_at = self.now;
             broker.apply_image(&mut self.rng.brokers, self.now);
         }
         match outcome {

@@ -50,6 +50,9 @@ impl World {
         {
             let beat = (epoch, it.broker_id, it.broker_epoch);
             self.laws.guard.arrived(beat, it.want_shut_down, self.now);
+            if it.want_shut_down {
+                self.show_health_to_guard();
+            }
         }
         if let node::Request::Controller {
             request: Request::BrokerRegistration(it),

@@ -33,6 +33,7 @@ impl World {
             gaps,
             guard,
             images,
+            listed,
             logs,
             messages,
             numbers,
@@ -53,6 +54,7 @@ impl World {
             *self.counts.entry(record.name()).or_default() += 1;
             numbers.record((before, record, after), end.epoch);
             let of_messages = messages.record((before, record, after), end.epoch, &replicas);
+            listed.record((before, record, after), &self.settings, self.now);
             epochs_last::record(record, end.epoch);
             if let Some(event) = gaps.record(before, record, end.epoch) {
                 *self.counts.entry(event).or_default() += 1;

@@ -2,6 +2,7 @@
 
 use kraftd::node::{self, Answer, Effect};
 use kraftd::types::Now;
+use kraftd::types::log_end::Wanted;
 
 use super::World;
 use super::watch::Watch;
@@ -78,7 +79,11 @@ impl World {
         }
         if let Some(ledger) = &mut watch.ledger {
             let level = node.raft().kraft_version() as i16;
-            ledger.called(cause.unwrap_or(Cause::Background), end, now, level);
+            let since = self.now.saturating_sub(self.ailments.evidence_ms);
+            let work = || Cause::Background(self.laws.listed.alibis(self.brokers.len(), since));
+            if let Some(cause) = cause.or_else(|| (ledger.end < end).then(work)) {
+                ledger.called(cause, end, now, level);
+            }
         }
     }
 
@@ -89,7 +94,9 @@ impl World {
                 ticket,
                 answer: Answer::Controller(reply),
             } => self.ledger(at, |it, context| it.replied(context, (*ticket, now), reply)),
-            Effect::Query(query) => self.ledger(at, |it, _| it.queried(query.clone(), now)),
+            Effect::Query(query) if query.wanted == Wanted::Extents => {
+                self.ledger(at, |it, _| it.queried(query.clone(), now))
+            }
             Effect::Reply { .. } | Effect::Send { .. } | Effect::Disk(_) => {
                 self.witness(at, |(watch, mut process, history, open)| {
                     let request = match effect {

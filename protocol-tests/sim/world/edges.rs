@@ -28,6 +28,7 @@ impl World {
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),
             Edge::SlowSurvivor => self.leave_a_slow_voter_alone(),
+            Edge::Ward(scene) => self.ward(scene),
             Edge::Comparison(scene) => self.comparison(scene),
         }
     }

@@ -62,6 +62,8 @@ pub(crate) enum Event {
     LogEnds(usize, u64, Box<Answered>),
     /// A fault that causes or disturbs doubtful elections.
     Doubt,
+    /// Brokers fall sick.
+    Ailment,
     BrokerStart(usize),
     BrokerTick(usize, u64),
     /// The network fault with this number ends.

@@ -53,6 +53,7 @@ impl World {
         self.cancel_stuck_reassignments();
         let is_whole = |it: Partition<'_>| is_full(it) && !it.reassigning();
         self.until_cluster("reassignments are finished", |world| world.all(is_whole));
+        self.until_none_listed();
         self.until_cluster(
             "leadership returns to brokers that are not demoted",
             |world| {
@@ -65,6 +66,10 @@ impl World {
                 })
             },
         );
+        self.until_all_take_messages();
+    }
+
+    pub(super) fn until_all_take_messages(&mut self) {
         let partitions = admin::partitions(self.laws.images.newest());
         let keys = partitions.map(|(topic, index, _)| (topic.id(), index.0));
         let counts: Vec<_> = keys

@@ -3,6 +3,7 @@
 
 mod advice;
 mod advised;
+mod ailments;
 mod avoiders;
 mod brokers;
 mod calls;
@@ -43,6 +44,7 @@ mod study_setup;
 mod takeovers;
 mod traffic;
 mod wall_clock;
+mod ward;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -58,14 +60,13 @@ use crate::edges::Edge;
 use crate::host::Host;
 use crate::laws::Laws;
 use crate::log::Trace;
-use crate::mishaps::Mishap;
 use crate::scenarios::Scenario;
 use crate::shared::requests::Requests;
 
 use event::{Client, Event};
 use illness::Sickness;
 use link::{Caller, Link, OpenRequest};
-use own_draws::{FileFaults, Queries, WallClock};
+use own_draws::{Ailments, FileFaults, Queries, WallClock};
 
 /// One random generator for each purpose, so that they do not influence each other.
 pub(super) struct Generators {
@@ -112,6 +113,7 @@ pub(crate) struct World {
     file_faults: FileFaults,
     wall_clock: WallClock,
     queries: Queries,
+    ailments: Ailments,
     /// The nodes with `kraftd.leadership=avoid` in their files.
     avoiders: Vec<usize>,
     /// The same with `prefer`.
@@ -159,8 +161,8 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(seed: u64, script: Option<Scenario>, print: bool) -> Self {
+        let script = script.or_else(|| Scenario::of_seed(seed));
         let mut root = SplitMix::new(seed);
-        let script = script.or_else(|| Mishap::of_seed(seed).map(Scenario::Mishap));
         let mut config = Config::draw(&mut root, script);
         if let Some(Scenario::Edge(Edge::Comparison(_))) = script {
             config.cluster.has_elr = seed % 2 == 1;
@@ -179,6 +181,7 @@ impl World {
         laws.guard.configure(&mut settings, guard_ms(seed, script));
         let mut world = Self {
             requests: Requests::new(settings.clone(), rng.workload.next_u64()),
+            ailments: Ailments::new(seed, &config, &mut settings),
             settings,
             brokers,
             keeps_brokers_down: false,
@@ -244,6 +247,9 @@ impl World {
             self.at(1, Event::FileFault);
             self.at(1, Event::WallStep);
             self.cause_doubt();
+        }
+        if self.ailments.are_random {
+            self.at(2_000, Event::Ailment);
         }
     }
 
@@ -332,6 +338,7 @@ impl World {
             Event::Sign(at, life, sign) => self.sign_arrived(at, life, sign),
             Event::Query(at, life, query) => self.query_arrived(at, life, *query),
             Event::LogEnds(at, life, answered) => self.log_ends_arrived(at, life, answered),
+            Event::Ailment => self.cause_ailment(),
             Event::Doubt => self.cause_doubt(),
             Event::BrokerStart(at) => self.start_broker(at),
             Event::BrokerTick(at, life) => self.broker_tick(at, life),
@@ -391,6 +398,7 @@ impl World {
             | Event::Fault(_)
             | Event::Query(..)
             | Event::Doubt
+            | Event::Ailment
             | Event::Settle
             | Event::FileFault
             | Event::StopReplaced(_)

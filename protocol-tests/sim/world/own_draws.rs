@@ -1,10 +1,13 @@
 //! Faults with a random generator of their own, which leaves the other choices of a seed alone.
 
+use kraftd::controller::Settings;
+use kraftd::keys::SICK_ACTION;
 use kraftd::types::SplitMix;
 
+use crate::brokers::replica::Lag;
 use crate::chance::{Chance, pick, rate};
 use crate::config::{Config, Kind};
-use crate::edges::Edge;
+use crate::edges::{Edge, FIRST_AILING_SEED};
 use crate::scenarios::Scenario;
 
 /// See `file_faults.rs`.
@@ -79,11 +82,62 @@ impl Queries {
             compare_ms: match config.kind {
                 Kind::Script(Scenario::Edge(Edge::Comparison(_))) => 8_000,
                 Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
+                _ if config.is_ward => pick(&mut rng, &[0, 1_000, 1_000]),
                 _ => pick(&mut rng, &[0, 300, 1_000, 2_500, 5_000]),
             },
             fault: Chance(is_random * pick(&mut rng, &[0, 30, 150])),
             has_refusals: Chance(400).hits(&mut rng),
-            doubt_every: rate(&mut rng, is_random * 400, 400),
+            doubt_every: rate(
+                &mut rng,
+                is_random * 400,
+                if config.is_ward { 8_000 } else { 400 },
+            ),
+            rng,
+        }
+    }
+}
+
+/// See `ailments.rs`.
+pub(super) struct Ailments {
+    pub rng: SplitMix,
+    pub are_random: bool,
+    pub lag: Lag,
+    /// Like Java's, the producers have one open request at each broker.
+    pub do_producers_wait: bool,
+    /// Some AlterPartition requests take seconds.
+    pub has_stuck_requests: bool,
+    /// For so long after a symptom, the controller may still act on it.
+    pub evidence_ms: u64,
+}
+
+impl Ailments {
+    /// Also adds its lines to the controllers' files.
+    pub(super) fn new(seed: u64, config: &Config, settings: &mut Settings) -> Self {
+        let mut rng = SplitMix::new(seed ^ u64::from_be_bytes(*b"ailments"));
+        let (is_ward, is_late) = (config.is_ward, seed >= FIRST_AILING_SEED);
+        let is_random = config.kind == Kind::Random && config.cluster.brokers > 0;
+        let action = match is_late {
+            _ if is_ward => "failover",
+            true if is_random => pick(&mut rng, &["off", "report", "failover", "failover"]),
+            true => "report",
+            false => "off",
+        };
+        // With Kafka's defaults, a leader checks its followers less often than once in a session.
+        let is_patient = is_ward && (!is_random || Chance(600).hits(&mut rng));
+        let ms = if is_patient { 4_000 } else { 900 };
+        let file = &mut settings.static_configs;
+        file.insert(SICK_ACTION.into(), action.into());
+        file.insert("replica.lag.time.max.ms".into(), ms.to_string());
+        let has_stuck_requests = !is_ward || (is_random && Chance(200).hits(&mut rng));
+        Self {
+            are_random: is_random && (is_ward || (is_late && Chance(300).hits(&mut rng))),
+            lag: Lag {
+                ms,
+                needs_gap: is_ward,
+            },
+            do_producers_wait: is_ward && Chance(500).hits(&mut rng),
+            has_stuck_requests,
+            evidence_ms: 2 * settings.session_timeout_ms + 3_000 * u64::from(has_stuck_requests),
             rng,
         }
     }

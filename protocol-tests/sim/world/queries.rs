@@ -5,10 +5,11 @@ use kraftd::image::ConfigResource;
 use kraftd::keys::COMPARE_MS;
 use kraftd::node;
 use kraftd::types::features::METADATA_VERSION;
-use kraftd::types::log_end::{LogQuery, QueryFailure};
+use kraftd::types::log_end::{LogQuery, QueryFailure, Wanted};
 
 use super::{Event, Phase, World};
 use crate::brokers::answers::Answered;
+use crate::brokers::broker::Broker;
 use crate::chance::{Span, pick};
 use crate::clients::admin;
 use crate::cluster::DYNAMIC_LEVEL;
@@ -43,8 +44,12 @@ impl World {
         let broker = self.brokers.iter().find(|it| {
             it.id == query.broker.0
                 && it.has_open_ports()
+                && !it.health.is_silent
                 && it.cut_until.max(it.rejected_until) <= self.now
         });
+        let is_silent = |it: &Broker| it.id == query.broker.0 && it.health.is_silent;
+        let timeout_ms = self.settings.session_timeout_ms / 2;
+        let wait_ms = timeout_ms * u64::from(self.brokers.iter().any(is_silent));
         let answered = match broker {
             None => Answered::failure(query, QueryFailure::Failed("no connection".into())),
             Some(_) if is_rejected => {
@@ -58,7 +63,10 @@ impl World {
             self.at(late, Event::LogEnds(at, life, Box::new(answered.clone())));
         }
         let delay = self.query_delay();
-        self.at(delay, Event::LogEnds(at, life, Box::new(answered)));
+        self.at(
+            wait_ms + delay,
+            Event::LogEnds(at, life, Box::new(answered)),
+        );
     }
 
     pub(super) fn log_ends_arrived(&mut self, at: usize, life: u64, answered: Box<Answered>) {
@@ -66,9 +74,11 @@ impl World {
             return;
         }
         let answer = Box::new(answered.answer.clone());
-        self.laws.messages.answered(&answer);
-        if let Some(watch) = &mut self.watches[at] {
-            watch.cause = Some(Cause::LogEnds(answered));
+        if answer.query.wanted == Wanted::Extents {
+            self.laws.messages.answered(&answer);
+            if let Some(watch) = &mut self.watches[at] {
+                watch.cause = Some(Cause::LogEnds(answered));
+            }
         }
         self.input(at, node::Event::LogEnds(answer));
     }

@@ -12,7 +12,7 @@
 //!
 //! As in Kafka, a replica that an unfenced broker gets, or that comes online there, waits for a
 //! periodic election. A replica whose hold has ended does not. `logs_compared.rs` has the laws of
-//! the elections that wait for a comparison.
+//! the elections that wait for a comparison, and `sick_brokers_moved.rs` has further causes.
 
 use kraftd::controller::{Request, Settings};
 use kraftd::image::Image;
@@ -23,7 +23,8 @@ use super::doubts::Doubts;
 use super::elections_requested::is_needed;
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Election, applied};
-use super::{Decision, Soft, logs_compared};
+use super::{Decision, Soft, logs_compared, sick_brokers_moved};
+use crate::laws::only_sick_listed::Alibis;
 
 /// The time between two checks of the sessions.
 const CHECK_MS: u64 = 100;
@@ -42,7 +43,12 @@ fn is_unregistering(soft: &Soft, id: i32) -> bool {
     works.any(|it| matches!(&it.1, Request::UnregisterBroker(it) if it.broker_id.0 == id))
 }
 
-fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChangeRecord, at: i64) {
+fn check_change(
+    it: &mut Decision<'_>,
+    (soft, alibis): (&mut Soft, &Alibis),
+    record: &PartitionChangeRecord,
+    at: i64,
+) {
     let (found, new) = applied(it, record);
     let old = &found.old;
     let leaves = |id: &i32| {
@@ -92,6 +98,11 @@ fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChange
     if causes == 0 && old.leader == NO_LEADER && new.leader != NO_LEADER {
         return logs_compared::holds(it, soft, &found, &new);
     }
+    if causes == 0
+        && let Some(event) = sick_brokers_moved::cause(it, alibis, &found, &new)
+    {
+        return it.count(event);
+    }
     law!(
         new != *old && causes > 0,
         "at offset {at}, {}-{} goes from {old:?} to {new:?} instead of {allowed:?}",
@@ -106,17 +117,21 @@ fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChange
     }
 }
 
-pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft) {
+pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, alibis: &Alibis) {
     for (at, record) in (it.begin..).zip(it.records()) {
         let has_cause = match record {
             Record::PartitionChange(record) => {
-                check_change(it, soft, record, at);
+                check_change(it, (soft, alibis), record, at);
                 true
             }
             Record::BrokerRegistrationChange(change) if change.fenced > 0 => {
                 it.count("broker fenced in the background");
-                is_expired(it, soft, change.broker_id) || soft.leaving.contains(&change.broker_id)
+                let id = change.broker_id;
+                is_expired(it, soft, id)
+                    || soft.leaving.contains(&id)
+                    || sick_brokers_moved::is_hung(it, alibis, id)
             }
+            Record::Config(record) => sick_brokers_moved::may_list(it, alibis, record),
             Record::BrokerRegistrationChange(change) => {
                 let (id, left) = (change.broker_id, &change.log_dirs);
                 let old = model::broker(it.before, id).map(|it| &it.directories);

@@ -1,7 +1,8 @@
 //! BrokerHeartbeat (KIP-631, KIP-841, KIP-858, KIP-1066). Each one renews the session.
 //!
 //! * A fenced broker is unfenced if it wants that, has reached its registration, and reports no new
-//!   failed directory. It is then elected wherever it can end a time without a leader.
+//!   failed directory. It is then elected wherever it can end a time without a leader. A broker
+//!   that is listed as sick may have to reach the end of the log.
 //! * A broker that wants to be fenced leaves all ISRs, and is fenced.
 //! * A broker that wants to shut down may do so at once if it leads nothing. Otherwise it leaves
 //!   all ISRs, and may stop when all active brokers have reported that change. It is fenced then.
@@ -21,6 +22,7 @@ use kraftd::types::Uuid;
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Plan, Wish};
 use super::{Decision, Soft};
+use crate::laws::only_sick_listed::{listed, may_act};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
@@ -135,7 +137,11 @@ pub(super) fn holds(
     };
     let mut failed = old.directories.clone();
     failed.retain(|it| request.offline_log_dirs.contains(it));
-    let is_ready = is_caught_up && failed.is_empty();
+    let is_held = reply.is_fenced
+        && request.current_metadata_offset < it.begin - 1
+        && may_act(it.before, it.settings)
+        && listed(it.before).contains(&id);
+    let is_ready = is_caught_up && failed.is_empty() && !is_held;
     let step = step(it, soft, (old, is_ready), (request, reply));
     refused(it, soft, request);
     soft.heard.insert(id);

@@ -1,6 +1,7 @@
 //! AlterPartition (KIP-497, KIP-704, KIP-841, KIP-903). Brokers act on the error code, so each
 //! partition must get the first that applies. Otherwise it gets the requested ISR and recovery
-//! state, and the reply has the result, or says that another leader was elected.
+//! state, and the reply has the result, or says that another leader was elected. With
+//! `kraftd.sick.broker.action=failover`, a request to drop all followers may be refused.
 
 use kafka_protocol::messages::alter_partition_request::PartitionData;
 use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
@@ -9,6 +10,7 @@ use kraftd::types::ErrorCode as Code;
 use super::model::{self, Found, contains_all, has_duplicate};
 use super::partitions_changed::Plan;
 use super::{Decision, Verdict, first};
+use crate::laws::only_sick_listed::may_act;
 
 /// Each member with the broker epoch that the leader knows; -1 skips its check.
 fn members(version: i16, wanted: &PartitionData) -> Vec<(i32, i64)> {
@@ -73,7 +75,13 @@ pub(super) fn holds(
                 Some(found) if changed.contains(&found.key) => {
                     Some((Code::InvalidUpdateVersion, "ISR changed twice"))
                 }
-                Some(found) => error(found, request.broker_id.0, wanted, &members),
+                Some(found) => error(found, request.broker_id.0, wanted, &members).or_else(|| {
+                    let code = Code::OperationNotAttempted;
+                    let drops_all = members.len() == 1 && found.old.isr.len() > 1;
+                    let may_refuse = drops_all && may_act(it.before, it.settings);
+                    (may_refuse && result.error_code == code.code())
+                        .then_some((code, "ISR without followers refused"))
+                }),
             };
             let Some(found) = found.as_ref().filter(|_| due.is_none()) else {
                 let old = found.map(|it| it.old);

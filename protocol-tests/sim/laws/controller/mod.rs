@@ -25,6 +25,7 @@ mod records_permitted;
 mod replicas_placed;
 mod replicas_reassigned;
 mod security_altered;
+mod sick_brokers_moved;
 
 use std::collections::VecDeque;
 
@@ -33,6 +34,7 @@ use kraftd::controller::{Reply, Request, Settings};
 use kraftd::types::log_end::LogQuery;
 use kraftd::types::{ApiError, Epoch, ErrorCode, Now, Offset, Ticket};
 
+use super::only_sick_listed::Alibis;
 use super::{Counts, best_copy_wins, images_equal};
 use crate::brokers::answers::Answered;
 use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
@@ -45,7 +47,7 @@ pub(crate) enum Cause {
     Query(Box<LogQuery>),
     LogEnds(Box<Answered>),
     /// Periodic work, or a further step of a request.
-    Background,
+    Background(Alibis),
     /// A request with several steps has got its reply.
     End(Ticket),
 }
@@ -71,7 +73,7 @@ pub(crate) struct Context<'a> {
 /// The decisions of one active controller.
 pub(crate) struct Ledger {
     pub epoch: Epoch,
-    end: Offset,
+    pub end: Offset,
     entries: VecDeque<Entry>,
     soft: Soft,
     doubts: doubts::Doubts,
@@ -91,15 +93,13 @@ impl Ledger {
     /// After a call, the next record gets the offset `end`.
     pub(crate) fn called(&mut self, cause: Cause, end: Offset, now: Now, kraft_version: i16) {
         let begin = std::mem::replace(&mut self.end, end);
-        if begin < end || !matches!(cause, Cause::Background) {
-            self.entries.push_back(Entry {
-                cause,
-                offsets: (begin, end),
-                now,
-                kraft_version,
-                is_refused: false,
-            });
-        }
+        self.entries.push_back(Entry {
+            cause,
+            offsets: (begin, end),
+            now,
+            kraft_version,
+            is_refused: false,
+        });
     }
 
     pub(crate) fn queried(&mut self, query: Box<LogQuery>, now: Now) {
@@ -197,7 +197,7 @@ impl Ledger {
             Cause::Sign(sign) => crashes_fenced::holds(it, soft, &sign),
             Cause::Query(query) => return logs_compared::queried(it, &query),
             Cause::LogEnds(answered) => logs_compared::answered(it, *answered),
-            Cause::Background => background_work::holds(it, soft),
+            Cause::Background(alibis) => background_work::holds(it, soft, &alibis),
             Cause::End(_) => {}
         }
         records_permitted::holds(it);

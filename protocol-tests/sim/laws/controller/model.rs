@@ -6,6 +6,8 @@ use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd::types::ids::{DIR_LOST, DIR_MIGRATING, DIR_UNASSIGNED};
 use kraftd::types::{NodeId, PartitionId, Uuid};
 
+use crate::laws::only_sick_listed::listed;
+
 pub(super) const NO_LEADER: i32 = -1;
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
@@ -221,6 +223,16 @@ impl<'a> Found<'a> {
 
     pub(super) fn is_demoted(&self, id: i32) -> bool {
         self.is_listed("kraftd.demoted.brokers", id)
+    }
+
+    pub(super) fn is_sick(&self, id: i32) -> bool {
+        listed(self.image).contains(&id)
+    }
+
+    /// As the leader computes it.
+    pub(super) fn own_min_isr(&self) -> usize {
+        let configured = self.config(MIN_ISR).and_then(|it| it.parse().ok());
+        configured.unwrap_or(1).min(self.old.replicas.len())
     }
 
     pub(super) fn allows_unclean(&self) -> bool {

@@ -9,7 +9,8 @@
 //!    such replica among: the preferred one if that is the wish, the current leader, the ISR in the
 //!    order of the replicas, the ELR if the ISR is empty. Then follow the unclean choices: the last
 //!    known leader if both are empty, and any replica if that is allowed. Demoted brokers come
-//!    last in that order, and in a preferred election a demoted leader yields to any other.
+//!    last in that order, and in a preferred election a demoted leader yields to any other. Brokers
+//!    that are listed as sick come even later, but a preferred election does not end their trial.
 //! 4. An unclean leader is alone in its ISR, and recovers.
 //! 5. The leader epoch rises with a new leader or a removed replica, and below 3.6-IV0 with a
 //!    smaller ISR. A partition remembers its last leader while it has none.
@@ -195,11 +196,13 @@ impl Found<'_> {
             &new.isr
         };
         let mut order = new.replicas.clone();
-        order.sort_by_key(|id| self.is_demoted(*id));
-        let preferred = order.first();
+        order.sort_by_key(|id| (self.is_sick(*id), self.is_demoted(*id)));
+        let preferred = order.first().filter(|_| !self.is_sick(self.old.leader));
         let preferred = preferred.filter(|_| wish.election == Election::Preferred);
         let yields = wish.election == Election::Preferred && self.is_demoted(self.old.leader);
-        let heirs = order.iter().filter(|id| yields && !self.is_demoted(**id));
+        let heirs = order
+            .iter()
+            .filter(|id| yields && !self.is_demoted(**id) && !self.is_sick(**id));
         let clean = preferred.into_iter().chain(heirs).chain([&self.old.leader]);
         let mut clean = clean.chain(&order).filter(may_lead);
         if let Some(leader) = clean.find(|id| complete.contains(id)) {

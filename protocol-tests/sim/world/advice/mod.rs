@@ -24,9 +24,10 @@ impl World {
     pub(super) fn follow_advice(&mut self) {
         // Random requests register brokers that have no process.
         let cluster = &self.config.cluster;
-        if cluster.brokers < 3 || cluster.random_request > 0 {
+        if cluster.brokers < 3 || cluster.random_request > 0 || self.config.is_ward {
             return;
         }
+        self.end_failovers();
         self.trace
             .line(self.now, "world", format_args!("an operator takes over"));
         self.operator.timeline = Some(Timeline::default());

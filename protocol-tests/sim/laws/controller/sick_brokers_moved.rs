@@ -1,0 +1,100 @@
+//! What `kraftd.sick.broker.action=failover` may write. Any other value only empties the list.
+//!
+//! * Only a broker that was hung or unreachable a short time ago is listed, and one at a time. Only
+//!   a hung one is fenced.
+//! * Each change leaves the partition with an active leader from its ISR or ELR.
+//! * A leader changes only if the old or the new one is listed. A listed broker gets a partition
+//!   only from a leader that could take none of its other partitions.
+//! * An ISR loses at most one member. Unless that one is listed and hung, the ISR keeps its minimum
+//!   and a second candidate.
+
+use kraftd::keys::SICK_BROKERS;
+use kraftd::records::ConfigRecord;
+
+use super::Decision;
+use super::model::{self, Found, NO_LEADER, State, without};
+use super::partitions_changed::Election;
+use crate::laws::only_sick_listed::{Alibis, LISTED, listed, may_act};
+
+pub(super) fn may_list(it: &mut Decision<'_>, alibis: &Alibis, record: &ConfigRecord) -> bool {
+    let (old, new) = (listed(it.before), listed(it.after));
+    for id in without(&new, &old) {
+        law!(
+            may_act(it.before, it.settings),
+            "{id} is listed by a report"
+        );
+        law!(
+            !alibis.not_hung.contains(&id) || !alibis.reachable.contains(&id),
+            "{id} works, and is listed at offset {}",
+            it.begin
+        );
+        law!(new.len() == 1, "{new:?} are listed at once");
+        it.count(LISTED);
+    }
+    if new.is_empty() && may_act(it.before, it.settings) {
+        it.count("sick broker leaves the list");
+    }
+    record.name == SICK_BROKERS && old != new
+}
+
+pub(super) fn is_hung(it: &Decision<'_>, alibis: &Alibis, id: i32) -> bool {
+    may_act(it.before, it.settings)
+        && listed(it.before).contains(&id)
+        && !alibis.not_hung.contains(&id)
+}
+
+/// Whether a clean election with this ISR results in `new`.
+fn results_in(found: &Found<'_>, isr: Vec<i32>, new: &State) -> bool {
+    let mut wish = found.wish();
+    (wish.state.isr, wish.election, wish.only) = (isr, Election::Clean, Some(new.leader));
+    let due = found.next(wish);
+    due.java == *new && due.choice().is_none_or(|it| !it.is_unclean)
+}
+
+/// The event to count, if the change is allowed.
+pub(super) fn cause(
+    it: &Decision<'_>,
+    alibis: &Alibis,
+    found: &Found<'_>,
+    new: &State,
+) -> Option<&'static str> {
+    let old = &found.old;
+    let can_lead = model::is_active(it.before, new.leader) && found.is_online(new.leader);
+    if !may_act(it.before, it.settings) || old.leader == NO_LEADER || !can_lead {
+        return None;
+    }
+    let mut members = old.isr.iter().copied();
+    let gone = members.find(|id| results_in(found, without(&old.isr, &[*id]), new));
+    let has_spare = new.isr.len() >= found.own_min_isr().max(2);
+    let keeps_isr = results_in(found, old.isr.clone(), new);
+    let is_for_hung = gone.is_some_and(|id| is_hung(it, alibis, id));
+    if new.leader == old.leader {
+        return match gone {
+            _ if results_in(found, old.isr.iter().rev().copied().collect(), new) => {
+                Some("disks of followers tested")
+            }
+            _ if is_for_hung => Some("hung follower leaves an ISR"),
+            Some(_) if has_spare => Some("spare follower leaves an ISR"),
+            _ => None,
+        };
+    }
+    match (found.is_sick(old.leader), found.is_sick(new.leader)) {
+        (true, false) if keeps_isr || is_for_hung => Some("sick leader replaced"),
+        (true, false) if gone.is_some() && old.isr.len() == 1 => {
+            Some("sick leader replaced from the ELR")
+        }
+        (false, true) if keeps_isr || (gone.is_some() && has_spare) => {
+            let led = Found::all(it.after, |it| {
+                it.leader() == new.leader && it.isr().contains(&old.leader) && !it.reassigning()
+            });
+            let count = led.iter().filter(|it| it.is_online(old.leader)).count();
+            law!(
+                count <= 1,
+                "{} is tried with {count} partitions",
+                new.leader
+            );
+            Some("listed broker tried as a leader")
+        }
+        _ => None,
+    }
+}

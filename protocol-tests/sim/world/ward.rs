@@ -1,0 +1,109 @@
+//! Scenes with sick brokers and no other fault, so that times and inaction can be laws.
+
+use kraftd::controller::Request;
+use kraftd::types::NodeId;
+
+use super::World;
+use crate::brokers::FIRST;
+use crate::brokers::ailment::Ailment;
+use crate::clients::admin;
+use crate::edges::Ward;
+use crate::laws::only_sick_listed::{LISTED, listed};
+use crate::shared::requests::SPARED;
+
+impl World {
+    pub(super) fn ward(&mut self, scene: Ward) {
+        let mut request = admin::create_on_all(&format!("{SPARED}1"), 3);
+        if let Request::CreateTopics(it) = &mut request {
+            it.topics[0].num_partitions = 6;
+        }
+        self.administer(7, request);
+        self.wait(100);
+        self.cure_ward();
+        match scene {
+            Ward::HungDisk => self.hang_first_broker(Ailment::HungDisk),
+            Ward::HungFiles => self.hang_first_broker(Ailment::HungFiles),
+            Ward::Unreachable => self.cut_first_broker_off(),
+            Ward::FalseAlarms => self.raise_false_alarms(),
+            Ward::Mixed => unreachable!("a run with random faults"),
+        }
+    }
+
+    fn cure_ward(&mut self) {
+        (0..self.brokers.len()).for_each(|at| self.cure_broker(at));
+        self.heal_cluster();
+        let session_ms = self.settings.session_timeout_ms;
+        let ms = session_ms + self.ailments.rng.below(session_ms);
+        self.wait(ms);
+    }
+
+    fn led_by_first(&self) -> usize {
+        let all = admin::partitions(self.laws.images.newest());
+        all.filter(|it| it.2.leader() == FIRST).count()
+    }
+
+    /// Without a login, the first evidence is a leader's request.
+    fn lose_leaders(&mut self, ailment: Ailment) {
+        self.afflict(0, ailment, u64::MAX);
+        if ailment == Ailment::Unreachable {
+            // A stall needs a write that no follower has. No other producer has a negative id.
+            let mut replicas = self.brokers[0].replicas.values_mut();
+            law!(replicas.any(|it| it.produce(-1)), "it leads nothing");
+        }
+        let blind_ms = self.ailments.lag.ms * u64::from(self.settings.compare_ms == 0);
+        let limit_ms = blind_ms + 3 * self.settings.session_timeout_ms;
+        let has_lost = self.run_until(self.now + limit_ms, |it| it.led_by_first() == 0);
+        law!(has_lost, "it leads after {limit_ms} ms of {ailment:?}");
+        self.until_all_take_messages();
+    }
+
+    fn hang_first_broker(&mut self, ailment: Ailment) {
+        self.lose_leaders(ailment);
+        self.until_cluster("the hung broker is fenced", |it| {
+            let broker = it.laws.images.newest().broker(NodeId(FIRST));
+            broker.is_some_and(|it| it.fenced)
+        });
+        self.kill(self.leader_now());
+        self.wait(2 * self.ailments.lag.ms);
+    }
+
+    fn cut_first_broker_off(&mut self) {
+        self.lose_leaders(Ailment::Unreachable);
+        let failover = self.ailments.rng.below(100);
+        for step in 0..200 {
+            if step == failover {
+                self.kill(self.leader_now());
+            }
+            self.wait(self.ailments.lag.ms / 50);
+            let (count, all) = (self.led_by_first(), listed(self.laws.images.newest()));
+            law!(
+                count <= 1 && all == [FIRST],
+                "it leads {count}; {all:?} is listed"
+            );
+        }
+    }
+
+    fn raise_false_alarms(&mut self) {
+        let session_ms = self.settings.session_timeout_ms;
+        let long_ms = self.ailments.lag.ms + 2 * session_ms;
+        for (ailment, patients, ms, action) in [
+            (Ailment::HungMetadata, 1, long_ms, "failover"),
+            (Ailment::LostLink(FIRST + 1), 1, long_ms, "failover"),
+            (Ailment::Unreachable, 3, long_ms, "failover"),
+            (Ailment::HungFiles, 2, long_ms, "failover"),
+            (Ailment::Silent, 1, 2 * session_ms, "failover"),
+            (Ailment::Paused, 1, session_ms * 8 / 9, "failover"),
+            (Ailment::HungDisk, 1, long_ms, "report"),
+        ] {
+            self.set_action(action);
+            (0..patients).for_each(|at| self.afflict(at, ailment, u64::MAX));
+            let ms = ms - self.ailments.rng.below(ms / 2);
+            self.wait(ms);
+            self.cure_ward();
+            law!(
+                !self.counts.contains_key(LISTED),
+                "a broker is listed after {patients} had {ailment:?}"
+            );
+        }
+    }
+}
