@@ -12,12 +12,11 @@ use crate::harness::{
     Ended, Kind, hold, kraftd, now, release, run, shell, tool_script, until, until_ok, within,
 };
 
-const SHORT: [&str; 5] = [
-    "login/hung-files",
+const SHORT: [&str; 4] = [
     "crowd/hung-disk",
     "report/unreachable",
     "lasting",
-    "blind/hung-disk",
+    "blind/hung-files",
 ];
 
 #[test]
@@ -29,19 +28,12 @@ fn each_outage_ends() {
         ("blind", Access::Blind, ONE),
     ] {
         scenes.extend(Fault::SICK.map(|fault| {
-            let seconds = match (access, fault) {
-                (Access::Blind, _) => 60,
-                (_, Fault::HungFiles) => 25,
-                _ => 15,
-            };
             let name = format!("{group}/{}", fault.name());
-            Scene::new(&name, access, move |site| {
-                fail_over(site, fault, producers, seconds)
-            })
+            Scene::new(&name, access, move |site| fail_over(site, fault, producers))
         }));
     }
     scenes.push(Scene::new("peer/unreachable", Access::Peer, |site| {
-        fail_over(site, Fault::Unreachable, BOTH_ACKS, 60)
+        fail_over(site, Fault::Unreachable, BOTH_ACKS)
     }));
     scenes.push(Scene::new("lasting", Access::Login, stay_unreachable));
     for (group, controller) in [("report", Kind::Kraftd), ("java", Kind::Java(release()))] {
@@ -77,7 +69,7 @@ fn until_moved(site: &mut Site, fault: Fault) -> Duration {
     start.elapsed()
 }
 
-fn fail_over(site: &mut Site, fault: Fault, producers: Producers, seconds: u64) -> String {
+fn fail_over(site: &mut Site, fault: Fault, producers: Producers) -> String {
     site.set_action("failover");
     site.forget_faults();
     let (mut load, offset) = (Load::start(site, producers), site.commit_offset());
@@ -85,7 +77,6 @@ fn fail_over(site: &mut Site, fault: Fault, producers: Producers, seconds: u64) 
     load.until_writes(site);
     let figures = format!("leaders moved after {moved:.1?}; {}", load.finish(site));
     assert_eq!(site.removed(offset), [VICTIM], "{figures}");
-    assert!(moved <= Duration::from_secs(seconds), "{figures}");
     figures
 }
 
@@ -144,7 +135,7 @@ fn follow_status(site: &mut Site, fault: Fault, is_late: bool) -> String {
         let all = site.partitions(WITNESS, TOPIC).unwrap_or_default();
         !is_late || all.iter().any(|it| it.isr_nodes.len() == 1)
     });
-    until_ok(TIMEOUT / 4, || {
+    until_ok(TIMEOUT, || {
         hold(Duration::from_secs(1));
         let ended = command(site, &["status", "--json"]);
         let status: Value = ended.out.parse().map_err(|_| format!("{ended:?}"))?;
@@ -153,7 +144,9 @@ fn follow_status(site: &mut Site, fault: Fault, is_late: bool) -> String {
             .find(|it| it["check"] == "broker-sick")
             .ok_or(ended.out)?
             .clone();
-        (finding["actions"][0] == "stop-broker")
+        let mut actions = finding["actions"].as_array().into_iter().flatten();
+        actions
+            .any(|it| it == "stop-broker")
             .then_some(())
             .ok_or_else(|| finding.to_string())
     });

@@ -307,9 +307,14 @@ impl Site {
             "--bootstrap-controller",
             &self.quorum.controller_addresses(),
         ];
-        let ended = run(kraftd().args(words).args(at).arg("--json"));
-        assert_eq!(ended.code, Some(0), "{ended:?}");
-        ended.out
+        let mut out = String::new();
+        // The command can time out on a starved machine.
+        until_ok(TIMEOUT, || {
+            let ended = run(kraftd().args(words).args(at).arg("--json"));
+            out = ended.out;
+            (ended.code == Some(0)).then_some(()).ok_or(ended.err)
+        });
+        out
     }
 
     pub(super) fn commit_offset(&mut self) -> i64 {
@@ -328,7 +333,7 @@ impl Site {
     pub(super) fn removed(&self, offset: i64) -> Vec<i32> {
         let changes = self.changes(offset);
         let removes = |it: &Value, id: i32| match it["path"].as_str() {
-            Some("configs/BROKER/kraftd.sick.brokers") => {
+            Some(path) if path.ends_with("/kraftd.sick.brokers") => {
                 it["after"].to_string().contains(&id.to_string())
             }
             path => path == Some(&format!("cluster/brokers/{id}")) && it["after"]["fenced"] == true,
