@@ -44,7 +44,7 @@ pub(crate) struct Law {
     cut_links: BTreeMap<(i32, i32), u64>,
     outdated: BTreeMap<i32, u64>,
     frozen_since: BTreeMap<i32, u64>,
-    held: BTreeSet<i32>,
+    kept_fenced: BTreeSet<i32>,
 }
 
 impl Law {
@@ -64,7 +64,7 @@ impl Law {
 
     pub(crate) fn thaws(&mut self, id: i32) {
         self.frozen_since.remove(&id);
-        self.held.remove(&id);
+        self.kept_fenced.remove(&id);
     }
 
     /// The brokers with any symptom after `since`.
@@ -100,17 +100,20 @@ impl Law {
         now: u64,
     ) {
         match record {
-            Record::Config(_) if !may_act(after, settings) => self.held.clear(),
+            Record::Config(_) if !may_act(after, settings) => self.kept_fenced.clear(),
             Record::Config(it) if it.name == SICK_BROKERS => {
                 let is_long = |since: &u64| now - since > settings.session_timeout_ms / 2;
                 let mut new = listed(after);
                 new.retain(|id| !listed(before).contains(id));
                 new.retain(|id| self.frozen_since.get(id).is_some_and(is_long));
-                self.held.extend(new);
+                self.kept_fenced.extend(new);
             }
             Record::BrokerRegistrationChange(it) if it.fenced < 0 => {
                 let id = it.broker_id;
-                law!(!self.held.contains(&id), "{id} is unfenced, but hangs");
+                law!(
+                    !self.kept_fenced.contains(&id),
+                    "{id} is unfenced, but hangs"
+                );
             }
             _ => {}
         }
