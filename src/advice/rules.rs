@@ -73,7 +73,10 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
         let mut offline = subject.image().partitions_without_leader();
         offline.any(|(.., it)| {
             let candidates = [it.isr(), it.elr(), it.last_known_elr()];
-            candidates.iter().any(|it| it.contains(id)) && !rules.has_online_replica(it, *id)
+            // A reassignment can leave a former replica among the eligible ones.
+            it.replicas().contains(id)
+                && candidates.iter().any(|it| it.contains(id))
+                && !rules.has_online_replica(it, *id)
         })
     };
     let brokers = Vec::from_iter(

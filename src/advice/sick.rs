@@ -127,7 +127,7 @@ fn evidence(it: &Diagnosis, is_active: bool) -> String {
             "may be sick: it accepts connections, but answers no request".to_owned()
         }
         Illness::Unknown => {
-            format!("may be sick: replication with {peers} stands still, for an unknown cause")
+            format!("copies nothing from {peers}; either side or the network may be sick")
         }
     };
     format!("Broker {id} {rest}.")
@@ -204,10 +204,12 @@ fn cure(subject: &Subject<'_>, it: &Diagnosis, blocks: bool) -> (String, Vec<Rem
             ));
         }
         Illness::Unknown => {
-            return inspect(
+            let named = [id].into_iter().chain(it.peers.iter().map(|it| it.0));
+            return (
                 "Check the disks and the logs of the named brokers, and the network between them. \
                  Look again after a minute: a change of an ISR can reveal the cause."
                     .to_owned(),
+                named.map(|id| Action::Inspect(id).into()).collect(),
             );
         }
         Illness::Hung => format!("Repair the disk of broker {id}."),
