@@ -60,6 +60,8 @@ pub struct Sickness {
     relapses: BTreeMap<NodeId, (u32, Instant)>,
     /// For each leader that seems unreachable: whether a follower reaches another leader.
     link_tests: BTreeMap<NodeId, LinkTest>,
+    /// The followers that have lately stalled behind several leaders, with the last time.
+    cut_off: BTreeMap<NodeId, Instant>,
     /// Since when each leader's requests to drop all followers are refused.
     refusals: BTreeMap<NodeId, Instant>,
 }
@@ -77,6 +79,7 @@ impl Sickness {
             probations: BTreeMap::new(),
             relapses: BTreeMap::new(),
             link_tests: BTreeMap::new(),
+            cut_off: BTreeMap::new(),
             refusals: BTreeMap::new(),
         }
     }
@@ -265,6 +268,10 @@ impl Sickness {
                 tracing::warn!("Verdict on broker {id}: {illness}; stalls with brokers [{peers}]");
             }
         }
+        let is_cut_off = |it: &&Diagnosis| it.illness == Illness::Unknown && it.peers.len() > 1;
+        self.cut_off.retain(|_, last| now.since(*last) < times.long);
+        self.cut_off
+            .extend(all.iter().filter(is_cut_off).map(|it| (it.broker, now)));
         self.diagnoses = all;
     }
 
@@ -358,6 +365,9 @@ impl Sickness {
         }
         let copied = |id: &NodeId| self.watch.signs(*id)?.copied;
         // The fetcher of one leader can be the first to resume when all links return.
+        if passed.iter().any(|id| self.cut_off.contains_key(id)) {
+            return false;
+        }
         if let Some(test) = self.link_tests.get(&it.broker) {
             return test.result(image, now) == Some(true);
         } else if passed

@@ -82,6 +82,16 @@ impl<'a> Moves<'a> {
         self.change(found, leader, isr)
     }
 
+    /// Whether the next [`Pass`] would take a leadership from this broker.
+    pub(super) fn can_relieve(&self, id: NodeId) -> bool {
+        let led = self
+            .view
+            .image
+            .partitions_with_leader_from(id, ScanPosition::default());
+        led.take(CHECKS_MAX)
+            .any(|it| self.hand_over(it.1, None).is_some())
+    }
+
     /// An eligible replica can lack many `acks=1` messages, so it leads only after a verdict.
     fn hand_over(
         &self,

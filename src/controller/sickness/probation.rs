@@ -129,6 +129,9 @@ impl Probation {
             if moves.rules.demoted.contains(broker.id.0) {
                 return true;
             }
+            if moves.can_relieve(broker.id) {
+                return false;
+            }
             self.next_trial = now.plus_ms(times.session);
             if lacks_followers(moves, broker) {
                 return false;
