@@ -1,7 +1,7 @@
 //! What `kraftd.sick.broker.action=failover` may write. Any other value only empties the list.
 //!
-//! * Only a broker that was hung or unreachable a short time ago is listed, and one at a time. Only
-//!   a hung one is fenced.
+//! * Only a broker that was hung or unreachable a short time ago is listed, and only while no other
+//!   listed broker is active. Only a hung one is fenced.
 //! * Each change leaves the partition with an active leader from its ISR or ELR.
 //! * A leader changes only if the old or the new one is listed. A listed broker gets a partition
 //!   only from a leader that could take none of its other partitions.
@@ -28,7 +28,8 @@ pub(super) fn may_list(it: &mut Decision<'_>, alibis: &Alibis, record: &ConfigRe
             "{id} works, and is listed at offset {}",
             it.begin
         );
-        law!(new.len() == 1, "{new:?} are listed at once");
+        let active = new.iter().filter(|id| model::is_active(it.before, **id));
+        law!(active.count() == 1, "{new:?} are listed at once");
         it.count(LISTED);
     }
     if new.is_empty() && may_act(it.before, it.settings) {
