@@ -38,7 +38,8 @@ impl World {
             let rules = Rules::of(world.laws.images.newest());
             world.all(|it| {
                 let has_data = |id: &i32| rules.has_online_replica(it, *id);
-                let mut members = it.isr().iter().chain(it.elr());
+                let eligible = it.elr().iter().filter(|_| it.isr().is_empty());
+                let mut members = it.isr().iter().chain(eligible);
                 // Only an unclean election helps if the candidates have left, or have new disks.
                 let needs_operator = it.replicas().iter().any(has_data) && !members.any(has_data);
                 it.leader() >= 0 || needs_operator
