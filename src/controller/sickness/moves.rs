@@ -31,7 +31,7 @@ impl<'a> Moves<'a> {
     }
 
     /// Whether the broker sends heartbeats and applies metadata.
-    fn applies(&self, id: i32) -> bool {
+    pub(super) fn applies(&self, id: i32) -> bool {
         let pulse = self.watch.pulse(NodeId(id));
         pulse.is_some_and(|it| it.is_well(self.watch.times, self.view.now.instant))
     }

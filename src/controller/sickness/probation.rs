@@ -150,11 +150,11 @@ impl Probation {
             .image
             .partitions_with_isr_member_around(broker.id, ScanPosition::default());
         let fits = |(.., it): &FoundPartition<'_>| {
-            it.leader() >= 0
+            moves.is_well(it.leader())
                 && it.leader() != id
                 && !it.reassigning()
                 && moves.rules.may_lead(*it, id)
-                && it.isr().iter().all(|it| *it == id || moves.is_well(*it))
+                && it.isr().iter().all(|it| moves.applies(*it))
         };
         // A preferred election would end the trial on a partition with another first replica.
         let rank = |it: &FoundPartition<'_>| {
