@@ -202,7 +202,7 @@ fn next_state(
     if !request.want_shut_down {
         soft.guard.forget(broker.id);
     }
-    let sick = soft.sickness.diagnoses();
+    let sick = soft.sickness.in_effect(view);
     match current {
         State::Fenced if request.want_shut_down => State::ShutdownNow,
         // The next heartbeat unfences it: this one would elect it in its failed directory.

@@ -149,7 +149,10 @@ impl Comparisons {
         let mut wait = Wait {
             leader_epoch: it.leader_epoch,
             choice: it.choice,
-            deadline: judge.view.now.instant.plus_ms(judge.wait_ms),
+            deadline: match judge.new_directory(found, it.choice.broker) {
+                Some(_) => Instant::NEVER,
+                None => judge.view.now.instant.plus_ms(judge.wait_ms),
+            },
             is_requested: false,
             is_inherited: self.is_inheriting,
             denied_at: None,
@@ -158,7 +161,9 @@ impl Comparisons {
         let old = self.waits.remove(&it.key);
         match old.filter(|old| old.leader_epoch == it.leader_epoch) {
             Some(old) if !judge.is_replaced(found, old.choice.broker, it.choice.broker) => {
-                wait = old
+                // After a hold, the wait begins now.
+                let deadline = old.deadline.min(wait.deadline);
+                wait = Wait { deadline, ..old };
             }
             old => {
                 wait.answers = old.map(|it| it.answers).unwrap_or_default();

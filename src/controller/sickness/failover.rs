@@ -99,6 +99,14 @@ impl Sickness {
         &self.diagnoses
     }
 
+    /// The same, but `off` counts before the next round.
+    pub(in crate::controller) fn in_effect(&self, view: &View<'_>) -> &[Diagnosis] {
+        match self.diagnoses.is_empty() || Action::current(view) == Action::Off {
+            true => &[],
+            false => &self.diagnoses,
+        }
+    }
+
     pub(in crate::controller) fn due(&self) -> Instant {
         match self.is_awake {
             true if self.probations.values().any(Probation::is_moving) => Instant(0),
