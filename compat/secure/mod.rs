@@ -5,6 +5,7 @@
 
 mod advice;
 mod cases;
+mod mistakes;
 mod node;
 mod outgoing;
 mod quorums;

@@ -14,6 +14,7 @@ mod losses;
 mod observer;
 mod recorded_loss;
 mod recover;
+mod refusals;
 mod rehearse;
 mod remote;
 mod service;

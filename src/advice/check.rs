@@ -42,6 +42,7 @@ checks! {
         BrokerUnconfirmed "broker-unconfirmed"
         ShutdownHeld "shutdown-held"
         RegistrationRefused "registration-refused"
+        FetchRefused "fetch-refused"
         DiskReplaced "disk-replaced"
         DirectoryOffline "directory-offline"
         ReplicaLagging "replica-lagging"
@@ -72,6 +73,7 @@ checks! {
         StaleVoterSet "stale-voter-set"
     }
     advice {
+        ClientRefused "client-refused"
         SingleReplica "single-replica"
         NoRestart "no-restart"
         MinIsrAboveReplicas "min-isr-above-replicas"

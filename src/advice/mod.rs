@@ -21,6 +21,7 @@ mod moves;
 pub mod node;
 pub mod plan;
 pub mod quorum;
+pub mod refusals;
 pub mod remedy;
 mod rules;
 pub mod settings;

@@ -9,7 +9,8 @@ use super::remedy::Action;
 use super::timeline::Since;
 use crate::image::Image;
 use crate::node::{Loss, Status};
-use crate::types::format::{age_ms, clock, count, list, number};
+use crate::types::format::{age_ms, clock, count, duration, list, number};
+use crate::types::report::{OwnFinding, Refusal};
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{BrokerNote, NodeId, NoteKind, Timestamp};
 
@@ -32,6 +33,11 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     let is_java = |id: &NodeId| status.is_kraftd.get(id) == Some(&false);
     QuorumView {
         notes: status.notes.clone(),
+        refused: status
+            .refusals
+            .iter()
+            .filter_map(Refusal::excluded_node)
+            .collect(),
         java_voters: status
             .voters
             .iter()
@@ -131,7 +137,59 @@ pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Findin
     found.extend(of_voters(status));
     found.extend(status.notes.iter().filter_map(of_note));
     found.extend(of_node(status, applied, now));
+    found.extend(super::refusals::findings(&status.refusals, now));
     found
+}
+
+/// `expiring` has the listeners whose certificate is overdue for a renewal, each with its end.
+pub fn of_certificates(
+    expiring: impl Iterator<Item = (String, Timestamp)>,
+    now: Timestamp,
+) -> impl Iterator<Item = Finding> {
+    expiring.map(move |(listener, end)| {
+        let (severity, state) = match end <= now {
+            true => (Severity::Critical, "has expired".to_owned()),
+            false => (
+                Severity::Degraded,
+                format!("expires in {}", duration(age_ms(now, end))),
+            ),
+        };
+        let text = format!("The certificate of listener {listener} {state}.");
+        let advice = "Replace its key store; this node reloads the file.";
+        Finding::new(Check::Certificate, severity, text, advice)
+    })
+}
+
+/// The findings that no command can make from outside. A command judges followers itself.
+pub fn for_commands(status: &Status, applied: Applied, now: Timestamp) -> Vec<OwnFinding> {
+    let mut found = of_node(status, applied, now);
+    // A new leader is not ready for a moment.
+    let leads = status.leader == Some(status.node_id);
+    found.retain(|it| leads && (status.is_active || it.check != Check::NotReady));
+    found.extend(of_certificates(status.expiring.iter().cloned(), now));
+    Vec::from_iter(found.into_iter().map(|it| OwnFinding {
+        check: it.check.name().to_owned(),
+        severity: it.severity.key().to_owned(),
+        text: it.text,
+        advice: it.advice,
+    }))
+}
+
+/// The reverse of [`for_commands`]. A check of a later release counts as `not-ready`.
+pub fn of_reported(id: NodeId, it: &OwnFinding) -> Finding {
+    let mut checks = Check::ALL.iter().copied().filter(|it| !it.is_advice());
+    let check = checks
+        .find(|own| own.name() == it.check)
+        .unwrap_or(Check::NotReady);
+    let severity = match it.severity == Severity::Critical.key() {
+        true => Severity::Critical,
+        false => Severity::Degraded,
+    };
+    let text = format!("Controller {id} reports: {}", it.text);
+    Finding {
+        controller: Some(id.0),
+        ..Finding::new(check, severity, text, &it.advice)
+    }
 }
 
 /// The finding with the leader's sentence.

@@ -99,6 +99,8 @@ pub struct QuorumView {
     pub log_ends: BTreeMap<NodeId, i64>,
     /// Those of a kraftd leader, and the diagnoses of this process.
     pub notes: Vec<BrokerNote>,
+    /// The nodes that a kraftd controller keeps refusing.
+    pub refused: BTreeSet<NodeId>,
     /// Voters that run Java, as far as that is known.
     pub java_voters: Vec<NodeId>,
     /// Nodes that have not shown since a question that they run; see [`super::stop::Proof`].

@@ -208,8 +208,8 @@ fn blame_throttle(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
 /// Why a start may not bring the broker back, as a further sentence of the advice.
 fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
     let (image, node) = (subject.image(), NodeId(id));
-    if subject.quorum.has_note(node, NoteKind::Refused) {
-        return Some(" The controller refuses its process: see registration-refused.".to_owned());
+    if subject.quorum.refused.contains(&node) || subject.quorum.has_note(node, NoteKind::Refused) {
+        return Some(" The controller refuses its process; another finding says why.".to_owned());
     }
     let mut voters = subject.quorum.voters.iter();
     let age_ms = voters

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use super::reader::Metadata;
 use crate::advice::access::{Answer, Evidence, Question};
 use crate::advice::health::{self, Applied};
-use crate::advice::{Check, Finding, QuorumView, Scope, Severity, Subject, Verdict, node, stop};
+use crate::advice::{QuorumView, Scope, Severity, Subject, Verdict, node, stop};
 use crate::controller::Settings;
-use crate::net::{Expiry, Urgency};
+use crate::net::Expiry;
 use crate::node::Status;
 use crate::observe::Provenance;
-use crate::types::format::{age_ms, duration};
+use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{Failure, NodeId, Timestamp};
 
@@ -110,8 +110,11 @@ impl Facts {
     pub(super) fn verdict(&self, subject: &Subject<'_>) -> Verdict {
         let (status, now) = (&self.status, self.now);
         let mut findings = node::findings(status, applied(self.metadata.provenance), now);
-        let certificates = self.certificates.iter();
-        findings.extend(certificates.filter_map(|(name, it)| certificate(name, it, now)));
+        let overdue = self.certificates.iter().filter(|it| it.1.is_overdue(now));
+        findings.extend(node::of_certificates(
+            overdue.map(|it| (it.0.clone(), it.1.end)),
+            now,
+        ));
         let overview = node::overview(status, &self.metadata.image, now);
         let mut verdict = Verdict::new(Some(subject), findings, overview);
         let lacks_voters = status.source.is_some() && matches!(subject.scope, Scope::Cluster);
@@ -120,18 +123,4 @@ impl Facts {
         }
         verdict
     }
-}
-
-fn certificate(listener: &str, expiry: &Expiry, now: Timestamp) -> Option<Finding> {
-    let (severity, state) = match expiry.urgency(now) {
-        Urgency::Expired => (Severity::Critical, "has expired".to_owned()),
-        Urgency::Overdue | Urgency::Imminent => {
-            let left = duration(age_ms(now, expiry.end));
-            (Severity::Degraded, format!("expires in {left}"))
-        }
-        Urgency::None | Urgency::Due => return None,
-    };
-    let text = format!("The certificate of listener {listener} {state}.");
-    let advice = "Replace its key store; this node reloads the file.";
-    Some(Finding::new(Check::Certificate, severity, text, advice))
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::recovery::loss::Mark;
 use super::role_name::RoleName;
 use crate::types::BrokerNote;
+use crate::types::report::NodeReport;
 use crate::types::split::Split;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
@@ -400,6 +401,8 @@ pub struct OwnView {
     pub split: Option<Split>,
     /// The number of topics in its log, while it has that mark. The node adds it.
     pub topics: Option<usize>,
+    /// The shell adds it.
+    pub report: NodeReport,
 }
 
 /// A voter as another node sees it.

@@ -174,6 +174,48 @@ message! {
         notes: Vec<NotedBroker>, 0+, tag 7;
         /// Its mark of two histories, if it has one.
         splits: Vec<ViewedSplit>, 0+, tag 8;
+        /// The clients that it has refused lately.
+        refusals: Vec<ViewedRefusal>, 0+, tag 9;
+        /// What its page finds wrong with the node itself.
+        findings: Vec<ViewedFinding>, 0+, tag 10;
+    }
+
+    /// A series of refusals in [`OwnView`].
+    pub struct ViewedRefusal {
+        /// See [`crate::types::report::Stage`].
+        stage: i8, 0+;
+        /// The name of the listener.
+        listener: String, 0+;
+        /// The IP address of the client.
+        address: String, 0+;
+        /// Empty before a login.
+        principal: String, 0+;
+        /// The id that the client claims, or -1.
+        node: i32, 0+;
+        /// One line.
+        reason: String, 0+;
+        /// The number of attempts.
+        count: i64, 0+;
+        /// The first attempt, in milliseconds since 1970.
+        first_ms: i64, 0+;
+        /// The last attempt.
+        last_ms: i64, 0+;
+        /// Whether the client still tries.
+        goes_on: bool, 0+;
+        /// Whether the series is the sum of different attempts.
+        is_rest: bool, 0+;
+    }
+
+    /// A finding in [`OwnView`].
+    pub struct ViewedFinding {
+        /// The name of the check.
+        check: String, 0+;
+        /// The name of the severity.
+        severity: String, 0+;
+        /// The cause.
+        text: String, 0+;
+        /// What to do.
+        advice: String, 0+;
     }
 
     /// A mark in [`OwnView`].

@@ -19,11 +19,12 @@ use super::leaderless::LeaderWatch;
 use super::message::Message;
 use super::redirect;
 use super::snapshot::Loader;
-use super::status::Reporter;
+use super::status::{self, Reporter};
 use crate::controller::brokers::crashes::Sign;
 use crate::net::kubernetes;
 use crate::node::{Answer, Effect, Event, Node, Published, Request};
 use crate::observe::live::Live;
+use crate::raft::Response;
 use crate::server::core::Busy;
 use crate::server::{self, Peers};
 use crate::storage::threads::Disk;
@@ -233,7 +234,13 @@ impl Core {
     fn execute(&mut self, effects: &mut Vec<Effect>) -> Option<End> {
         for effect in effects.drain(..) {
             match effect {
-                Effect::Reply { ticket, answer } => {
+                Effect::Reply { ticket, mut answer } => {
+                    if let Answer::Raft(Response::DescribeQuorum(described)) = &mut answer
+                        && let Some(own) = &mut described.own
+                    {
+                        self.report();
+                        own.report = status::report(&self.live);
+                    }
                     if let Some(reply) = self.pending.remove(&ticket) {
                         // The client may have disconnected.
                         let _ = reply.send(answer);

@@ -192,7 +192,7 @@ impl Start<'_> {
             client.settings
         });
         let peers = peers::connect(peer_settings.clone(), brokers, sender.clone());
-        let core = Core::new(
+        let mut core = Core::new(
             node,
             (sender.clone(), messages),
             live,
@@ -200,6 +200,7 @@ impl Start<'_> {
             opened.disk,
             peers,
         );
+        core.reporter.tls = secured.tls();
         let client = CoreClient::new(sender.clone(), requests_max, published, &core);
         // The core has published the dynamic settings.
         secured.keep_current(config);

@@ -75,6 +75,17 @@ pub(super) fn client_login(scope: &Scope) -> Result<Arc<ClientLogin>, Vec<Findin
 }
 
 impl Secured {
+    /// The listeners with TLS, also that of HTTP.
+    pub(super) fn tls(&self) -> Vec<(String, Tls)> {
+        let https = self.http.as_ref().and_then(http::Settings::tls);
+        let all = self
+            .security
+            .tls()
+            .chain(https.map(|tls| (http::LISTENER, tls)));
+        all.map(|(name, tls)| (name.to_owned(), tls.clone()))
+            .collect()
+    }
+
     /// Keeps certificates, OAUTHBEARER keys and tokens current. Must be called inside a tokio
     /// runtime.
     pub(super) fn keep_current(&self, config: &Config) {

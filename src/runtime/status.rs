@@ -5,9 +5,15 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
+use crate::advice::{self, health::Applied};
+use crate::net::Tls;
 use crate::node::{Connection, Node, Reachability, Replica, Status};
+use crate::observe::Provenance;
+use crate::observe::live::Live;
 use crate::raft::{DescribeQuorumResponse, PeerName, RoleName};
+use crate::server::refusals::refusals;
 use crate::server::{PeerStatus, Peers};
+use crate::types::report::NodeReport;
 use crate::types::{Epoch, Instant, NodeId, Now, Timestamp};
 
 /// The time between two statuses, in milliseconds.
@@ -31,6 +37,8 @@ pub(super) struct Reporter {
     started: Now,
     pub(super) next: Instant,
     pub(super) probed: Arc<Probed>,
+    /// The listeners with TLS, by name.
+    pub(super) tls: Vec<(String, Tls)>,
     /// Role, epoch, leader, and whether the node is active and current.
     last: (RoleName, Epoch, Option<NodeId>, bool, bool),
     failing_since: BTreeMap<PeerName, Instant>,
@@ -64,6 +72,13 @@ impl Reporter {
         status.reachability = Reachability::clone(&self.probed.reachability.load());
         status.is_kraftd = BTreeMap::clone(&self.probed.is_kraftd.load());
         status.is_kraftd.insert(status.node_id, true);
+        status.refusals = refusals().report(status.node_id, tokio::time::Instant::now(), status.at);
+        status.expiring = Vec::from_iter(self.tls.iter().filter_map(|(name, tls)| {
+            Some((
+                name.clone(),
+                tls.expiry().filter(|it| it.is_overdue(now.wall))?.end,
+            ))
+        }));
         if let Some(described) = &*self.probed.described.load() {
             add_described(&mut status, described);
         }
@@ -105,6 +120,19 @@ impl Reporter {
     }
 }
 
+/// For the node's own view, so that commands show what its page shows.
+pub(super) fn report(live: &Live) -> NodeReport {
+    let ((status, now), last) = (live.status_now(), Provenance::of(&live.published()));
+    let applied = Applied {
+        offset: last.offset,
+        time: last.time,
+    };
+    NodeReport {
+        refusals: refusals().report(status.node_id, tokio::time::Instant::now(), now),
+        findings: advice::node::for_commands(&status, applied, now),
+    }
+}
+
 /// Adds what the leader reported. The log of a static quorum does not have its voters.
 fn add_described(
     status: &mut Status,
@@ -133,6 +161,12 @@ fn add_described(
         status.reported_at = Some(Timestamp(status.at.0.saturating_sub_unsigned(age_ms)));
         if let Some(own) = described.own.as_ref().filter(|_| !status.is_active) {
             status.notes.clone_from(&own.notes);
+            let others = own
+                .report
+                .refusals
+                .iter()
+                .filter(|it| it.controller != status.node_id);
+            status.refusals.extend(others.cloned());
             status.leader_disk_overdue_ms = own.disk_overdue_ms;
         }
     }

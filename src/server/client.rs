@@ -2,9 +2,14 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::links::Link;
 use super::login::LoginState;
+use super::refusals::refusals;
+use crate::types::report::{Attempt, Stage};
 use crate::types::{Principal, SecurityProtocol, quote};
 
 /// The client id of kraftd's own tools and probes.
@@ -43,6 +48,24 @@ impl Peer {
             client: ClientInfo::default(),
             link: None,
         }
+    }
+
+    /// Adds this client to the record of refusals.
+    pub(crate) fn refuse(&self, stage: Stage, reason: &str) {
+        let has_login = self.principal != Principal::default();
+        let attempt = Attempt {
+            stage,
+            listener: self.listener.to_string(),
+            address: self.address.ip().to_string(),
+            principal: if has_login {
+                self.principal.to_string()
+            } else {
+                String::new()
+            },
+            node: None,
+            reason: reason.to_owned(),
+        };
+        refusals().add(attempt, Duration::ZERO, Instant::now());
     }
 
     /// The largest frame that is accepted now; `after_login` is the limit without a pending login.

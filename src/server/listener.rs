@@ -20,6 +20,7 @@ use super::metrics::{METRICS, Stats};
 use super::security::ListenerSecurity;
 use crate::config;
 use crate::net::{Stream, Tls};
+use crate::types::report::Stage;
 use crate::types::{Principal, SecurityProtocol};
 
 /// The pause after the system refused a connection, mostly for lack of file descriptors.
@@ -233,14 +234,15 @@ fn start<S: Service>(
     stop: &watch::Receiver<bool>,
 ) {
     shared.stats.accepted.fetch_add(1, Ordering::Relaxed);
+    let name = Arc::clone(&bound.name);
+    let mut peer = Peer::new(address, name, bound.protocol, Principal::default());
     let Some(admission) = shared.limits.admit(address.ip(), slots) else {
         shared.stats.rejected.fetch_add(1, Ordering::Relaxed);
         let reason = "too many connections from this address (max.connections.per.ip)";
+        peer.refuse(Stage::Connection, reason);
         shared.warnings.warn(address, &bound.name, reason);
         return;
     };
-    let name = Arc::clone(&bound.name);
-    let mut peer = Peer::new(address, name, bound.protocol, Principal::default());
     let sasl = bound.security.sasl.as_ref();
     peer.login = sasl.map(|sasl| Box::new(LoginState::new(Arc::clone(sasl))));
     let open = OpenCount::new(Arc::clone(&shared.stats));
@@ -265,15 +267,21 @@ async fn serve_connection<S: Service>(
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!("{}: TCP_NODELAY: {error}", peer.address);
     }
+    let mut stage = Stage::Connection;
     let closing = match handshake(stream, tls, &mut peer, stop.clone()).await {
         Ok(stream) => {
             let limits = &shared.connection_limits;
-            connection::serve(stream, &shared.service, limits, &mut peer, stop).await
+            let closing = connection::serve(stream, &shared.service, limits, &mut peer, stop).await;
+            if peer.login.as_ref().is_some_and(|it| !it.is_idle()) {
+                stage = Stage::Login;
+            }
+            closing
         }
         Err(closing) => closing,
     };
     match closing {
         Closing::Garbage(reason) => {
+            peer.refuse(stage, &reason);
             let reason = match &peer.client {
                 client if *client == ClientInfo::default() => reason,
                 client => format!("{reason} ({client})"),

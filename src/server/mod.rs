@@ -19,6 +19,7 @@ mod listener;
 mod login;
 pub(crate) mod metrics;
 pub mod peer;
+pub(crate) mod refusals;
 pub mod security;
 #[cfg(test)]
 mod tests;

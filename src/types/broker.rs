@@ -18,7 +18,7 @@ pub enum NoteKind {
     Delayed = 0,
     /// The broker is active, but no recent heartbeat shows that its registered process runs.
     Absent = 1,
-    /// The controller keeps refusing its registration.
+    /// The controller keeps refusing its registration. Only kraftd 0.2.0 sends this kind.
     Refused = 2,
     /// The controller reaches none of its listeners; the sentence is the last address.
     Unwatched = 3,

@@ -42,6 +42,8 @@ id! {
 }
 
 impl NodeId {
+    /// The observers and commands of kraftd draw their ids from here up.
+    pub const FIRST_OBSERVER: Self = Self(2_000_000_000);
     /// The wire's "no node" (-1).
     pub const NONE: Self = Self(-1);
 }

@@ -12,6 +12,7 @@ pub mod log_end;
 pub mod one_line;
 mod plural;
 pub mod principal;
+pub mod report;
 pub mod rng;
 pub mod scram;
 pub mod security_protocol;

@@ -25,7 +25,6 @@ impl SoftState {
             }
         };
         let holds = self.guard.holds(view.image).take(SENTENCES_MAX);
-        let refusals = self.rejections.lasting(view).take(SENTENCES_MAX);
         // Readers have the committed image, which may lack the newest fencing.
         let active = view
             .committed
@@ -66,7 +65,6 @@ impl SoftState {
             .chain(settings.map(note(NoteKind::Setting)))
             .chain(unreachable.map(note(NoteKind::Unwatched)))
             .chain(disks.map(note(NoteKind::NewDisk)))
-            .chain(refusals.map(note(NoteKind::Refused)))
             .chain(absent.map(note(NoteKind::Absent)))
             .chain(sick.iter().take(SENTENCES_MAX).map(|it| it.note()))
             .chain(comparisons)

@@ -111,7 +111,6 @@ fn register(
         record.broker_epoch = view.next_offset.0;
     }
     soft.brokers.register(id);
-    soft.rejections.end(id);
     soft.new_disks.check_now();
     let epoch = record.broker_epoch;
     tracing::info!("Broker {id} registered with epoch {epoch}");

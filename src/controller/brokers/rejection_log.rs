@@ -1,16 +1,12 @@
-//! Logs and reports rejected broker registrations. The response has only an error code, so only the
+//! Logs rejected broker registrations. The response has only an error code, so only the
 //! controller has the reason.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::controller::View;
 use crate::types::{ApiError, Instant, NodeId, OneLine, Uuid};
 
 /// A broker repeats its request several times a second; repetitions are logged once in this time.
 const INTERVAL_MS: u64 = 60_000;
-
-/// A longer pause ends a series of rejections.
-const PAUSE_MS: u64 = 5_000;
 
 /// The most lines in one interval: clients choose the ids.
 const LINES_MAX: usize = 1_000;
@@ -27,30 +23,9 @@ pub(in crate::controller) struct RejectionLog {
     interval_end: Instant,
     /// Broker, incarnation and error code.
     logged: BTreeSet<(NodeId, Uuid, i16)>,
-    /// For each broker, the first and the last time of a series, and the last line.
-    series: BTreeMap<NodeId, (Instant, Instant, String)>,
 }
 
 impl RejectionLog {
-    /// The series that go on for longer than the session of a crashed process explains.
-    pub(super) fn lasting(&self, view: &View<'_>) -> impl Iterator<Item = (NodeId, String)> {
-        let (now, least_ms) = (
-            view.now.instant,
-            view.settings.session_timeout_ms + PAUSE_MS,
-        );
-        self.series
-            .iter()
-            .filter_map(move |(id, (first, last, line))| {
-                let lasts = now.since(*last) <= PAUSE_MS && last.since(*first) > least_ms;
-                lasts.then(|| (*id, line.clone()))
-            })
-    }
-
-    /// The broker has registered.
-    pub(super) fn end(&mut self, broker: NodeId) {
-        self.series.remove(&broker);
-    }
-
     /// The log line for a rejection; `None` for a repetition.
     pub(super) fn line(
         &mut self,
@@ -64,7 +39,6 @@ impl RejectionLog {
             self.logged.clear();
         }
         let key = (broker, incarnation, error.code.code());
-        self.series.retain(|_, it| now.since(it.1) <= PAUSE_MS);
         let reason = error.message.as_deref().unwrap_or_default().chars();
         let reason: String = reason.take(REASON_CHARS_MAX).collect();
         let remedy = match reason.contains("does not support finalized version") {
@@ -73,10 +47,6 @@ impl RejectionLog {
         };
         let reason = OneLine(&reason);
         let line = format!("Rejected the registration of broker {broker}: {reason}{remedy}");
-        if self.series.len() < LINES_MAX || self.series.contains_key(&broker) {
-            let first = self.series.get(&broker).map_or(now, |it| it.0);
-            self.series.insert(broker, (first, now, line.clone()));
-        }
         (self.logged.len() < LINES_MAX && self.logged.insert(key)).then_some(line)
     }
 }

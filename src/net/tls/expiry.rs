@@ -35,6 +35,12 @@ pub struct Expiry {
 }
 
 impl Expiry {
+    /// Whether the certificate deserves a finding.
+    #[must_use]
+    pub fn is_overdue(&self, now: Timestamp) -> bool {
+        self.urgency(now) >= Urgency::Overdue
+    }
+
     #[must_use]
     pub fn urgency(&self, now: Timestamp) -> Urgency {
         let left_ms = self.end.0.saturating_sub(now.0);

@@ -13,6 +13,7 @@ use self::counters::Counters;
 use crate::disk::StoredSnapshot;
 use crate::image::replayer::Incomplete;
 use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState, RoleName};
+use crate::types::report::Refusal;
 use crate::types::split::Split;
 use crate::types::{BrokerNote, Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
@@ -81,6 +82,10 @@ pub struct Status {
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
     /// Those of the leader, if it is kraftd.
     pub notes: Vec<BrokerNote>,
+    /// Those of this node, and those of a kraftd leader.
+    pub refusals: Vec<Refusal>,
+    /// The listeners whose certificate is overdue for a renewal, each with its end.
+    pub expiring: Vec<(String, Timestamp)>,
     /// Whether a controller is kraftd, as far as it has responded.
     pub is_kraftd: BTreeMap<NodeId, bool>,
     /// `broker.session.timeout.ms`

@@ -19,7 +19,7 @@ const MARKER_FILE: &str = "kraftd-observer";
 /// Where a log is downloaded, until it is complete.
 const DOWNLOAD_DIR: &str = "kraftd-download";
 /// The lowest id of an observer.
-pub(super) const FIRST_ID: NodeId = NodeId(2_000_000_000);
+pub(super) const FIRST_ID: NodeId = NodeId::FIRST_OBSERVER;
 /// Entries that do not count as content.
 const IGNORED: [&str; 2] = [".lock", "lost+found"];
 

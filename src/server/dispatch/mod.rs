@@ -34,6 +34,7 @@ mod api_versions;
 mod describe_cluster;
 pub(super) mod log_levels;
 mod permissions;
+mod refused;
 mod responder;
 mod sasl;
 mod submit;
@@ -359,6 +360,7 @@ impl Dispatch {
                 return Response::Ready(responder.respond(&response));
             }
         }
+        responder.sender = refused::Sender::of(meta, &request);
         let request = with_origin(request, &meta.context);
         submit::submit(&self.core, &self.budget, responder, request).await
     }
@@ -397,7 +399,9 @@ impl Dispatch {
             Local::DescribeConfigs(request) => {
                 let (levels, requester) = (self.levels.current(), meta.requester());
                 let response = describe::describe(image, settings, &levels, requester, &request);
-                responder.respond_or_reject(response)
+                responder.respond_or_reject(
+                    response.inspect(|it| refused::check_described(&meta.context, it)),
+                )
             }
             Local::DescribeDelegationToken(request) => {
                 let (version, context) = (meta.version, &meta.context);

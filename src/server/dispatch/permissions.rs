@@ -84,6 +84,7 @@ pub(crate) fn check_cluster(
     if allows((operation, Resource::Cluster), meta, published, Audit::Both) {
         return Ok(());
     }
+    super::refused::denied(&meta.context, operation, "the cluster");
     let code = ErrorCode::ClusterAuthorizationFailed;
     // These respond with Kafka's general message for the code.
     if matches!(meta.key, 49 | 55 | 70 | 80 | 81) {

@@ -6,6 +6,7 @@ use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsRe
 use kafka_protocol::protocol::Encodable;
 use tokio::time::Instant;
 
+use super::refused::Sender;
 use crate::controller::Reply;
 use crate::server::connection::ResponseFrame;
 use crate::server::core::Answer;
@@ -27,6 +28,7 @@ pub(super) struct Responder {
     pub(super) envelope: Option<i32>,
     /// The results for this node's loggers, which the core does not know.
     pub(super) loggers: Vec<AlterConfigsResourceResponse>,
+    pub(super) sender: Option<Box<Sender>>,
     received: Instant,
 }
 
@@ -44,6 +46,7 @@ impl Responder {
             body: CheckedBody::default(),
             envelope,
             loggers: Vec::new(),
+            sender: None,
             received: Instant::now(),
         }
     }
@@ -119,6 +122,7 @@ impl Responder {
 
     /// The response of the core.
     pub(super) fn answer(&self, mut answer: Answer) -> ResponseFrame {
+        self.sender.iter().for_each(|it| it.check(&answer));
         let mut mute_ms = 0;
         match &mut answer {
             Answer::Controller(Err(error)) => return self.reject(error).into(),

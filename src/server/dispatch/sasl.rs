@@ -14,6 +14,7 @@ use crate::server::closing::Closing;
 use crate::server::connection::{Response, ResponseFrame};
 use crate::server::login::{Handshake, LoginState, Outcome, log_success};
 use crate::server::metrics::METRICS;
+use crate::types::report::Stage;
 use crate::types::{ErrorCode, quote};
 
 /// Responds late to a failed login, so that passwords cannot be tried quickly, and closes.
@@ -58,6 +59,10 @@ pub(super) fn handshake(
         responder.respond(&response)
     };
     let Some(login) = &mut peer.login else {
+        peer.refuse(
+            Stage::Login,
+            "the client uses SASL, but this listener does not",
+        );
         return Response::Ready(answer(ErrorCode::IllegalSaslState, &[]));
     };
     let outcome = login.handshake(&request.mechanism, responder.version);

@@ -4,9 +4,11 @@ use super::findings;
 use super::members::{Controller, Quorum};
 use super::view::View;
 use crate::advice::quorum::Member;
-use crate::advice::{Check, Finding, QuorumView, Severity, node};
+use crate::advice::{Check, Finding, QuorumView, Severity, node, refusals};
 use crate::config::HostPort;
+use crate::raft::OwnView;
 use crate::types::features::METADATA_VERSION;
+use crate::types::report::Refusal;
 use crate::types::{MetadataVersion, counted};
 
 #[derive(Debug, Default)]
@@ -22,6 +24,18 @@ pub(crate) struct Outline {
     pub(crate) leader_address: Option<HostPort>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) facts: QuorumView,
+}
+
+/// What the kraftd controllers report of themselves and of their clients.
+fn reported<'a>(views: impl Iterator<Item = &'a OwnView> + Clone, all: &[Refusal]) -> Vec<Finding> {
+    let now = views.clone().map(|it| it.wall).max().unwrap_or_default();
+    let own = views.flat_map(|view| {
+        view.report
+            .findings
+            .iter()
+            .map(|it| node::of_reported(view.key.id, it))
+    });
+    own.chain(refusals::findings(all, now)).collect()
 }
 
 impl Outline {
@@ -42,6 +56,11 @@ impl Outline {
         });
         let own = quorum.leader().and_then(|it| it.own.as_ref());
         let notes = own.map(|it| it.notes.clone()).unwrap_or_default();
+        let views = quorum.members.iter().filter_map(|it| it.view?.own.as_ref());
+        let refusals = Vec::from_iter(views.clone().flat_map(|it| it.report.refusals.clone()));
+        let reported = reported(views, &refusals)
+            .into_iter()
+            .filter(|it| !has(it.check));
         let is_java = |it: &&Controller<'_>| it.view.and_then(View::implementation) == Some("Java");
         let java_voters = quorum
             .members
@@ -76,10 +95,12 @@ impl Outline {
             leader_address: quorum.leader().map(|_| quorum.views[0].0.clone()),
             findings: findings
                 .chain(notes.iter().filter_map(node::of_note))
+                .chain(reported)
                 .collect(),
             facts: QuorumView {
                 is_whole: quorum.leader().is_some(),
                 notes,
+                refused: refusals.iter().filter_map(Refusal::excluded_node).collect(),
                 java_voters: java_voters.map(|it| it.id).collect(),
                 ..QuorumView::new(id, voters.collect(), observers.copied())
             },

@@ -8,6 +8,7 @@
 pub(crate) mod client_requests;
 pub(crate) mod client_responses;
 mod own_view;
+mod report;
 pub(crate) mod requests;
 pub(crate) mod responses;
 pub(crate) mod voters;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::report;
 use crate::raft::{LeaderHint, LeaderNote, Mark, OwnView, RoleName, VoterView};
 use crate::records::rpc;
 use crate::records::wire::{Format, Reader, Wire as _};
@@ -15,8 +16,8 @@ use crate::types::{BrokerNote, Epoch, NodeId, NoteKind, ReplicaKey, Timestamp, U
 
 /// "kr" in ASCII. Kafka numbers its tags from 0.
 pub(super) const TAG: i32 = 0x6b72;
-/// Enough for 200 voters with the longest host names.
-const BYTES_MAX: usize = 64 * 1024;
+/// Enough for 200 voters with the longest host names, with all notes and refusals.
+const BYTES_MAX: usize = 128 * 1024;
 const FORMAT: Format = Format {
     version: 0,
     flexible: true,
@@ -126,7 +127,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
             .map(note)
             .collect(),
         disk_overdue_ms: view.disk_overdue_ms.unwrap_or(0).cast_signed(),
-        ..Default::default()
+        ..report::encode(view.report.clone())
     };
     let mut out = Vec::new();
     message.put(&mut out, FORMAT).ok()?;
@@ -137,6 +138,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
 fn decode(bytes: &[u8]) -> Option<OwnView> {
     let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
     let message = rpc::OwnView::take(&mut reader, FORMAT).ok()?;
+    let report = report::decode(&message);
     let node = |it: rpc::ViewedNode| VoterView {
         key: ReplicaKey {
             id: NodeId(it.id),
@@ -158,6 +160,7 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
     });
     let split = message.splits.first();
     Some(OwnView {
+        report,
         split: split.map(|it| Split {
             kept: (it.kept >= 0).then_some(NodeId(it.kept)),
             epoch: Epoch(it.epoch),

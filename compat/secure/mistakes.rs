@@ -1,0 +1,136 @@
+//! A Java broker starts with a common mistake. `status` names the cause, and the corrected broker
+//! joins.
+
+use std::fs;
+use std::time::Duration;
+
+use crate::harness::security::{Protocol, password};
+use crate::harness::stores::Ca;
+use crate::harness::{
+    BROKER, CLUSTER_ID, Kind, Quorum, Voters, free_port, hold, kraftd, now, release, rows, run,
+    until_ok,
+};
+
+const TIMEOUT: Duration = Duration::from_secs(90);
+const NEW: i32 = 200;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mistake {
+    OtherClusterId,
+    CopiedNodeId,
+    CopiedDirectory,
+    CopiedAddress,
+    NoTls,
+    NoSasl,
+    NeedlessTls,
+    WrongPassword,
+    WrongMechanism,
+    WrongTrustStore,
+    UserWithoutRights,
+}
+use Mistake::*;
+
+const ALL: [(Mistake, &str); 11] = [
+    (OtherClusterId, "its cluster id is 'BBECAwQFBgcICQoLDA0ODw'"),
+    (CopiedNodeId, "another running broker has the same node.id"),
+    (CopiedDirectory, "is already registered with directory"),
+    (NoTls, "does not use TLS, but this listener does"),
+    (NoSasl, "this listener expects SaslHandshake"),
+    (NeedlessTls, "TLS handshake on a plaintext listener"),
+    (WrongPassword, "wrong password for user 'broker'"),
+    (WrongMechanism, "unsupported SASL mechanism SCRAM-SHA-256"),
+    (WrongTrustStore, "does not accept this node's certificate"),
+    (UserWithoutRights, "lacks CLUSTER_ACTION"),
+    (CopiedAddress, "[listener-shared]"),
+];
+
+impl Mistake {
+    /// The lines that override those of a correct file.
+    fn lines(self, quorum: &Quorum) -> String {
+        let login = |bits: u32, user: &str, password: &str| {
+            format!(
+                "sasl.mechanism.controller.protocol=SCRAM-SHA-{bits}\n\
+                 listener.name.controller.scram-sha-{bits}.sasl.jaas.config=org.apache.kafka.\
+                 common.security.scram.ScramLoginModule required username=\"{user}\" \
+                 password=\"{password}\";"
+            )
+        };
+        let map = |to: &str| format!("listener.security.protocol.map=CONTROLLER:{to}");
+        match self {
+            OtherClusterId | CopiedDirectory => String::new(),
+            CopiedNodeId => format!("node.id={BROKER}"),
+            CopiedAddress => format!("advertised.listeners=CLIENTS://{}", quorum.broker_address()),
+            NoTls => map("SASL_PLAINTEXT,CLIENTS:SASL_SSL"),
+            NoSasl => map("SSL,CLIENTS:SASL_SSL"),
+            NeedlessTls => map("SASL_SSL,CLIENTS:SASL_PLAINTEXT"),
+            WrongPassword => login(512, "broker", "wrong"),
+            WrongMechanism => login(256, "broker", &password("broker")),
+            UserWithoutRights => login(512, "guest", &password("guest")),
+            WrongTrustStore => {
+                let other = Ca::new(&quorum.path(""), "other-ca").certificate();
+                format!(
+                    "listener.name.controller.ssl.truststore.location={}",
+                    other.display()
+                )
+            }
+        }
+    }
+
+    fn change_directory(self, quorum: &Quorum) {
+        let path = |id| quorum.broker_dir(id).join("meta.properties");
+        let read = |id| fs::read_to_string(path(id)).expect("a formatted directory");
+        let text = match self {
+            OtherClusterId => read(NEW).replace(CLUSTER_ID, "BBECAwQFBgcICQoLDA0ODw"),
+            CopiedDirectory => read(BROKER) + &format!("node.id={NEW}\n"),
+            _ => return,
+        };
+        fs::write(path(NEW), text).expect("a writable directory");
+    }
+}
+
+#[test]
+fn status_names_the_mistake_of_a_broker() {
+    for (mistake, cause) in rows(&ALL[..1], &ALL[1..]) {
+        let protocol = if mistake == NeedlessTls {
+            Protocol::Plain
+        } else {
+            Protocol::Scram
+        };
+        let mut quorum = Quorum::new(Voters::Static, &[Kind::Kraftd], &[]).secured(protocol);
+        quorum.start_all(&[]);
+        if matches!(mistake, CopiedNodeId | CopiedDirectory | CopiedAddress) {
+            quorum.start_broker(release());
+        }
+        let file = quorum
+            .security
+            .as_ref()
+            .expect("secured")
+            .client_file("admin");
+        let address = format!("--bootstrap-controller={}", quorum.controller_addresses());
+        let until_status = |is_right: &dyn Fn(&str) -> bool| {
+            until_ok(TIMEOUT, || {
+                hold(Duration::from_millis(500));
+                let ended = run(kraftd()
+                    .args(["status", &address, "--command-config"])
+                    .arg(&file));
+                is_right(&ended.out)
+                    .then_some(())
+                    .ok_or_else(|| format!("{mistake:?}: {ended:?}"))
+            });
+        };
+        quorum.format_broker(NEW, free_port(), release(), &[&mistake.lines(&quorum)]);
+        mistake.change_directory(&quorum);
+        let (mut broker, start) = (quorum.spawn_broker(NEW, release()), now());
+        until_status(&|out| out.contains(cause));
+        println!(
+            "{mistake:?}: named {:.1?} after the start of the JVM",
+            start.elapsed()
+        );
+        broker.kill();
+        fs::remove_dir_all(quorum.broker_dir(NEW)).expect("a directory");
+        quorum.format_broker(NEW, free_port(), release(), &[]);
+        let mut broker = quorum.spawn_broker(NEW, release());
+        broker.until_says("Kafka Server started");
+        until_status(&|out| out.starts_with("Healthy"));
+    }
+}

@@ -1,0 +1,116 @@
+//! `kraftd status` shows whom a controller has refused.
+
+use std::io::{Read as _, Write as _};
+
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use serde_json::Value;
+
+use crate::harness::controller::{AUTHORIZER, Kraftd};
+use crate::harness::process::{WAIT_MAX, poll};
+use crate::harness::program::output;
+use crate::harness::requests::{call, fetch, heartbeat, registration};
+
+fn status(kraftd: &Kraftd) -> Value {
+    let address = format!("--bootstrap-controller=localhost:{}", kraftd.node.port);
+    output(&["status", &address, "--json"]).out.parse().unwrap()
+}
+
+fn texts(status: &Value, check: &str) -> String {
+    let all = status["findings"].as_array().unwrap().iter();
+    all.filter(|it| it["check"] == check)
+        .filter_map(|it| it["text"].as_str())
+        .collect()
+}
+
+#[test]
+fn refused_node_is_a_problem_until_it_registers() {
+    let kraftd = Kraftd::start(&[]);
+    let foreign = fetch(12, 0).with_cluster_id(Some("other\n\u{1b}".into()));
+    let without_disk = registration(12).with_log_dirs(Vec::new());
+    let found = poll(WAIT_MAX, || {
+        for _ in 0..3 {
+            assert_eq!(kraftd.call(17, &foreign).error_code, 104);
+            assert_eq!(kraftd.call(4, &without_disk).error_code, 119);
+        }
+        Some(status(&kraftd)).filter(|it| it["verdict"] == "degraded")
+    });
+    let found = found.unwrap();
+    let text = "node 12 at 127.0.0.1: its cluster id is 'other\\n\\u{1b}'";
+    assert!(texts(&found, "fetch-refused").contains(text), "{found}");
+    assert!(
+        texts(&found, "registration-refused").contains("No directories"),
+        "{found}"
+    );
+    assert_eq!(kraftd.server.lines_with(text).len(), 1);
+    assert_eq!(kraftd.call(4, &registration(12)).error_code, 0);
+    assert!(!status(&kraftd).to_string().contains("-refused"));
+}
+
+#[test]
+fn strangers_and_denied_clients_are_only_advice() {
+    let kraftd = Kraftd::start(&[AUTHORIZER, "allow.everyone.if.no.acl.found=true"]);
+    // The controller rejects all requests until it knows the ACLs.
+    poll(WAIT_MAX, || {
+        (kraftd.call(1, &heartbeat(0, -1)).error_code != -1).then_some(())
+    })
+    .unwrap();
+    kraftd.allow("User:other", 2, (2, "orders"));
+    for operation in [7, 9, 10] {
+        kraftd.allow("User:ANONYMOUS", operation, (4, "kafka-cluster"));
+    }
+    let topic = CreatableTopic::default().with_name(TopicName("orders".into()));
+    let create = CreateTopicsRequest::default().with_topics(vec![topic]);
+    for _ in 0..3 {
+        assert_eq!(kraftd.call(7, &create).topics[0].error_code, 29);
+        let mut stream = kraftd.connect();
+        stream.write_all(b"GET ").unwrap();
+        assert_eq!(stream.read(&mut [0]).unwrap(), 0);
+    }
+    let found = status(&kraftd);
+    assert_eq!(found["verdict"], "healthy", "{found}");
+    for part in [
+        "3 requests from 127.0.0.1 as 'User:ANONYMOUS' on listener CONTROLLER",
+        "lacks CREATE on topic 'orders'",
+        "HTTP request on a Kafka listener",
+    ] {
+        assert!(
+            texts(&found, "client-refused").contains(part),
+            "{part}: {found}"
+        );
+    }
+}
+
+/// `REFUSALS=1000000` is the long form.
+#[test]
+fn different_names_cost_bounded_memory() {
+    let count = std::env::var("REFUSALS").map_or(1_000, |it| it.parse().unwrap());
+    let kraftd = Kraftd::start(&[]);
+    let memory_kb = || {
+        let status = kraftd.server.status();
+        let line = status
+            .lines()
+            .find(|it| it.starts_with("RssAnon:"))
+            .unwrap();
+        line.split_whitespace()
+            .nth(1)
+            .unwrap()
+            .parse::<i64>()
+            .unwrap()
+    };
+    let (stream, before) = (kraftd.connect(), memory_kb());
+    for id in 0..count {
+        let request = fetch(id, 0).with_cluster_id(Some(format!("{id:<9000}").into()));
+        assert_eq!(
+            call(stream.try_clone().unwrap(), 17, &request)
+                .unwrap()
+                .error_code,
+            104
+        );
+    }
+    let growth = memory_kb() - before;
+    println!("{count} refusals cost {growth} kB");
+    assert!(growth < 5_000);
+    assert!(kraftd.server.lines_with("Refused").len() < 200);
+    assert!(texts(&status(&kraftd), "client-refused").contains("of various clients"));
+}

@@ -1,0 +1,133 @@
+//! Findings for the clients that controllers keep refusing. Only a refused node is a problem: any
+//! stranger can fail to connect.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use super::check::Check;
+use super::finding::{Finding, Severity};
+use super::timeline::Since;
+use crate::types::format::{clock, count, form, list};
+use crate::types::report::{Attempt, Refusal, Stage};
+use crate::types::{NodeId, Principal, Timestamp};
+
+/// A client that several controllers refuse for the same reason is one finding.
+pub fn findings(all: &[Refusal], now: Timestamp) -> Vec<Finding> {
+    let mut merged: Vec<(Refusal, BTreeSet<NodeId>)> = Vec::new();
+    for it in all {
+        let is_same = |other: &Refusal| match (it.is_rest, other.is_rest) {
+            (false, false) => it.attempt == other.attempt,
+            both => both == (true, true) && it.attempt.stage == other.attempt.stage,
+        };
+        match merged.iter_mut().find(|other| is_same(&other.0)) {
+            Some((sum, controllers)) => {
+                (sum.first, sum.last) = (sum.first.min(it.first), sum.last.max(it.last));
+                sum.count = sum.count.saturating_add(it.count);
+                sum.goes_on |= it.goes_on;
+                controllers.insert(it.controller);
+            }
+            None => merged.push((it.clone(), [it.controller].into())),
+        }
+    }
+    merged.sort_by_key(|(it, _)| (Reverse(it.attempt.stage), it.is_rest));
+    merged
+        .iter()
+        .map(|(it, controllers)| finding(it, controllers, now))
+        .collect()
+}
+
+fn finding(it: &Refusal, controllers: &BTreeSet<NodeId>, now: Timestamp) -> Finding {
+    let Attempt {
+        stage,
+        listener,
+        node,
+        reason,
+        ..
+    } = &it.attempt;
+    let total = controllers.len();
+    let by = format!(
+        "{} {}",
+        form(total, "Controller", "Controllers"),
+        list(controllers)
+    );
+    let (client, (noun, advice)) = (client(&it.attempt), words(*stage));
+    let reason = reason.trim_end_matches('.');
+    let found = if it.excluded_node().is_some() {
+        let check = match stage {
+            Stage::Fetch => Check::FetchRefused,
+            _ => Check::RegistrationRefused,
+        };
+        let text = format!(
+            "{by} {} refusing {client}: {reason}.",
+            form(total, "keeps", "keep")
+        );
+        Finding::new(check, Severity::Degraded, text, advice)
+    } else {
+        let (attempts, last) = (count(it.count, noun), clock(it.last, now));
+        let source = format!("from {client} on listener {listener}");
+        let text = match it.is_rest {
+            true => format!(
+                "{by} refused {attempts} of various clients or for various reasons, the last at \
+                 {last}. One came {source}: {reason}."
+            ),
+            false => format!("{by} refused {attempts} {source}, the last at {last}: {reason}."),
+        };
+        Finding::advice(Check::ClientRefused, text, advice)
+    };
+    Finding {
+        since: Some(Since::exactly(it.first)),
+        brokers: node
+            .iter()
+            .filter(|_| *stage == Stage::Registration)
+            .map(|it| it.0)
+            .collect(),
+        ..found
+    }
+}
+
+/// `node 12 at 10.0.0.5 as 'User:kafka'`
+fn client(it: &Attempt) -> String {
+    let node = it
+        .node
+        .map(|id| format!("node {id} at "))
+        .unwrap_or_default();
+    let has_login = !it.principal.is_empty() && it.principal != Principal::default().to_string();
+    match has_login || it.stage == Stage::Authorization {
+        true => format!("{node}{} as '{}'", it.address, it.principal),
+        false => format!("{node}{}", it.address),
+    }
+}
+
+/// What the controller has refused, and the advice. The advice has no text of the client.
+const fn words(stage: Stage) -> (&'static str, &'static str) {
+    match stage {
+        Stage::Connection => (
+            "connection",
+            "If the client is your node, compare its listener.security.protocol.map and its ssl.* \
+             keys with those of the controller. Producers and consumers must connect to brokers.",
+        ),
+        Stage::Login => (
+            "login",
+            "If the client is your node, check its listener.security.protocol.map, its \
+             sasl.mechanism.controller.protocol, and its sasl.jaas.config for that listener.",
+        ),
+        Stage::Authorization => (
+            "request",
+            "If the principal should have that permission, add an ACL with kafka-acls.sh. Brokers \
+             and controllers need CLUSTER_ACTION, or an entry in the controllers' super.users.",
+        ),
+        Stage::Fetch => (
+            "request",
+            "If the node belongs to another cluster, correct its controller.quorum.* addresses. If \
+             the node is new and has no data, empty its directories and format them with this \
+             cluster's id. If the node has data of this cluster, delete nothing: the controllers \
+             may have been formatted anew.",
+        ),
+        Stage::Registration => (
+            "registration",
+            "Correct the broker and restart it. Each broker needs its own node.id, directories \
+             that were formatted for it, and a release that supports the cluster's \
+             metadata.version.",
+        ),
+    }
+}

@@ -1,0 +1,206 @@
+//! Finds the refusals among requests and responses, and adds them to the record.
+
+use std::time::Duration;
+
+use kafka_protocol::messages::DescribeConfigsResponse;
+use tokio::time::Instant;
+
+use crate::controller::security::authorize::{Operation, operation_name};
+use crate::controller::{self, Context, Reply};
+use crate::raft;
+use crate::server::client::TOOLS_ID;
+use crate::server::core::{Answer, Request};
+use crate::server::refusals::refusals;
+use crate::types::report::{Attempt, Stage};
+use crate::types::{ApiError, ErrorCode, NodeId, quote};
+use crate::wire::call::RequestMeta;
+
+fn attempt(context: &Context, stage: Stage, node: Option<NodeId>, reason: String) -> Attempt {
+    Attempt {
+        stage,
+        listener: context.listener.clone(),
+        address: context
+            .client_address
+            .map(|it| it.to_string())
+            .unwrap_or_default(),
+        principal: context.principal.to_string(),
+        node: node.filter(|id| (NodeId(0)..NodeId::FIRST_OBSERVER).contains(id)),
+        reason,
+    }
+}
+
+/// The client lacks a permission. kraftd's commands try what they may do, and report that.
+pub(super) fn denied(context: &Context, operation: Operation, resource: &str) {
+    if context.client_id == TOOLS_ID {
+        return;
+    }
+    // The client id of a node is its id, for fetches with a prefix.
+    let id = context
+        .client_id
+        .trim_start_matches("raft-client-")
+        .parse()
+        .ok();
+    let node = id
+        .filter(|_| operation == Operation::ClusterAction)
+        .map(NodeId);
+    let reason = format!(
+        "the principal lacks {} on {resource}",
+        operation_name(operation.code())
+    );
+    let attempt = attempt(context, Stage::Authorization, node, reason);
+    refusals().add(attempt, Duration::ZERO, Instant::now());
+}
+
+/// Records the first denied item of a response. Each item has an error code and a name.
+fn check_items<'a>(
+    context: &Context,
+    operation: Operation,
+    mut items: impl Iterator<Item = (i16, &'a str)>,
+) {
+    let resource = items.find_map(|(code, name)| {
+        let is = |error: ErrorCode| code == error.code();
+        if is(ErrorCode::TopicAuthorizationFailed) {
+            Some(format!("topic '{}'", quote(name)))
+        } else if is(ErrorCode::GroupAuthorizationFailed) {
+            Some(format!("group '{}'", quote(name)))
+        } else {
+            is(ErrorCode::ClusterAuthorizationFailed).then(|| "the cluster".to_owned())
+        }
+    });
+    resource.inspect(|it| denied(context, operation, it));
+}
+
+pub(super) fn check_described(context: &Context, response: &DescribeConfigsResponse) {
+    let items = response
+        .results
+        .iter()
+        .map(|it| (it.error_code, &*it.resource_name));
+    check_items(context, Operation::DescribeConfigs, items);
+}
+
+/// Raft refuses the request of another cluster, but its response has only an error code.
+fn check_cluster_id(meta: &RequestMeta<'_>, request: &raft::Request) {
+    let (cluster_id, node) = match request {
+        raft::Request::Fetch(it) => (&it.cluster_id, it.replica.id),
+        raft::Request::Vote(it) | raft::Request::Survey(it) => (&it.cluster_id, it.candidate.id),
+        raft::Request::BeginQuorumEpoch(it) => (&it.cluster_id, it.leader_id),
+        _ => return,
+    };
+    let own = &meta.settings.cluster_id;
+    let Some(other) = cluster_id.as_ref().filter(|it| *it != own) else {
+        return;
+    };
+    let reason = format!(
+        "its cluster id is '{}', but this cluster has '{own}'",
+        quote(other)
+    );
+    let attempt = attempt(&meta.context, Stage::Fetch, Some(node), reason);
+    if refusals().add(attempt.clone(), Duration::ZERO, Instant::now()) {
+        let Attempt {
+            address, reason, ..
+        } = attempt;
+        tracing::warn!(
+            "Refused {} of node {node} at {address}: {reason}",
+            meta.context.request
+        );
+    }
+}
+
+/// The sender of a request that the core may refuse.
+#[derive(Clone, Debug)]
+pub(super) struct Sender {
+    context: Context,
+    broker: Option<NodeId>,
+    session: Duration,
+}
+
+impl Sender {
+    /// Checks a request on its way to the core. `None` if its response needs no check.
+    pub(super) fn of(meta: &RequestMeta<'_>, request: &Request) -> Option<Box<Self>> {
+        let broker = match request {
+            Request::Controller { request, .. } => match request {
+                controller::Request::BrokerRegistration(it) => Some(NodeId(it.broker_id.0)),
+                controller::Request::BrokerHeartbeat(it) => Some(NodeId(it.broker_id)),
+                _ if meta.settings.authorizer.is_some() => None,
+                _ => return None,
+            },
+            Request::Raft { request, .. } => {
+                check_cluster_id(meta, request);
+                return None;
+            }
+            Request::VoterChange { .. } => return None,
+        };
+        let session = Duration::from_millis(meta.settings.session_timeout_ms);
+        Some(Box::new(Self {
+            context: meta.context.clone(),
+            broker,
+            session,
+        }))
+    }
+
+    pub(super) fn check(&self, answer: &Answer) {
+        match (answer, self.broker) {
+            (Answer::Controller(Err(error)), Some(_)) => self.check_broker(error),
+            (Answer::Controller(Ok(Reply::BrokerRegistration(_))), Some(id)) => {
+                refusals().forget(id);
+            }
+            (Answer::Controller(Ok(reply)), None) => self.check_reply(reply),
+            _ => {}
+        }
+    }
+
+    fn check_broker(&self, error: &ApiError) {
+        // After a crash, the new process must wait for the end of the old session.
+        let restart = self.session + Duration::from_secs(1);
+        let message = error
+            .message
+            .as_deref()
+            .unwrap_or_else(|| error.code.name());
+        let (grace, reason) = match error.code {
+            ErrorCode::DuplicateBrokerRegistration => {
+                (restart, "another running broker has the same node.id")
+            }
+            ErrorCode::StaleBrokerEpoch => (
+                restart,
+                "its registration was removed or replaced, so it needs a restart",
+            ),
+            ErrorCode::InconsistentClusterId
+            | ErrorCode::InvalidRegistration
+            | ErrorCode::BrokerIdNotRegistered
+            | ErrorCode::UnsupportedVersion => (Duration::ZERO, message),
+            _ => return,
+        };
+        let attempt = attempt(
+            &self.context,
+            Stage::Registration,
+            self.broker,
+            reason.to_owned(),
+        );
+        refusals().add(attempt, grace, Instant::now());
+    }
+
+    fn check_reply(&self, reply: &Reply) {
+        macro_rules! check {
+            ($operation:ident, $items:expr, $name:ident) => {{
+                let items = $items.iter().map(|it| (it.error_code, it.$name.as_str()));
+                check_items(&self.context, Operation::$operation, items);
+            }};
+        }
+        match reply {
+            Reply::CreateTopics(it) => check!(Create, it.topics, name),
+            Reply::CreatePartitions(it) => check!(Alter, it.results, name),
+            Reply::AlterConfigs(it) => check!(AlterConfigs, it.responses, resource_name),
+            Reply::IncrementalAlterConfigs(it) => check!(AlterConfigs, it.responses, resource_name),
+            Reply::DeleteTopics(it) => {
+                let items = it.responses.iter().map(|it| {
+                    (
+                        it.error_code,
+                        it.name.as_ref().map_or("(given by id)", |it| it.as_str()),
+                    )
+                });
+                check_items(&self.context, Operation::Delete, items);
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! What only the process of a controller knows: whom it has refused, and what is wrong with itself.
+
+use super::ids::NodeId;
+use super::time::Timestamp;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeReport {
+    pub refusals: Vec<Refusal>,
+    pub findings: Vec<OwnFinding>,
+}
+
+/// A finding of a node's page about that node. Check and severity have their names of JSON.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnFinding {
+    pub check: String,
+    pub severity: String,
+    pub text: String,
+    pub advice: String,
+}
+
+/// How far a refused client has come. The numbers are those on the wire.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stage {
+    /// The TLS handshake, the protocol, or a limit.
+    #[default]
+    Connection = 0,
+    Login = 1,
+    Authorization = 2,
+    /// Also the requests of an election.
+    Fetch = 3,
+    /// Also the heartbeats that follow.
+    Registration = 4,
+}
+
+impl Stage {
+    pub const ALL: [Self; 5] = [
+        Self::Connection,
+        Self::Login,
+        Self::Authorization,
+        Self::Fetch,
+        Self::Registration,
+    ];
+}
+
+/// Who was refused, where and why. A client chooses parts of the texts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Attempt {
+    pub stage: Stage,
+    pub listener: String,
+    /// Without the port.
+    pub address: String,
+    /// Empty before a login.
+    pub principal: String,
+    /// The id that a broker or a controller claims.
+    pub node: Option<NodeId>,
+    pub reason: String,
+}
+
+/// A series of equal attempts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Refusal {
+    pub controller: NodeId,
+    pub attempt: Attempt,
+    pub count: u64,
+    pub first: Timestamp,
+    pub last: Timestamp,
+    /// The client has tried several times, and has not given up.
+    pub goes_on: bool,
+    /// The series counts the attempts that have no series of their own; `attempt` is an example.
+    pub is_rest: bool,
+}
+
+impl Refusal {
+    /// The node that still tries to join. Such a client has logged in and has CLUSTER_ACTION, so it
+    /// is no stranger.
+    #[must_use]
+    pub fn excluded_node(&self) -> Option<NodeId> {
+        let counts = self.goes_on && !self.is_rest && self.attempt.stage >= Stage::Fetch;
+        self.attempt.node.filter(|_| counts)
+    }
+}

@@ -1,0 +1,68 @@
+//! The refusals and findings in a node's own view.
+
+use crate::records::rpc;
+use crate::types::report::{Attempt, NodeReport, OwnFinding, Refusal, Stage};
+use crate::types::{NodeId, Timestamp};
+
+/// A view with only these fields.
+pub(super) fn encode(report: NodeReport) -> rpc::OwnView {
+    let refusals = report.refusals.into_iter().map(|it| rpc::ViewedRefusal {
+        stage: it.attempt.stage as i8,
+        listener: it.attempt.listener,
+        address: it.attempt.address,
+        principal: it.attempt.principal,
+        node: it.attempt.node.unwrap_or(NodeId::NONE).0,
+        reason: it.attempt.reason,
+        count: it.count.cast_signed(),
+        first_ms: it.first.0,
+        last_ms: it.last.0,
+        goes_on: it.goes_on,
+        is_rest: it.is_rest,
+        ..Default::default()
+    });
+    let findings = report.findings.into_iter().map(|it| rpc::ViewedFinding {
+        check: it.check,
+        severity: it.severity,
+        text: it.text,
+        advice: it.advice,
+        ..Default::default()
+    });
+    rpc::OwnView {
+        refusals: refusals.collect(),
+        findings: findings.collect(),
+        ..Default::default()
+    }
+}
+
+/// A stage of a later release counts as the first one.
+pub(super) fn decode(view: &rpc::OwnView) -> NodeReport {
+    let refusals = view.refusals.iter().cloned().map(|it| Refusal {
+        controller: NodeId(view.node.id),
+        attempt: Attempt {
+            stage: Stage::ALL
+                .into_iter()
+                .find(|own| *own as i8 == it.stage)
+                .unwrap_or_default(),
+            listener: it.listener,
+            address: it.address,
+            principal: it.principal,
+            node: (it.node >= 0).then_some(NodeId(it.node)),
+            reason: it.reason,
+        },
+        count: it.count.cast_unsigned(),
+        first: Timestamp(it.first_ms),
+        last: Timestamp(it.last_ms),
+        goes_on: it.goes_on,
+        is_rest: it.is_rest,
+    });
+    let findings = view.findings.iter().cloned().map(|it| OwnFinding {
+        check: it.check,
+        severity: it.severity,
+        text: it.text,
+        advice: it.advice,
+    });
+    NodeReport {
+        refusals: refusals.collect(),
+        findings: findings.collect(),
+    }
+}
