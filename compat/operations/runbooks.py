@@ -127,22 +127,46 @@ def migration():
         node.step("Upgrade kraftd", 1)
     client("create after")
     assert client("consume before") == "[a]"
+    stop(combined.process)
+    combined.roles = "broker,controller"
+    combined.configure([combined, *new]).start()
+    combined.step("Go back to combined nodes")
+    for node in new:
+        node.quorum = combined.quorum
+        node.step("Remove a voter", DIRECTORY_ID=node.directory_id())
+        stop(node.process)
+    client("create back")
+    assert client("consume before") == "[a]"
 
 
-def single_combined():
+def single_combined(is_static=True):
     combined, new = Node(1, "broker,controller"), Node(1001)
-    combined.configure([combined], is_static=True).format().start()
+    combined.configure([combined], is_static).format("" if is_static else "--standalone").start()
     client = Client(combined.broker)
     client("create before")
     client("produce before a")
     stop(combined.process)
-    sh(f"kraftd recover {combined.dir} --to {new.dir} --voters {voters([new])}")
-    sh(f"mv {combined.dir}/__cluster_metadata-0 aside")
+    combined.step("Move from a single combined node", NEW=new.dir, VOTERS=voters([new]), ASIDE="old")
     combined.roles = "broker"
     for node in [new, combined]:
-        node.configure([new], is_static=True).start()
+        node.configure([new], is_static).start()
     client("create after")
+    client("produce after b")
     assert client("consume before") == "[a]"
+    for node in [combined, new]:
+        stop(node.process)
+    back = Path("back").absolute()
+    combined.step("Go back to a single combined node", NEW=new.dir, BACK=back,
+                  VOTERS=voters([combined]), ASIDE="copy")
+    combined.roles = "broker,controller"
+    combined.configure([combined], is_static, {"metadata.log.dir": back}).start()
+    client("create back")
+    client("produce after c")
+    assert (client("consume before"), client("consume after")) == ("[a]", "[b, c]")
+
+
+def single_dynamic():
+    single_combined(is_static=False)
 
 
 def growth():
@@ -373,5 +397,5 @@ def maintenance():
 
 kraftd = Path(os.environ.get("KRAFTD", TARGET / "debug/kraftd")).resolve()
 run(kraftd, maintenance, incidents, outage, brokers, static_disaster, dynamic_disaster, migration,
-    single_combined, growth)
+    single_combined, single_dynamic, growth)
 assert sys.argv[1:] or executed == set(BLOCKS), f"not executed: {set(BLOCKS) - executed}"

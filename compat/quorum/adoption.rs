@@ -273,7 +273,13 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
         .arg(config));
     assert_eq!(rehearsed.code, Some(0), "{rehearsed:?}");
 
+    let http = format!("127.0.0.1:{}", free_port());
+    let listener = format!("kraftd.http.listener={http}");
+    cluster.quorum.add_line(&listener);
     cluster.restart_with("avoid");
+    until("the new voter serves HTTP", TIMEOUT, || {
+        run(kraftd().args(["health", "--http", &http])).code == Some(0)
+    });
     let described = cluster.configs(&["--describe", "--all"]);
     assert!(
         described.contains(" kraftd.leadership=avoid "),
