@@ -40,7 +40,7 @@ pub(super) struct BackupArgs {
         conflicts_with = "address"
     )]
     second: Option<PathBuf>,
-    /// One JSON document; on stderr if FILE is -.
+    /// Print the report as JSON. The report goes to stderr if FILE is -.
     #[arg(long)]
     json: bool,
     #[command(flatten)]

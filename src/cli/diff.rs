@@ -29,17 +29,17 @@ pub(super) struct DiffArgs {
     #[arg(value_name = "SOURCE", required_unless_present = "address")]
     #[arg(value_parser = path::parser())]
     source: Option<PathBuf>,
-    /// The other one; without it, SOURCE is compared with itself at two points.
+    /// The source to compare with. Without SOURCE_B, the command compares two points in time of
+    /// SOURCE.
     #[arg(value_name = "SOURCE_B", required_unless_present_any = ["from", "address"])]
     #[arg(value_parser = path::parser())]
     other: Option<PathBuf>,
-    /// The first image is the one after this offset (inclusive), time, date or age (90s, 5m,
-    /// 1h, 2d). A time before the oldest image of SOURCE means that image.
+    /// Compare from the state after this offset, time, date or age (90s, 5m, 1h, 2d). A time before
+    /// the start of the log selects the oldest state.
     #[arg(long, value_name = "OFFSET|TIME", value_parser = past::parse_at)]
     #[arg(conflicts_with = "other", allow_hyphen_values = true)]
     from: Option<At>,
-    /// The second image is the one after this offset (inclusive) or time. Without it, after
-    /// everything.
+    /// Compare up to the state after this offset or time. The default is the newest state.
     #[arg(long, value_name = "OFFSET|TIME", value_parser = past::parse_at)]
     #[arg(
         conflicts_with = "other",

@@ -55,7 +55,8 @@ pub(super) struct ElectArgs {
     /// Only this partition of --topic.
     #[arg(long, value_name = "N", requires = "topic")]
     partition: Option<i32>,
-    /// Elect. The other replicas then delete the messages that the new leader lacks.
+    /// Elect the best replicas. The other replicas then delete the messages that the new leader
+    /// lacks.
     #[arg(long)]
     execute: bool,
     /// Also elect if a running replica has not answered.
@@ -67,7 +68,8 @@ pub(super) struct ElectArgs {
     /// Remove unregistered brokers from the replica lists whose order must change.
     #[arg(long)]
     drop_unregistered: bool,
-    /// Keeps the original replica lists until they are restored, also across an interruption.
+    /// The command reorders replica lists for the election, and saves the original lists in this
+    /// file. After an interruption, the next run restores them.
     #[arg(long, value_name = "FILE", default_value = "kraftd-elect.json")]
     #[arg(value_parser = path::parser())]
     file: PathBuf,

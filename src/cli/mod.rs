@@ -147,7 +147,7 @@ struct CheckArgs {
     /// The server.properties file.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// A key that replaces the one of the file; may be repeated.
+    /// Use this value instead of the one in the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
     /// Exit with 2 for warnings, too.

@@ -35,19 +35,19 @@ pub(super) struct ObserveArgs {
     #[arg(long, value_name = "DIR", conflicts_with = "address")]
     #[arg(value_parser = path::parser())]
     source: Option<PathBuf>,
-    /// Compare each decision with that of kraftd, as `kraftd rehearse` does, with the settings of
-    /// FILE. The metrics have the counts, and the log has the differences.
+    /// Compare each decision of the active controller with what kraftd would decide with the
+    /// settings of FILE. The observer logs the differences, and counts them in its metrics.
     #[arg(long)]
     rehearse: bool,
-    /// A directory of its own for snapshot and log. Without it, a temporary one.
+    /// Keep the observer's copy of the metadata here. The default is a temporary directory.
     #[arg(long, value_name = "DIR")]
     #[arg(value_parser = path::parser())]
     dir: Option<PathBuf>,
     /// The address of the status page, metrics and API, or off. The default is 127.0.0.1:9404.
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
-    /// Print each committed change as a JSON line: from where the last run on DIR ended, else from
-    /// now on.
+    /// Print each change as a JSON line. The output resumes where the last run with the same --dir
+    /// ended, or else starts now.
     #[arg(long)]
     follow: bool,
     /// Print the changes after this offset, time or age (1h); -1 for all.
@@ -62,10 +62,11 @@ pub(super) struct ObserveArgs {
     /// Print passwords, SCRAM credentials and delegation tokens. HTTP never shows them.
     #[arg(long, requires = "follow")]
     show_secrets: bool,
-    /// min.insync.replicas of the brokers' files, for clusters whose metadata has no default.
+    /// The value of min.insync.replicas in the brokers' files. Pass it if the cluster has no
+    /// dynamic default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_isr: Option<u16>,
-    /// A key that replaces the one of the file; may be repeated.
+    /// Use this value instead of the one in the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
     #[command(flatten)]

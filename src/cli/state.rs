@@ -23,17 +23,17 @@ pub(super) struct StateArgs {
     #[arg(value_name = "SOURCE", required_unless_present = "address")]
     #[arg(value_parser = path::parser())]
     source: Option<PathBuf>,
-    /// A part of the image, as a path in kafka-metadata-shell: topics/byName/foo/0, brokers/1,
-    /// configs/TOPIC:foo, acls, features; or a topic. A directory is listed, a leaf printed.
+    /// The part of the metadata to show: the name of a topic, or a path of kafka-metadata-shell
+    /// such as topics/byName/foo/0, brokers/1, configs/TOPIC:foo, acls or features.
     #[arg(
         value_name = "SELECTOR",
         default_value = "",
         conflicts_with = "address"
     )]
     selector: String,
-    /// After this offset (inclusive), or after the last batch at or before this time: ISO-8601, a
-    /// date, an age (90s, 5m, 1h, 2d) or milliseconds since 1970 (13 digits or more). Without it,
-    /// after everything in SOURCE, of which the last records may not be committed.
+    /// Show the state after this offset, or at this time: ISO-8601, a date, an age (90s, 5m, 1h,
+    /// 2d) or milliseconds since 1970 (13 digits or more). The default is the newest state, which
+    /// in a directory can include records that are not committed.
     #[arg(long, value_name = "OFFSET|TIME", value_parser = past::parse_at)]
     #[arg(allow_hyphen_values = true)]
     at: Option<At>,

@@ -28,23 +28,25 @@ pub(super) struct StartArgs {
     /// The server.properties file.
     #[arg(value_name = "FILE", required = true)]
     pub(super) file: Option<PathBuf>,
-    /// A key that replaces the one of the file; may be repeated.
+    /// Use this value instead of the one in the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     pub(super) overrides: Vec<String>,
-    /// In a recovery without a leader, give up controllers that do not answer. Can lose metadata.
+    /// If the log says "Recovery waits": go on without the controllers that do not answer. Metadata
+    /// that only those controllers have is lost.
     #[arg(long)]
     pub(super) accept_lost_vote: bool,
     /// The address of the status page, metrics and API; replaces kraftd.http.listener.
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) http: Option<String>,
-    /// As --accept-lost-vote, also if a majority lost records or is down. Can lose metadata.
+    /// Like --accept-lost-vote, but go on even if most voters are down or have lost records.
+    /// Metadata that no answering controller has is lost.
     #[arg(long)]
     pub(super) accept_lost_log: bool,
     /// The directory was restored from a backup: catch up with the other voters before voting.
     #[arg(long)]
     pub(super) restored: bool,
-    /// Of two histories, keep the one of this voter; `kraftd quorum` prints the values.
-    /// KRAFTD_KEEP_HISTORY sets it, too. Loses the other history.
+    /// If the voters have conflicting logs, keep the log of this voter and lose the other log.
+    /// `kraftd quorum` prints the possible values. KRAFTD_KEEP_HISTORY sets this option, too.
     #[arg(long, value_name = "NODE@ID")]
     pub(super) keep_history: Option<Choice>,
     #[command(flatten)]

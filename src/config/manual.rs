@@ -11,10 +11,12 @@ const BEGIN: &str = "<!-- keys: begin -->";
 const END: &str = "<!-- keys: end -->";
 
 const SCOPES: &str = "\
-Every key can be set in the file. Its scope says where else. *Listener*: as
-`listener.name.NAME.KEY`, with the name in lower case. *Mechanism*: as
-`listener.name.NAME.MECHANISM.KEY`. *Dynamic*: [at runtime](#changes-at-runtime). *File*: nowhere
-else.";
+You can set every key in the controller's file. The *scope* of a key says how else you can set it:
+
+* *Listener*: for one listener, as `listener.name.NAME.KEY`, with the name in lower case.
+* *Mechanism*: for one SASL mechanism, as `listener.name.NAME.MECHANISM.KEY`.
+* *Dynamic*: [at runtime](#changes-at-runtime), with `kafka-configs.sh`.
+* *File*: in no other way.";
 
 const BROKERS: &str = "\
 ### Defaults of topic configurations
@@ -24,8 +26,8 @@ are dynamic, except for `log.flush.scheduler.interval.ms` and those in hours or 
 
 ### Keys of brokers
 
-Only brokers read the other keys of Kafka, such as `broker.rack`. kraftd warns of values other than
-the default or that of the files that Kafka ships.
+Only brokers read the other keys of Kafka, such as `broker.rack`. kraftd ignores such a key, and
+warns unless the value is the default or comes from one of Kafka's example files.
 
 ";
 
@@ -47,7 +49,7 @@ const LISTS: [(Reader, &str, &str); 3] = [
     (
         Reader::Java,
         "Keys without effect",
-        "Java's controller reads these keys. kraftd only warns of values other than the default:",
+        "Unlike Java, kraftd ignores these keys, and warns if a value is not the default:",
     ),
     (
         Reader::Plugins,
