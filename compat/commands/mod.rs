@@ -1,5 +1,6 @@
 //! The commands of Kafka and of kraftd on running clusters.
 
+mod client_view;
 mod history;
 mod loggers;
 mod observer;

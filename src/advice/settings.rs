@@ -1,9 +1,14 @@
-//! Advice on dynamic settings of brokers that have no effect, or that block Kafka's tool.
+//! Advice on settings of brokers that have no effect, or that block Kafka's tool.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::check::Check;
+use super::condition::Condition;
 use super::finding::Finding;
 use super::remedy::Action;
-use super::subject::Subject;
+use super::subject::{Subject, brokers_have};
+use super::survey::Scope;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::own;
 use crate::controller::configs::releases::{has_kafka_3, why_unreadable};
 use crate::image::{ConfigResource, Image};
@@ -14,6 +19,137 @@ use crate::types::quote;
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let found = [invalid, not_dynamic, tool_blocked].map(|it| it(subject.image()));
     found.into_iter().flatten()
+}
+
+/// Keys that only the active controller reads, except for [`OF_NEW_TOPICS`].
+pub const OF_CONTROLLER: [&str; 9] = [
+    OF_NEW_TOPICS[0],
+    OF_NEW_TOPICS[1],
+    "alter.config.policy.class.name",
+    "auto.leader.rebalance.enable",
+    "broker.session.timeout.ms",
+    "create.topic.policy.class.name",
+    "delete.topic.enable",
+    "leader.imbalance.check.interval.seconds",
+    "unclean.leader.election.enable",
+];
+/// A broker reads these keys for the topics that it creates automatically.
+const OF_NEW_TOPICS: [&str; 2] = ["default.replication.factor", "num.partitions"];
+
+/// A key and its value.
+type Line = (String, String);
+
+/// A line in the file of a broker, and the line that counts instead. Both may say the same.
+pub struct FileValue {
+    pub broker: i32,
+    pub written: Line,
+    pub effective: Line,
+    pub winner: Winner,
+}
+
+/// What counts instead of the file of a broker.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Winner {
+    /// A dynamic value of that broker.
+    Broker,
+    /// A dynamic value of all brokers.
+    Cluster,
+    /// The file of the active controller, or its default.
+    Controller,
+}
+
+/// Equal for lines with the same effect, such as 1 hour and 3600000 ms.
+fn meaning((key, value): &Line) -> String {
+    let unit = match key.rsplit('.').next() {
+        Some("hours") => 3_600_000.0,
+        Some("minutes") => 60_000.0,
+        _ => 1.0,
+    };
+    match value.parse::<f64>() {
+        Ok(number) => (number * unit).max(-1.0).to_string(),
+        Err(_) => value.to_lowercase().replace(' ', ""),
+    }
+}
+
+/// What the brokers' files say in vain. `is_whole` is false if topics may be missing in `subject`.
+pub fn in_vain(subject: &Subject<'_>, values: &[FileValue], is_whole: bool) -> Vec<Finding> {
+    let mut groups = BTreeMap::<_, BTreeSet<i32>>::new();
+    for it in values {
+        let applies = [Scope::Cluster, Scope::Broker(it.broker)].contains(&subject.scope);
+        if applies && meaning(&it.written) != meaning(&it.effective) {
+            let group = groups.entry((it.winner, &it.written, &it.effective));
+            group.or_default().insert(it.broker);
+        }
+    }
+    let is_calm = is_whole
+        && Condition::ALL
+            .into_iter()
+            .all(|it| subject.counts.of(it) == 0);
+    let found = groups
+        .into_iter()
+        .map(|((winner, written, effective), ids)| {
+            let brokers = Vec::from_iter(ids);
+            let line = |it: &Line| format!("{}={}", quote(&it.0), quote(&it.1));
+            let (check, owner) = match winner {
+                Winner::Broker => (Check::SettingOverridden, "a dynamic value of the broker"),
+                Winner::Cluster => (Check::SettingOverridden, "a dynamic default of the cluster"),
+                Winner::Controller => (
+                    Check::SettingMisplaced,
+                    "the value of the active controller",
+                ),
+            };
+            let text = format!(
+                "{} {} in the file, but {owner} counts instead: {}.",
+                brokers_have(&brokers),
+                line(written),
+                if effective.1.is_empty() {
+                    "none".to_owned()
+                } else {
+                    line(effective)
+                }
+            );
+            let (advice, action) = cure(winner, written, is_calm);
+            Finding {
+                brokers,
+                remedies: Vec::from_iter(action.map(Into::into)),
+                ..Finding::advice(check, text, advice)
+            }
+        });
+    found.collect()
+}
+
+/// A change of the minimum can stop writes, and clears the eligible leaders, unless `is_calm`.
+fn cure(winner: Winner, (key, value): &Line, is_calm: bool) -> (&'static str, Option<Action>) {
+    let advice = match winner {
+        Winner::Cluster if key == MIN_ISR && is_calm => {
+            let all = ConfigResource::all_brokers();
+            let advice = "If the file is right, change the default. The change applies at once to \
+                          all topics without a value of their own:";
+            return (
+                advice,
+                Some(Action::SetConfig(all, key.clone(), value.clone())),
+            );
+        }
+        Winner::Cluster if key == MIN_ISR => {
+            "If the file is right, change the default with kafka-configs.sh, but only while the \
+             replicas of all topics are in sync."
+        }
+        Winner::Broker | Winner::Cluster => {
+            "Correct the file. If the file is right, remove the dynamic value with \
+             kafka-configs.sh --delete-config; a shorter retention then deletes messages."
+        }
+        Winner::Controller if OF_NEW_TOPICS.contains(&&**key) => {
+            "A broker uses this key only for topics that it creates automatically. For other new \
+             topics, put the line into the controllers' files, and restart them one at a time."
+        }
+        Winner::Controller if key.ends_with(".class.name") => {
+            "Only a Java controller loads this class, if its own file names the class."
+        }
+        Winner::Controller => {
+            "Put the line into the controllers' files, and restart them one at a time."
+        }
+    };
+    (advice, None)
 }
 
 /// A resource, a key and its value.

@@ -10,7 +10,7 @@ use super::past::Past;
 use super::remote::SourceArgs;
 use super::{progress, quorum, report, sickness, status};
 use crate::advice::stop::{Answer, Evidence, Nodes, Proof, Question, Reply, waves};
-use crate::advice::{QuorumView, Severity};
+use crate::advice::{Check, Finding, QuorumView, Severity};
 use crate::observe::text::one_line;
 use crate::server::peer::closed_brokers;
 use crate::types::format::list;
@@ -124,15 +124,16 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
         Err(failure) => {
             let kind = failure.kind;
             let (_, cause, advice) = status::without_metadata(failure)?;
-            let mut answer = Answer::unknown(vec![format!("{cause}.")]);
-            answer
-                .lines
-                .extend((kind != FailureKind::Unreachable).then(|| advice.to_owned()));
-            answer.is_final =
-                kind == FailureKind::TooNew || (kind == FailureKind::Rejected && outline.hides_id);
+            let mut answer = Answer::unknown(vec![format!("{cause}."), advice]);
+            answer.lines.extend(denial(&outline.findings));
+            answer.is_final = matches!(kind, FailureKind::TooNew | FailureKind::Denied)
+                || (kind == FailureKind::Rejected && outline.hides_id);
             return Ok(Err(Box::new(answer)));
         }
     };
+    if let Some(sentences) = denial(&outline.findings) {
+        return Ok(Err(Box::new(never_known(sentences))));
+    }
     // A node may have died during the copy.
     let (outline, _) = query()?;
     let unknown = outline
@@ -153,6 +154,19 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
         quorum: outline.facts,
         past,
     }))
+}
+
+/// The permission that the report of the leader needs, if the user lacks it.
+fn denial(findings: &[Finding]) -> Option<String> {
+    let found = findings.iter().find(|it| it.check == Check::Denied)?;
+    Some(format!("{} {}", found.text, found.advice))
+}
+
+/// An answer that `--wait` cannot change.
+fn never_known(why: String) -> Answer {
+    let mut answer = Answer::unknown(vec![why]);
+    answer.is_final = true;
+    answer
 }
 
 /// A look with the sick brokers that the leader does not report.
@@ -187,6 +201,13 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
     let answer = question.answer(look.evidence())?;
     if answer.reply != Reply::Yes {
         return Ok(answer);
+    }
+    if let Some(failure) = args.source.fetch.remote.broker_failure()
+        && look.quorum.needs_outside_watch(&look.past.image)
+    {
+        return Ok(never_known(format!(
+            "A sick broker may go unnoticed. {failure}."
+        )));
     }
     let closed = super::network::block_on(closed_brokers(&look.past.image))?;
     if closed.is_empty() {

@@ -11,10 +11,12 @@ use regex::Regex;
 
 use super::remote::SourceArgs;
 use super::{path, quorum, report};
+use crate::advice::QuorumView;
 use crate::advice::plan::{Goal, Move, Plan, Request};
 use crate::advice::stop::absent;
-use crate::types::Failure;
+use crate::image::Image;
 use crate::types::format::{count, number};
+use crate::types::{Failure, FailureKind};
 
 /// The partitions in a file of `--batches`. One request may cause at most 10,000 records.
 const BATCH: usize = 1_000;
@@ -59,17 +61,59 @@ fn parse_pattern(text: &str) -> Result<Regex, regex::Error> {
     Regex::new(&format!("^(?:{text})$"))
 }
 
+/// What a plan starts from.
+struct Basis {
+    image: Image,
+    quorum: QuorumView,
+    min_isr: Option<usize>,
+    /// What the source cannot show.
+    warnings: Vec<String>,
+}
+
+fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
+    let remote = &args.source.fetch.remote;
+    let failure = match args.source.load(false) {
+        Ok(past) if past.lacks_records => {
+            return Err("records are missing, so the replicas may be outdated".into());
+        }
+        Ok(past) => {
+            return Ok(Basis {
+                warnings: Vec::from_iter(args.source.staleness(&past)),
+                image: past.image,
+                quorum: quorum::outline(remote)?.facts,
+                min_isr: args.source.min_isr(args.min_isr),
+            });
+        }
+        Err(failure) if failure.kind == FailureKind::Invalid => return Err(failure),
+        Err(failure) => failure,
+    };
+    let Some(view) = remote.client_view() else {
+        return Err(failure);
+    };
+    report::note(&failure.text);
+    // An error about a topic or a broker needs this explanation, too.
+    report::note(&view.source());
+    let mut warnings = view.gaps();
+    warnings.push(
+        "The plan does not know hidden topics, cordoned directories, or brokers that are shutting \
+         down. A drained broker keeps its replicas of hidden topics."
+            .to_owned(),
+    );
+    Ok(Basis {
+        image: view.image,
+        quorum: view.outline.unwrap_or_default().facts,
+        min_isr: args.min_isr.map(usize::from),
+        warnings,
+    })
+}
+
 pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
-    let past = args.source.load(false)?;
-    if past.lacks_records {
-        return Err("records are missing, so the replicas may be outdated".into());
-    }
+    let basis = basis(args)?;
     let selects = |name: &str| args.topic.as_ref().is_none_or(|it| it.is_match(name));
-    if args.topic.is_some() && !past.image.topics_unordered().any(|it| selects(it.name())) {
+    if args.topic.is_some() && !basis.image.topics_unordered().any(|it| selects(it.name())) {
         return Err("no topic matches --topic; for a prefix, write 'NAME.*'".into());
     }
-    let facts = quorum::outline(&args.source.fetch.remote)?.facts;
-    let (silent, _) = absent(&past.image, &facts, &BTreeSet::new());
+    let (silent, _) = absent(&basis.image, &basis.quorum, &BTreeSet::new());
     let request = Request {
         silent: &Vec::from_iter(silent),
         goal: match args.replication_factor {
@@ -79,10 +123,10 @@ pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
         },
         selects: &selects,
         ignores_racks: args.disable_rack_aware,
-        min_isr: args.source.min_isr(args.min_isr),
+        min_isr: basis.min_isr,
     };
-    let mut plan = Plan::new(&past.image, request)?;
-    plan.warnings.extend(args.source.staleness(&past));
+    let mut plan = Plan::new(&basis.image, request)?;
+    plan.warnings.extend(basis.warnings);
     publish(args, &plan)
 }
 

@@ -14,7 +14,8 @@ use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
 pub(super) use crate::storage::backup::archive::temporary_dir;
 use crate::tools::brokers::{self, Brokers};
-use crate::types::{Failure, Timestamp};
+use crate::tools::client_view::ClientView;
+use crate::types::{Failure, FailureKind, Timestamp};
 
 /// How to reach a cluster.
 #[derive(Clone, Debug, Default, Args)]
@@ -23,19 +24,21 @@ pub(super) struct RemoteArgs {
     /// Controllers of a running cluster, separated by commas.
     #[arg(long, value_name = "HOST:PORT", group = "address")]
     bootstrap_controller: Option<String>,
-    /// Brokers, which tell min.insync.replicas of their files and where the controllers are.
+    /// Brokers of a running cluster, separated by commas. The command asks them where the
+    /// controllers are.
     #[arg(long, value_name = "HOST:PORT", group = "address")]
     bootstrap_server: Option<String>,
     /// A client's properties file with security.protocol, ssl.*, sasl.* and timeouts.
     #[arg(long, value_name = "FILE", requires = "address")]
     #[arg(value_parser = path::parser())]
     command_config: Option<PathBuf>,
-    /// The same for --bootstrap-server, if the brokers need other settings than the controllers.
+    /// A second client's file, for the connections to brokers. Use this option if brokers need
+    /// another protocol or login than controllers. It is not a broker's server.properties.
     #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
     #[arg(value_parser = path::parser())]
     broker_config: Option<PathBuf>,
     #[arg(skip)]
-    brokers: OnceLock<Result<Brokers, String>>,
+    brokers: OnceLock<Result<Brokers, Failure>>,
 }
 
 impl RemoteArgs {
@@ -61,7 +64,10 @@ impl RemoteArgs {
             .filter_map(|(name, it)| Some([name.into(), it?.clone()]));
         Connection {
             options: given.flatten().collect(),
-            brokers: self.bootstrap_server.clone(),
+            brokers: self
+                .bootstrap_server
+                .clone()
+                .filter(|_| self.broker_failure().is_none()),
             broker_login: broker_login.or_else(|| controller_login.clone()),
             controller_login,
         }
@@ -83,37 +89,69 @@ impl RemoteArgs {
             .load()
     }
 
-    /// What `--bootstrap-server` tells. The first call prints the notes.
-    pub(super) fn brokers(&self) -> Result<Option<&Brokers>, String> {
+    /// What `--bootstrap-server` tells. The first call prints the notes. A command that knows the
+    /// controllers goes on without brokers; see [`Self::broker_failure`].
+    pub(super) fn brokers(&self) -> Result<Option<&Brokers>, Failure> {
         if self.bootstrap_server.is_none() {
             return Ok(None);
         }
-        let query = || {
-            let work = async |it: &Client| brokers::query(&it.settings, &it.servers).await;
-            let found = network::with_client(self.broker_client()?, None, work).flatten();
-            found.map_err(|it| it.to_string())
+        let is_tolerable = |it: &Failure| {
+            it.kind == FailureKind::Unreachable && self.bootstrap_controller.is_some()
         };
-        let query = || query().inspect(|it| it.notes.iter().for_each(|it| report::note(it)));
-        self.brokers
-            .get_or_init(query)
-            .as_ref()
-            .map(Some)
-            .map_err(String::clone)
+        let found = self.brokers.get_or_init(|| {
+            let found = self.query_brokers();
+            match &found {
+                Ok(it) => it.notes.iter().for_each(|it| report::note(it)),
+                Err(it) if is_tolerable(it) => report::note(&format!("{it}; continuing without")),
+                Err(_) => {}
+            }
+            found
+        });
+        match found {
+            Err(it) if is_tolerable(it) => Ok(None),
+            _ => found.as_ref().map(Some).map_err(Failure::clone),
+        }
     }
 
-    fn controllers(&self) -> Result<Option<&str>, String> {
+    fn query_brokers(&self) -> Result<Brokers, Failure> {
+        let mut client = self.broker_client()?;
+        if self.broker_config.is_some() || self.bootstrap_controller.is_some() {
+            client.respell("--command-config", "--broker-config");
+        }
+        network::with_client(client, None, async |client: &Client| {
+            let found = brokers::query(&client.settings, &client.servers).await;
+            found.map_err(|it| it.kind.with(client.reword(&it.text)))
+        })?
+    }
+
+    /// Why [`Self::brokers`] has got no response.
+    pub(super) fn broker_failure(&self) -> Option<&Failure> {
+        self.brokers.get()?.as_ref().err()
+    }
+
+    /// The substitute for the metadata log, if a broker has responded. Prints why there is none.
+    pub(super) fn client_view(&self) -> Option<ClientView> {
+        let brokers = self.brokers().ok()??;
+        let read = || {
+            let work = async |it: &Client| ClientView::read(&it.settings, brokers).await;
+            network::with_client(self.broker_client()?, None, work)?
+        };
+        read().inspect_err(|it| report::note(&it.text)).ok()
+    }
+
+    fn controllers(&self) -> Result<Option<&str>, Failure> {
         match (&self.bootstrap_controller, self.brokers()?) {
-            (None, Some(brokers)) if brokers.controllers.is_empty() => Err(
-                "the brokers do not tell where the controllers are: add --bootstrap-controller, or \
-                 use a user with DESCRIBE_CONFIGS on the cluster".to_owned(),
-            ),
+            (None, Some(brokers)) if brokers.controllers.is_empty() => Err(FailureKind::Denied.with(
+                "The brokers do not tell where the controllers are: add --bootstrap-controller, or \
+                 use a user with DESCRIBE_CONFIGS on the cluster",
+            )),
             (None, Some(brokers)) => Ok(Some(&brokers.controllers)),
             (given, _) => Ok(given.as_deref()),
         }
     }
 
     /// The client of a command that ends by itself. Prints the warnings.
-    pub(super) fn client(&self, overrides: &[String]) -> Result<Client, String> {
+    pub(super) fn client(&self, overrides: &[String]) -> Result<Client, Failure> {
         let client = self.client_with(ClientOptions {
             overrides,
             ..ClientOptions::default()
@@ -123,7 +161,7 @@ impl RemoteArgs {
     }
 
     /// Adds these arguments to `options`, whose file replaces `--command-config`.
-    pub(super) fn client_with(&self, options: ClientOptions<'_>) -> Result<Client, String> {
+    pub(super) fn client_with(&self, options: ClientOptions<'_>) -> Result<Client, Failure> {
         let config = ClientConfig::read(&ClientOptions {
             file: options.file.or(self.command_config.as_deref()),
             is_argument: options.file.is_some(),
@@ -132,7 +170,14 @@ impl RemoteArgs {
         })?;
         #[cfg(feature = "gssapi")]
         super::configuration::restart_with_keytab(&config.config);
-        config.load()
+        let mut client = config.load()?;
+        let is_shared = self.command_config.is_some() && self.broker_config.is_none();
+        if is_shared && self.brokers()?.is_some() {
+            let both = "in a new --command-config, and pass the present file, which the brokers \
+                        accept, as --broker-config";
+            client.respell("in --command-config", both);
+        }
+        Ok(client)
     }
 }
 
@@ -157,7 +202,7 @@ impl FetchArgs {
     }
 
     /// From the flag, or else from the brokers.
-    pub(super) fn cluster_id(&self) -> Result<Option<String>, String> {
+    pub(super) fn cluster_id(&self) -> Result<Option<String>, Failure> {
         let of_brokers = self.remote.brokers()?.map(|it| it.cluster_id.clone());
         Ok(self.cluster_id.clone().or(of_brokers))
     }

@@ -49,7 +49,7 @@ pub(super) fn exit(result: Result<ExitCode, Failure>) -> ExitCode {
         note(&failure.text);
         ExitCode::from(match failure.kind {
             FailureKind::Unreachable | FailureKind::Rejected => 3,
-            FailureKind::Invalid | FailureKind::NotFound => 1,
+            FailureKind::Invalid | FailureKind::NotFound | FailureKind::Denied => 1,
             FailureKind::Unreadable | FailureKind::TooNew => 1,
         })
     })

@@ -7,13 +7,17 @@ use clap::builder::PossibleValuesParser;
 use serde_json::json;
 
 use super::past::Past;
-use super::remote::SourceArgs;
+use super::remote::{RemoteArgs, SourceArgs};
 use super::sickness::{self, Watched};
-use super::{quorum, report, status_text};
-use crate::advice::Defaults;
+use super::{network, quorum, report, status_text};
+use crate::advice::settings::{self, FileValue};
 use crate::advice::{self, Check, Counts, Finding, Scope, Severity, Subject, Verdict, node};
+use crate::advice::{Defaults, Timeline};
 use crate::net::wall_clock;
 use crate::observe::Leaf;
+use crate::runtime::{Client, ClientOptions};
+use crate::tools::client_view::ClientView;
+use crate::tools::quorum::outline::Outline;
 use crate::types::{Failure, FailureKind, Timestamp};
 
 /// The keys of `--json`, for `kraftd help json`.
@@ -32,6 +36,7 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
   truncated              a list was cut at 100 entries; --all prevents that
   explanations           with --topic: {partition, state, since, sinceExact, after, text,
                          replicas: {broker, text}, remedies: {text, command, action, mayLose}}
+  sharedRemedies         one command for several of them: the keys of remedies, and partitions
   reasons                the findings without advice, and their effects: {severity, text, command}
   brokers, topics, partitions   counts of the whole cluster: total, fenced, and as in affected
   assumedMinIsr          used where the metadata has no min.insync.replicas
@@ -71,6 +76,15 @@ pub(super) struct StatusArgs {
     json: bool,
 }
 
+impl StatusArgs {
+    fn scope(&self) -> Scope<'_> {
+        let topic = self.topic.as_deref().map(Scope::Topic);
+        topic
+            .or_else(|| self.broker.map(Scope::Broker))
+            .unwrap_or_default()
+    }
+}
+
 fn advice_names() -> impl Iterator<Item = &'static str> {
     let advice = Check::ALL.iter().filter(|it| it.is_advice());
     advice.map(|it| it.name())
@@ -83,24 +97,15 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
 /// `watched` is the result of a long watch, after which the check begins again.
 fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failure> {
     let remote = &args.source.fetch.remote;
-    let (is_live, mut outline) = (remote.is_given(), quorum::outline(remote)?);
-    if outline.lacks_leader {
-        let findings = std::mem::take(&mut outline.findings);
-        let overview = "Brokers and partitions are unknown: only a leader serves the metadata. \
-                        `kraftd status DIR` shows the last state in the directory of a node.";
-        let verdict = Verdict::new(None, findings, overview.to_owned());
-        return Ok(print(args, verdict, None, outline.cluster_id));
-    }
+    let is_live = remote.is_given();
+    let mut outline = match quorum::outline(remote) {
+        Ok(outline) if outline.lacks_leader => return without_log(args, outline, None),
+        Ok(outline) => outline,
+        Err(failure) => return without_log(args, Outline::default(), Some(failure)),
+    };
     let past = match args.source.load(true) {
-        Err(failure) => {
-            let (check, text, advice) = without_metadata(failure)?;
-            let text = format!("{text}, so brokers and partitions are unknown.");
-            let finding = Finding::new(check, Severity::Unknown, &text, advice);
-            outline.findings.push(finding);
-            let verdict = Verdict::new(None, outline.findings, text);
-            return Ok(print(args, verdict, None, outline.cluster_id));
-        }
         Ok(past) => past,
+        Err(failure) => return without_log(args, outline, Some(failure)),
     };
     let is_first = watched.is_none();
     let watched =
@@ -114,39 +119,172 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
     let mut counts = Counts::default();
     let stated = args.source.min_isr(args.min_isr);
     counts.update(&past.image, Defaults::new(&past.image, stated));
-    let (now, topic) = (wall_clock(), args.topic.as_deref().map(Scope::Topic));
+    let now = wall_clock();
     let subject = Subject {
         counts: &counts,
         timeline: &past.timeline,
         quorum: &outline.facts,
         now,
         as_of: if is_live { now } else { past.provenance.time },
-        scope: topic
-            .or_else(|| args.broker.map(Scope::Broker))
-            .unwrap_or_default(),
+        scope: args.scope(),
         lists_all: args.all,
     };
     if let Some(sentence) = subject.why_invalid() {
         return Err(FailureKind::NotFound.with(sentence));
     }
+    let files = file_values(remote, &outline)?;
     let mut findings = outline.findings;
+    findings.extend(settings::in_vain(&subject, &files, true));
+    findings.extend(remote.broker_failure().map(|failure| {
+        let text = "The brokers' files are unknown, and a sick broker may go unnoticed.";
+        let advice = format!("{failure}. The option takes several brokers, separated by commas.");
+        Finding::new(Check::PartialView, Severity::Unknown, text, advice)
+    }));
     findings.extend(of_source(&past, is_live, now));
     let overview = format!("{}{}.", outline.leader, node::online(&past.image));
     let verdict = Verdict::new(Some(&subject), findings, overview);
     let cluster_id = outline.cluster_id.or_else(|| past.cluster.clone());
-    Ok(print(args, verdict, Some((&subject, &past)), cluster_id))
+    Ok(print(
+        args,
+        verdict,
+        Some(&subject),
+        Some(&past),
+        cluster_id,
+    ))
+}
+
+/// The lines of the brokers' files for which another value counts.
+fn file_values(remote: &RemoteArgs, outline: &Outline) -> Result<Vec<FileValue>, Failure> {
+    let Some(brokers) = remote.brokers()? else {
+        return Ok(Vec::new());
+    };
+    let mut values = Vec::from_iter(brokers.overridden());
+    if let Some(leader) = outline.facts.leader.zip(outline.leader_address.as_ref()) {
+        let work = async |it: &Client| brokers.misplaced(&it.settings, leader).await;
+        match network::with_client(remote.client_with(ClientOptions::default())?, None, work)? {
+            Ok(more) => values.extend(more),
+            Err(why) => report::note(&format!(
+                "the file of the active controller is unknown: {why}"
+            )),
+        }
+    }
+    Ok(values)
+}
+
+/// Answers with the quorum and with what the brokers tell. Without `failure`, no leader responds.
+fn without_log(
+    args: &StatusArgs,
+    mut outline: Outline,
+    failure: Option<Failure>,
+) -> Result<ExitCode, Failure> {
+    let remote = &args.source.fetch.remote;
+    let is_late = failure
+        .as_ref()
+        .is_some_and(|it| it.kind == FailureKind::Unreachable);
+    let obstacle = failure.map(without_metadata).transpose()?;
+    if is_late && outline.leader_address.is_some() && quorum::commits_nothing(remote)? {
+        let text = "The leader has committed nothing since its election.";
+        let advice = "A majority of the voters must fetch its log. Start any missing voter, and \
+                      check the logs and the connections of those that lag.";
+        let finding = Finding::new(Check::CommitsStalled, Severity::Critical, text, advice);
+        outline.findings.push(finding);
+    }
+    if let Some(view) = remote.client_view() {
+        return of_brokers(args, view, outline, obstacle.map(|it| it.2));
+    }
+    let mut overview = "Brokers and partitions are unknown: only a leader serves the metadata. \
+                        `kraftd status DIR` shows the last state in the directory of a node."
+        .to_owned();
+    if let Some((check, cause, advice)) = obstacle {
+        let text = format!("{cause}, so brokers and partitions are unknown.");
+        overview = match outline.leader.strip_suffix(", ") {
+            Some(quorum) => format!("{quorum}."),
+            None => "The quorum is unknown, too.".to_owned(),
+        };
+        outline
+            .findings
+            .push(Finding::new(check, Severity::Unknown, text, advice));
+    }
+    if remote.is_given() && remote.brokers().is_ok_and(|it| it.is_none()) {
+        overview += " With --bootstrap-server, a running broker tells what it knows.";
+    }
+    let verdict = Verdict::new(None, outline.findings, overview);
+    Ok(print(args, verdict, None, None, outline.cluster_id))
+}
+
+/// The verdict is never "healthy": a broker does not say whether it hides topics.
+fn of_brokers(
+    args: &StatusArgs,
+    mut view: ClientView,
+    mut outline: Outline,
+    obstacle: Option<String>,
+) -> Result<ExitCode, Failure> {
+    let (remote, mut advice) = (&args.source.fetch.remote, view.gaps());
+    advice.push(
+        "Times, causes, sick brokers and some advice need the controllers' log. A broker that \
+         clients do not see counts as fenced."
+            .to_owned(),
+    );
+    let forwarded = view
+        .outline
+        .take()
+        .filter(|_| outline.leader_address.is_none());
+    let direct = forwarded.map(|it| std::mem::replace(&mut outline, it));
+    advice.extend(obstacle.or_else(|| Some(direct?.findings.pop()?.text)));
+    let mut counts = Counts::default();
+    counts.update(
+        &view.image,
+        Defaults::new(&view.image, args.min_isr.map(usize::from)),
+    );
+    let now = wall_clock();
+    let subject = Subject {
+        counts: &counts,
+        timeline: &Timeline::default(),
+        quorum: &outline.facts,
+        now,
+        as_of: now,
+        scope: args.scope(),
+        lists_all: args.all,
+    };
+    if subject.why_invalid().is_some() {
+        let what = args.topic.as_ref().map_or("broker", |_| "topic");
+        return Err(
+            FailureKind::NotFound.with(format!("No such {what} is visible. {}", view.source()))
+        );
+    }
+    let files = file_values(remote, &outline)?;
+    let mut findings = outline.findings;
+    findings.extend(settings::in_vain(&subject, &files, false));
+    findings.push(Finding::new(
+        Check::PartialView,
+        Severity::Unknown,
+        view.source(),
+        advice.join(" "),
+    ));
+    let overview = format!("{}{}.", outline.leader, node::online(&view.image));
+    let mut verdict = Verdict::new(Some(&subject), findings, overview);
+    verdict.findings.retain(|it| view.proves(it));
+    let cluster_id = remote.brokers()?.map(|it| it.cluster_id.clone());
+    Ok(print(args, verdict, Some(&subject), None, cluster_id))
 }
 
 /// The check, the cause and the advice if a failure leaves the state unknown; else that failure.
-pub(super) fn without_metadata(
-    failure: Failure,
-) -> Result<(Check, &'static str, &'static str), Failure> {
-    let words = match failure.kind {
-        FailureKind::Unreachable => (
-            Check::Stale,
-            "No leader sent the metadata",
-            "The quorum may just have lost its majority; try again.",
-        ),
+pub(super) fn without_metadata(failure: Failure) -> Result<(Check, &'static str, String), Failure> {
+    let (check, cause, advice) = match failure.kind {
+        FailureKind::Unreachable => {
+            return Ok((
+                Check::Stale,
+                "The metadata did not arrive",
+                format!("{failure}."),
+            ));
+        }
+        FailureKind::Denied => {
+            return Ok((
+                Check::Denied,
+                "This user cannot read the metadata",
+                format!("{failure}."),
+            ));
+        }
         FailureKind::Rejected => (
             Check::Stale,
             "The controllers do not tell the id of the cluster",
@@ -160,7 +298,7 @@ pub(super) fn without_metadata(
         _ => return Err(failure),
     };
     report::note(&failure.text);
-    Ok(words)
+    Ok((check, cause, advice.to_owned()))
 }
 
 /// What the source cannot show.
@@ -188,10 +326,10 @@ fn of_source(past: &Past, is_live: bool, now: Timestamp) -> Vec<Finding> {
 fn print(
     args: &StatusArgs,
     mut verdict: Verdict,
-    metadata: Option<(&Subject<'_>, &Past)>,
+    subject: Option<&Subject<'_>>,
+    past: Option<&Past>,
     cluster_id: Option<String>,
 ) -> ExitCode {
-    let subject = metadata.map(|(subject, _)| subject);
     let fine = subject.and_then(|it| status_text::fine(&verdict, it));
     let is_ignored = |it: &Finding| args.ignore.iter().any(|name| name == it.check.name());
     verdict.findings.retain(|it| !is_ignored(it));
@@ -199,8 +337,8 @@ fn print(
     let text = if args.json {
         let source = json!({
             "clusterId": cluster_id,
-            "complete": metadata.is_some_and(|(_, past)| !past.lacks_records),
-            "provenance": metadata.map(|(_, it)| Leaf::Provenance(it.provenance).json(false)),
+            "complete": past.is_some_and(|it| !it.lacks_records),
+            "provenance": past.map(|it| Leaf::Provenance(it.provenance).json(false)),
         });
         advice::json::document(&verdict, subject.map(|it| it.counts), &connection, &source).line()
     } else {

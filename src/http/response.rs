@@ -41,7 +41,9 @@ impl From<Failure> for Error {
             FailureKind::NotFound | FailureKind::Unreadable | FailureKind::TooNew => {
                 Self::not_found(failure)
             }
-            FailureKind::Unreachable | FailureKind::Rejected => Self::unavailable(failure),
+            FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => {
+                Self::unavailable(failure)
+            }
         }
     }
 }

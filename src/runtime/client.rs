@@ -382,6 +382,11 @@ impl Client {
         Ok(())
     }
 
+    /// From now on, [`Self::reword`] writes `written` in place of `internal`.
+    pub fn respell(&mut self, internal: &str, written: &str) {
+        self.spelling.add(internal, written);
+    }
+
     /// Gives the settings in an error of a connection the names that this user knows.
     #[must_use]
     pub fn reword(&self, error: &str) -> String {

@@ -167,6 +167,7 @@ mod tests {
 
     fn status(id: i32, seen: Option<u64>) -> PeerStatus {
         PeerStatus {
+            partial_bytes: 0,
             name: PeerName::Node(NodeId(id)),
             host: format!("host{id}"),
             port: 9093,

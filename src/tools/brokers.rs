@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::task::JoinSet;
 
+use crate::advice::settings::{FileValue, OF_CONTROLLER, Winner};
 use crate::config::HostPort;
+use crate::image::configs;
 use crate::server::PeerSettings;
-use crate::server::peer::{Connection, PeerError};
+use crate::server::peer::listing::{Layers, Place};
+use crate::server::peer::{Connection, PeerError, explain_broker};
 use crate::types::{Failure, FailureKind, NodeId};
 
-const MIN_ISR: &str = "min.insync.replicas";
+pub(super) const MIN_ISR: &str = "min.insync.replicas";
 const CONTROLLERS: [&str; 2] = [
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
@@ -22,6 +25,10 @@ pub(crate) struct Brokers {
     pub(crate) cluster_id: String,
     /// The active brokers, on the listener of the bootstrap address.
     pub(crate) addresses: BTreeMap<NodeId, HostPort>,
+    /// The bootstrap address that has responded.
+    pub(super) entrance: HostPort,
+    /// Of the brokers that show them.
+    settings: BTreeMap<NodeId, Layers>,
     /// As for `--bootstrap-controller`; empty if the brokers do not tell.
     pub(crate) controllers: String,
     /// The highest value; `None` unless all active brokers have told theirs.
@@ -34,14 +41,21 @@ pub(crate) async fn query(
     settings: &PeerSettings,
     servers: &[HostPort],
 ) -> Result<Brokers, Failure> {
-    let mut failure = String::new();
+    let mut reasons = Vec::new();
     for address in servers {
         match query_at(settings, address).await {
             Ok(found) => return found.map_err(|why| format!("{address} {why}").into()),
-            Err(error) => failure = format!("cannot query a broker at {address}: {error}"),
+            Err(error) => {
+                let why = explain_broker(settings, address, error).await;
+                reasons.push(format!("{address}: {why}"));
+            }
         }
     }
-    Err(FailureKind::Unreachable.with(failure))
+    let text = format!(
+        "Cannot query a broker of --bootstrap-server at {}",
+        reasons.join("; at ")
+    );
+    Err(FailureKind::Unreachable.with(text))
 }
 
 async fn query_at(
@@ -60,19 +74,26 @@ async fn query_at(
     };
     let mut answers = Vec::new();
     for some in Vec::from_iter(cluster.controllers.clone()).chunks(PARALLEL) {
-        let queries = some.iter().cloned().map(|it| min_isr(settings.clone(), it));
+        let queries = some
+            .iter()
+            .cloned()
+            .map(|it| settings_of(settings.clone(), it));
         answers.extend(JoinSet::from_iter(queries).join_all().await);
     }
-    let values = BTreeSet::from_iter(answers.iter().filter_map(|it| it.1));
     let silent = answers
         .iter()
-        .filter(|it| it.1.is_none())
-        .map(|it| it.0)
+        .filter_map(|it| Some((it.0, it.1.clone().err()?)))
         .min();
-    let note = match (silent, values.first().zip(values.last())) {
-        (Some(id), _) => Some(format!(
-            "broker {id} did not tell its {MIN_ISR}: it is unreachable, or the user lacks \
-             DESCRIBE_CONFIGS on the cluster"
+    let all = BTreeMap::from_iter(
+        answers
+            .into_iter()
+            .filter_map(|it| Some((it.0, it.1.ok()?))),
+    );
+    let values = all.values().map(|it| value(it, MIN_ISR)?.parse().ok());
+    let values: BTreeSet<usize> = Option::from_iter(values).unwrap_or_default();
+    let note = match (&silent, values.first().zip(values.last())) {
+        (Some((id, why)), _) => Some(format!(
+            "the file of broker {id}, with its {MIN_ISR}, is unknown: {why}"
         )),
         (_, Some((least, most))) if least != most => Some(format!(
             "the brokers have {MIN_ISR} from {least} to {most}; using {most}"
@@ -82,40 +103,105 @@ async fn query_at(
     Ok(Ok(Brokers {
         cluster_id: cluster.id,
         addresses: cluster.controllers,
-        controllers: controllers(&mut connection).await.unwrap_or_default(),
+        entrance: address.clone(),
+        controllers: controllers(&mut connection, &all).await.unwrap_or_default(),
+        settings: all,
         min_isr: values.last().copied().filter(|_| silent.is_none()),
         notes: Vec::from_iter(note),
     }))
 }
 
-async fn min_isr(
+async fn settings_of(
     settings: PeerSettings,
     (id, address): (NodeId, HostPort),
-) -> (NodeId, Option<usize>) {
-    let value = async {
-        let mut connection = Connection::open(&settings, &address).await.ok()?;
-        let found = connection
-            .describe_settings(id, &[MIN_ISR])
-            .await
-            .ok()?
-            .ok()?;
-        found.values.get(MIN_ISR)?.parse().ok()
-    };
-    (id, value.await)
+) -> (NodeId, Result<Layers, String>) {
+    (id, read_settings(&settings, id, &address).await)
 }
 
-/// The broker's settings come first, because DescribeQuorum needs a leader.
-async fn controllers(broker: &mut Connection) -> Option<String> {
-    let found = broker
-        .describe_settings(NodeId(0), &CONTROLLERS)
-        .await
-        .ok()?;
-    let values = found.map(|it| it.values).unwrap_or_default();
-    if let Some(list) = CONTROLLERS
-        .iter()
-        .find_map(|key| values.get(*key).filter(|it| !it.is_empty()))
-    {
-        return Some(list.clone());
+async fn read_settings(
+    settings: &PeerSettings,
+    id: NodeId,
+    address: &HostPort,
+) -> Result<Layers, String> {
+    let found = async {
+        let mut connection = Connection::open(settings, address)
+            .await?
+            .allowing_slow_responses();
+        connection
+            .list_settings(configs::BROKER, &[id.to_string()], None)
+            .await
+    };
+    let found = found.await.map_err(|why| format!("{address}: {why}"))?;
+    let denied = "the user lacks DESCRIBE_CONFIGS on the cluster";
+    found.into_values().next().ok_or_else(|| denied.to_owned())
+}
+
+/// The value in effect.
+fn value<'a>(settings: &'a Layers, key: &str) -> Option<&'a str> {
+    Some(&settings.get(key)?.first()?.value)
+}
+
+impl Brokers {
+    /// The lines of the files for which there is a dynamic value.
+    pub(crate) fn overridden(&self) -> impl Iterator<Item = FileValue> {
+        self.settings.iter().flat_map(|(id, settings)| {
+            settings.values().filter_map(|layers| {
+                let (first, file) = (
+                    layers.first()?,
+                    layers.iter().find(|it| it.place == Place::File)?,
+                );
+                Some(FileValue {
+                    broker: id.0,
+                    winner: match first.place {
+                        Place::Own => Winner::Broker,
+                        Place::Cluster => Winner::Cluster,
+                        Place::File | Place::Default => return None,
+                    },
+                    written: (file.key.clone(), file.value.clone()),
+                    effective: (first.key.clone(), first.value.clone()),
+                })
+            })
+        })
+    }
+
+    /// The lines of the files for which the file of the controller `leader` counts.
+    pub(crate) async fn misplaced(
+        &self,
+        settings: &PeerSettings,
+        (leader, address): (NodeId, &HostPort),
+    ) -> Result<Vec<FileValue>, Failure> {
+        let lines = Vec::from_iter(self.settings.iter().flat_map(|(id, settings)| {
+            let first = OF_CONTROLLER
+                .iter()
+                .filter_map(|key| settings.get(*key)?.first());
+            first
+                .filter(|it| it.place == Place::File)
+                .map(|it| (id.0, it))
+        }));
+        if lines.is_empty() {
+            return Ok(Vec::new());
+        }
+        let theirs = read_settings(settings, leader, address).await?;
+        let found = lines.into_iter().map(|(broker, it)| FileValue {
+            broker,
+            winner: Winner::Controller,
+            written: (it.key.clone(), it.value.clone()),
+            effective: (
+                it.key.clone(),
+                value(&theirs, &it.key).unwrap_or_default().to_owned(),
+            ),
+        });
+        Ok(found.collect())
+    }
+}
+
+/// The brokers' settings come first, because DescribeQuorum needs a leader.
+async fn controllers(broker: &mut Connection, all: &BTreeMap<NodeId, Layers>) -> Option<String> {
+    let lists = all
+        .values()
+        .flat_map(|it| CONTROLLERS.map(|key| value(it, key)));
+    if let Some(list) = lists.flatten().find(|it| !it.is_empty()) {
+        return Some(list.to_owned());
     }
     let nodes = broker.describe_quorum().await.ok()?.nodes.into_iter();
     let endpoints = nodes.filter_map(|node| node.endpoints.into_iter().next());

@@ -12,6 +12,8 @@ pub enum FailureKind {
     Unreachable,
     /// The controllers respond, but refuse what the command needs.
     Rejected,
+    /// The user lacks a permission.
+    Denied,
     /// The files have something that this release does not know.
     TooNew,
     /// The files are missing or damaged, or lack the requested state.

@@ -2,6 +2,7 @@
 
 mod ports;
 mod token;
+mod troubles;
 mod tunnel;
 
 use std::fs;

@@ -67,6 +67,18 @@ pub(super) fn outline(remote: &RemoteArgs) -> Result<Outline, Failure> {
     })
 }
 
+/// Whether there is a leader that has committed nothing since its election.
+pub(super) fn commits_nothing(remote: &RemoteArgs) -> Result<bool, Failure> {
+    let client = remote.client_with(ClientOptions::default())?;
+    with_client(client, None, async |client| {
+        let answers = query(client, &[]).await;
+        let report = Quorum::new(&answers)
+            .leader()
+            .and_then(|it| it.replication.as_ref());
+        report.is_some_and(|it| it.high_watermark < 0)
+    })
+}
+
 async fn query(client: &Client, known: &[Target]) -> Vec<survey::Answer> {
     let mut answers = survey::survey(&client.settings, &client.servers, known).await;
     for error in answers.iter_mut().filter_map(|it| it.view.as_mut().err()) {

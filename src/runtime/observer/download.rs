@@ -24,7 +24,6 @@ use crate::types::{
     Epoch, ErrorCode, Failure, FailureKind, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
 };
 
-/// Each response must arrive within the request timeout.
 const RESPONSE_BYTES: i32 = 1 << 20;
 const SEGMENT_BYTES: u64 = 64 << 20;
 /// Of the log and of each snapshot.
@@ -80,7 +79,7 @@ impl Leader {
         let hint = connection.fetch_in(0).await.map_err(|_| None)?.hint;
         hint.leader.ok_or(None)?;
         let mut leader = Self {
-            connection,
+            connection: connection.allowing_slow_responses(),
             cluster_id,
             epoch: hint.epoch,
         };

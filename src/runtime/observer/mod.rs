@@ -197,7 +197,13 @@ impl Observer {
         let (mut attempts, mut pause) = (0_u64, PAUSE);
         let (id, controllers) = loop {
             let client = &mut self.client;
-            let (obstacle, why) = match discover(&client.settings, &client.servers).await {
+            let found = discover(
+                &client.settings,
+                &client.servers,
+                self.copies_once,
+                known.is_some(),
+            );
+            let (obstacle, why) = match found.await {
                 Ok(cluster) => {
                     let advertised = Vec::from_iter(cluster.controllers.into_values());
                     let entrances = &mut client.settings.entrances;
@@ -214,11 +220,13 @@ impl Observer {
                 (Obstacle::Unsupported, None) if self.copies_once => {
                     return Err(FailureKind::Rejected.with(why));
                 }
+                (Obstacle::FetchDenied, _) | (Obstacle::Denied, None) => {
+                    return Err(FailureKind::Denied.with(why));
+                }
                 (_, Some(id)) => {
                     tracing::info!("{why}; continuing with the id {id}");
                     break (id.clone(), home.controllers());
                 }
-                (Obstacle::Denied, None) => return Err(why.into()),
                 (_, None) if attempts.is_multiple_of(10) => tracing::warn!("{why}; trying again"),
                 (_, None) => {}
             }

@@ -9,12 +9,16 @@ use crate::types::Offset;
 
 /// How long an observer may get nothing, unless `default.api.timeout.ms` is set.
 const LIMIT: Duration = Duration::from_secs(10);
+/// The replay of a fetched log shows no progress, so it may take so many limits.
+const REPLAY_LIMITS: u64 = 6;
 
 /// Watches an observer until it has caught up.
 pub(super) struct Stall {
     limit_ms: u64,
-    /// The end of the log and the download at their last change, and the uptime then.
+    /// The end of the committed log and the download at their last change, and the uptime then.
     progress: Option<((Offset, Option<DownloadProgress>), u64)>,
+    /// The longest part of a response since then. Only a longer part is progress.
+    partial_bytes: usize,
 }
 
 impl Stall {
@@ -22,13 +26,26 @@ impl Stall {
         Self {
             limit_ms: u64::try_from(limit.unwrap_or(LIMIT).as_millis()).unwrap_or(u64::MAX),
             progress: None,
+            partial_bytes: 0,
         }
     }
 
     /// A sentence each time that the limit passes without progress. A leader that responds only at
     /// a bootstrap address does not count: its snapshot comes from its advertised one.
     pub(super) fn check(&mut self, status: &Status, peers: &[PeerStatus]) -> Option<String> {
-        let progress = (status.log_end, status.download);
+        let committed = status.high_watermark.filter(|it| *it > Offset::ZERO);
+        let progress = (
+            status.log_end.min(committed.unwrap_or_default()),
+            status.download,
+        );
+        if self.progress.is_some_and(|it| it.0 != progress) {
+            self.partial_bytes = 0;
+        }
+        let connected = peers.iter().filter(|it| it.connected.is_some());
+        let partial_bytes = connected.map(|it| it.partial_bytes).sum();
+        if partial_bytes > self.partial_bytes {
+            (self.partial_bytes, self.progress) = (partial_bytes, None);
+        }
         // The core thread publishes the first status.
         let is_busy = status.role == RoleName::Unreported
             || status.download == Some(DownloadProgress::Loading);
@@ -42,10 +59,20 @@ impl Stall {
             Some(format!("{name} at {host}:{port}: {}", it.error.as_ref()?))
         }));
         let ms = status.uptime_ms.saturating_sub(since);
-        if ms < self.limit_ms || (failed.is_empty() && status.leader.is_some()) {
+        let leader = status.leader.filter(|_| failed.is_empty());
+        let may_replay = leader.is_some() && committed.is_some_and(|it| it <= status.log_end);
+        let limits = if may_replay { REPLAY_LIMITS } else { 1 };
+        if ms < self.limit_ms.saturating_mul(limits) {
             return None;
         }
         self.progress = None;
+        if let Some(id) = leader {
+            return Some(format!(
+                "Controller {id} leads, but sent no committed records for {} s \
+                 (default.api.timeout.ms): check the quorum with `kraftd quorum`",
+                ms / 1_000
+            ));
+        }
         let start = format!("No leader sent the metadata log for {} s", ms / 1_000);
         Some(match failed.is_empty() {
             true => format!(

@@ -36,6 +36,7 @@ pub struct Connection {
     buffer: BytesMut,
     timeout: Duration,
     response_bytes_max: usize,
+    allows_slow_responses: bool,
 }
 
 impl Connection {
@@ -102,7 +103,15 @@ impl Connection {
             buffer: BytesMut::new(),
             timeout,
             response_bytes_max: protocol::FRAME_BYTES_MAX,
+            allows_slow_responses: false,
         }
+    }
+
+    /// The timeout then ends only a response of which no more bytes arrive.
+    #[must_use]
+    pub const fn allowing_slow_responses(mut self) -> Self {
+        self.allows_slow_responses = true;
+        self
     }
 
     pub(super) async fn agree_on_versions(&mut self, deadline: Instant) -> Result<(), PeerError> {
@@ -175,8 +184,14 @@ impl Connection {
         sent.map_err(|fault| {
             PeerError::new(fault, format!("the node does not support API {}", api.key))
         })?;
-        let frame = in_time(deadline, self.exchange()).await?;
-        Ok(self.protocol.receive_body(frame)?)
+        loop {
+            let received = self.buffer.len();
+            match tokio::time::timeout(self.timeout, self.exchange()).await {
+                Ok(frame) => return Ok(self.protocol.receive_body(frame?)?),
+                Err(_) if self.allows_slow_responses && self.buffer.len() > received => {}
+                Err(_) => return Err(late()),
+            }
+        }
     }
 
     /// Writes the pending request and reads one frame.
@@ -204,5 +219,9 @@ pub(super) async fn in_time<T>(
     work: impl Future<Output = Result<T, PeerError>>,
 ) -> Result<T, PeerError> {
     let result = timeout_at(deadline, work).await;
-    result.unwrap_or_else(|_| Err(silent("no response in time".to_owned())))
+    result.unwrap_or_else(|_| Err(late()))
+}
+
+fn late() -> PeerError {
+    silent("no response in time".to_owned())
 }

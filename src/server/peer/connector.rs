@@ -542,6 +542,7 @@ impl Connection<'_> {
             let received = protocol.receive(take_frame(buffer, length));
             self.handle(received.map_err(garbage)?);
         }
+        lock(&self.connector.status).partial_bytes = buffer.len();
         let timeout = self.connector.shared.settings.request_timeout;
         for call in protocol.progress(buffer.len(), Instant::now(), timeout) {
             *lock(&self.connector.last_response) = Some(Instant::now());

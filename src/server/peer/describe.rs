@@ -35,6 +35,7 @@ pub struct Cluster {
     pub leader: Option<NodeId>,
     /// The registered controllers, on the listener of the connection.
     pub controllers: BTreeMap<NodeId, HostPort>,
+    pub racks: BTreeMap<NodeId, String>,
 }
 
 /// The response to ApiVersions.
@@ -113,7 +114,11 @@ impl Connection {
             let (host, port) = responses::endpoint(&it.host, it.port)?;
             Some((NodeId(it.broker_id.0), HostPort { host, port }))
         });
+        let nodes = response.brokers.iter();
+        let racks =
+            nodes.filter_map(|it| Some((NodeId(it.broker_id.0), it.rack.as_ref()?.to_string())));
         Ok(Ok(Cluster {
+            racks: racks.collect(),
             id: response.cluster_id.to_string(),
             leader: Some(NodeId(response.controller_id.0)).filter(|id| id.0 >= 0),
             controllers: controllers.collect(),

@@ -79,8 +79,46 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
     let mismatch = port.and_then(|port| port.mismatch(outgoing));
     Err(Unusable {
         is_wrong_port: mismatch.is_some(),
-        text: mismatch.unwrap_or(error.text),
+        text: mismatch.unwrap_or_else(|| with_remedy(error, outgoing)),
     })
+}
+
+/// Names the settings behind a refused login or certificate.
+fn with_remedy(error: PeerError, own: &Outgoing) -> String {
+    let keys = match (&own.tls, &own.login) {
+        _ if !error.is_rejection => return error.text,
+        (None, _) => "sasl.jaas.config",
+        (_, None) => "ssl.*",
+        _ => "sasl.jaas.config and ssl.*",
+    };
+    format!("{error}; check {keys} in --command-config")
+}
+
+/// Why a request to the broker at `to` has failed with `error`, and what to do.
+pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerError) -> String {
+    let (limit, own) = (settings.request_timeout, &settings.security.outgoing);
+    let mismatch = async {
+        let port = Port::examine(to, own.tls.as_ref(), limit).await?;
+        match port.service {
+            Service::Broker => {}
+            Service::Unknown => return port.mismatch(own),
+            Service::Http => return Some("this port speaks HTTP: pass that of a broker".into()),
+            Service::Controller(_) => {
+                return Some("this is a controller: pass it with --bootstrap-controller".into());
+            }
+        }
+        let mut anonymous = settings.clone();
+        anonymous.security.outgoing.login = None;
+        anonymous.security.outgoing.tls.take_if(|_| !port.has_tls);
+        let connection = Connection::open(&anonymous, to).await.ok()?;
+        port.login_mismatch(own, &connection.mechanisms().await.ok()?)
+    };
+    let mismatch = timeout(limit, mismatch).await.ok().flatten();
+    mismatch.unwrap_or_else(|| with_remedy(error, own))
+}
+
+fn change(what: &str, setting: &str) -> String {
+    format!("this port {what}: set {setting} in --command-config")
 }
 
 /// A broker passes DescribeQuorum on to the leader, which names the voters.
@@ -125,19 +163,19 @@ impl Port {
 
     /// Why a client with these settings cannot use the port, and what to do.
     fn mismatch(&self, own: &Outgoing) -> Option<String> {
+        match &self.service {
+            Service::Controller(offered) => self.login_mismatch(own, offered),
+            Service::Broker => Some(format!("{BROKER}: {PASS_CONTROLLER}")),
+            Service::Http => Some(format!("this port speaks HTTP: {PASS_CONTROLLER}")),
+            Service::Unknown if own.tls.is_some() => None,
+            Service::Unknown => Some(change("speaks TLS", "security.protocol=SSL or SASL_SSL")),
+        }
+    }
+
+    /// The same for the right kind of listener, which has these SASL mechanisms.
+    fn login_mismatch(&self, own: &Outgoing, offered: &[String]) -> Option<String> {
         use SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
-        let set = |what: &str, setting: &str| {
-            Some(format!(
-                "this port {what}: set {setting} in --command-config"
-            ))
-        };
-        let offered = match &self.service {
-            Service::Controller(offered) => offered,
-            Service::Broker => return Some(format!("{BROKER}: {PASS_CONTROLLER}")),
-            Service::Http => return Some(format!("this port speaks HTTP: {PASS_CONTROLLER}")),
-            Service::Unknown if own.tls.is_some() => return None,
-            Service::Unknown => return set("speaks TLS", "security.protocol=SSL or SASL_SSL"),
-        };
+        let set = |what: &str, setting: &str| Some(change(what, setting));
         let protocol = match (self.has_tls, offered.is_empty()) {
             (false, true) => Plaintext,
             (true, true) => Ssl,

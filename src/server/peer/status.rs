@@ -22,6 +22,8 @@ pub struct PeerStatus {
     pub error: Option<String>,
     /// The time since the last response, or part of a long one.
     pub seen: Option<Duration>,
+    /// The bytes that have arrived of an incomplete response.
+    pub partial_bytes: usize,
 }
 
 impl PeerStatus {
@@ -34,6 +36,7 @@ impl PeerStatus {
             connected: None,
             error: None,
             seen: None,
+            partial_bytes: 0,
         }
     }
 }

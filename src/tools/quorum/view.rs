@@ -83,11 +83,7 @@ impl View {
         let mut quorum = connection.describe_quorum().await?;
         self.note_denial(quorum.error.code(), "DESCRIBE");
         if let Some(own) = quorum.own.take() {
-            self.id = Some(own.key.id);
-            self.cluster_id = Some(own.cluster_id.clone());
-            self.hint = Some(own.hint.clone());
-            self.voters.clone_from(&own.voters);
-            self.own = Some(*own);
+            self.add_own(*own);
         } else {
             self.read_leader(connection).await?;
         }
@@ -98,6 +94,32 @@ impl View {
             self.add_replication(quorum, address);
         }
         Ok(())
+    }
+
+    fn add_own(&mut self, own: OwnView) {
+        self.id = Some(own.key.id);
+        self.cluster_id = Some(own.cluster_id.clone());
+        self.hint = Some(own.hint.clone());
+        self.voters.clone_from(&own.voters);
+        self.own = Some(own);
+    }
+
+    /// The address and the view of a leader whose response has come through `broker`.
+    pub(crate) fn forwarded(
+        mut quorum: DescribeQuorumResponse,
+        broker: &HostPort,
+    ) -> Option<(HostPort, Self)> {
+        let id = quorum
+            .hint
+            .leader
+            .filter(|_| quorum.error == RaftError::None)?;
+        let mut view = Self::default();
+        if let Some(own) = quorum.own.take() {
+            view.add_own(*own);
+        }
+        view.add_replication(quorum, broker);
+        let own = view.targets().into_iter().find(|it| it.1 == Some(id));
+        Some((own.map_or_else(|| broker.clone(), |it| it.0), view))
     }
 
     async fn read_leader(&mut self, connection: &mut Connection) -> Result<(), PeerError> {

@@ -60,8 +60,10 @@ pub(crate) const DESCRIBE_CONFIGS: Api = api(ApiKey::DescribeConfigs, (4, 4), 4)
 pub(crate) const LIST_OFFSETS: Api = api(ApiKey::ListOffsets, (7, 7), 6);
 pub(crate) const ELECT_LEADERS: Api = api(ApiKey::ElectLeaders, (2, 2), 2);
 pub(crate) const REASSIGN: Api = api(ApiKey::AlterPartitionReassignments, (0, 0), 0);
+pub(crate) const LIST_REASSIGNMENTS: Api = api(ApiKey::ListPartitionReassignments, (0, 0), 0);
+pub(crate) const DESCRIBE_PARTITIONS: Api = api(ApiKey::DescribeTopicPartitions, (0, 0), 0);
 
-pub(crate) const APIS: [Api; 16] = [
+pub(crate) const APIS: [Api; 18] = [
     FETCH,
     API_VERSIONS,
     VOTE,
@@ -78,6 +80,8 @@ pub(crate) const APIS: [Api; 16] = [
     LIST_OFFSETS,
     ELECT_LEADERS,
     REASSIGN,
+    LIST_REASSIGNMENTS,
+    DESCRIBE_PARTITIONS,
 ];
 
 /// The API of a request.

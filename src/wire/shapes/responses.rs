@@ -364,3 +364,74 @@ pub(crate) static LIST_OFFSETS_RESPONSE: Shape = Shape {
         ),
     ],
 };
+
+static DESCRIBED_TOPIC: [Field; 6] = [
+    field("ErrorCode", Int16),
+    field("Name", Str).nullable(),
+    field("TopicId", Uuid),
+    field("IsInternal", Bool),
+    field(
+        "Partitions",
+        Array(&Struct(&[
+            field("ErrorCode", Int16),
+            field("PartitionIndex", Int32),
+            field("LeaderId", Int32),
+            field("LeaderEpoch", Int32),
+            field("ReplicaNodes", Array(&Int32)),
+            field("IsrNodes", Array(&Int32)),
+            field("EligibleLeaderReplicas", Array(&Int32)).nullable(),
+            field("LastKnownElr", Array(&Int32)).nullable(),
+            field("OfflineReplicas", Array(&Int32)),
+        ])),
+    ),
+    field("TopicAuthorizedOperations", Int32),
+];
+
+/// DescribeTopicPartitions of a broker, with a cursor and without: a shape has no null structure.
+pub(crate) static PARTITION_PAGES: [Shape; 2] = [
+    Shape {
+        flexible_from: 0,
+        fields: &[
+            field("ThrottleTimeMs", Int32),
+            field("Topics", Array(&Struct(&DESCRIBED_TOPIC))),
+            field("HasNextCursor", Int8),
+            field(
+                "NextCursor",
+                Struct(&[field("TopicName", Str), field("PartitionIndex", Int32)]),
+            ),
+        ],
+    },
+    Shape {
+        flexible_from: 0,
+        fields: &[
+            field("ThrottleTimeMs", Int32),
+            field("Topics", Array(&Struct(&DESCRIBED_TOPIC))),
+            field("HasNextCursor", Int8),
+        ],
+    },
+];
+
+/// ListPartitionReassignments.
+pub(crate) static REASSIGNMENTS_RESPONSE: Shape = Shape {
+    flexible_from: 0,
+    fields: &[
+        field("ThrottleTimeMs", Int32),
+        field("ErrorCode", Int16),
+        field("ErrorMessage", Str).nullable(),
+        field(
+            "Topics",
+            Array(&Struct(&[
+                field("Name", Str),
+                field(
+                    "Partitions",
+                    Array(&Struct(&[
+                        field("PartitionIndex", Int32),
+                        field("Replicas", Array(&Int32)),
+                        field("AddingReplicas", Array(&Int32)),
+                        field("RemovingReplicas", Array(&Int32)),
+                    ])),
+                ),
+            ])),
+        ),
+    ],
+};

@@ -1,0 +1,225 @@
+//! `status` and `plan` with `--bootstrap-server`: few rights, no controllers, and ignored files.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::harness::{
+    BROKER, Driver, Kind, Quorum, Server, Voters, free_port, is_full, kraftd, release, run, shell,
+    tool_script, until,
+};
+
+const TIMEOUT: Duration = Duration::from_secs(90);
+const ACLS: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+                    super.users=User:ANONYMOUS";
+const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+const FILE: &str = "min.insync.replicas=2\nlog.retention.hours=1\nlog.roll.hours=1\n\
+                    num.partitions=3\nmax.request.partition.size.limit=2";
+const SECOND: i32 = BROKER + 1;
+const DEFAULTS: &str = "--alter --entity-type brokers --entity-default";
+
+/// Two brokers, with a listener for the administrator and one with a login.
+struct Site {
+    quorum: Quorum,
+    driver: Driver,
+    brokers: Vec<Server>,
+    /// Of the first broker.
+    open: String,
+    guarded: String,
+}
+
+impl Site {
+    fn start() -> Self {
+        let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::under_test()], &[ACLS]);
+        quorum.start_all(&[]);
+        let ports = [BROKER, SECOND].map(|id| (id, free_port(), free_port()));
+        let mut brokers = Vec::from(ports.map(|(id, open, guarded)| {
+            let lines = format!(
+                "listeners=PLAINTEXT://localhost:{open},S://localhost:{guarded}\n\
+                 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,\
+                 S:SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\n\
+                 listener.name.s.plain.sasl.jaas.config={MODULE} user_reader=right;"
+            );
+            quorum.format_broker(id, open, release(), &[ACLS, FILE, &lines]);
+            quorum.spawn_broker(id, release())
+        }));
+        for broker in &mut brokers {
+            broker.until_says("Kafka Server started");
+        }
+        for password in ["right", "wrong"] {
+            let text = format!(
+                "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
+                 sasl.jaas.config={MODULE} username=reader password={password};"
+            );
+            std::fs::write(quorum.path(password), text).unwrap();
+        }
+        let [open, guarded] = [ports[0].1, ports[0].2].map(|it| format!("localhost:{it}"));
+        let driver = Driver::start_on("4.4.0", "");
+        Self {
+            quorum,
+            driver,
+            brokers,
+            open,
+            guarded,
+        }
+    }
+
+    #[track_caller]
+    fn sh(&self, script: &str) -> String {
+        let ended = run(shell(&self.quorum.path(""), tool_script).arg(script));
+        assert_eq!(ended.code, Some(0), "{script}: {ended:?}");
+        ended.out
+    }
+
+    #[track_caller]
+    fn tool(&self, name: &str, words: &str) -> String {
+        self.sh(&format!(
+            "kafka-{name}.sh --bootstrap-server {} {words}",
+            self.open
+        ))
+    }
+
+    /// Waits for the exit code and all `parts`; a part after `!` must be absent. Returns stdout.
+    #[track_caller]
+    fn expect(&self, address: &str, words: &str, code: i32, parts: &[&str]) -> String {
+        let (mut command, mut out, mut last) = (kraftd(), String::new(), String::new());
+        command
+            .args(words.split(' '))
+            .args(["--bootstrap-server", address]);
+        until(&format!("{words}: {parts:?}"), TIMEOUT, || {
+            let ended = run(command.current_dir(self.quorum.path("")));
+            let text = format!("{words}: {:?}\n{}{}", ended.code, ended.err, ended.out);
+            if text != last {
+                println!("{text}");
+            }
+            (out, last) = (ended.out, text);
+            let fits = |it: &&str| last.contains(it.trim_start_matches('!')) != it.starts_with('!');
+            ended.code == Some(code) && parts.iter().all(fits)
+        });
+        out
+    }
+
+    /// The controllers do not accept the file of this user.
+    #[track_caller]
+    fn as_reader(&self, words: &str, code: i32, parts: &[&str]) -> String {
+        self.expect(
+            &self.guarded,
+            &format!("{words} --command-config right"),
+            code,
+            parts,
+        )
+    }
+
+    fn allow(&self, words: &str) {
+        self.tool(
+            "acls",
+            &format!("--add --allow-principal User:reader --operation {words}"),
+        );
+    }
+
+    fn mend_the_settings(&mut self) {
+        let values = "min.insync.replicas=1,log.retention.ms=7200000,log.roll.ms=3600000";
+        self.tool("configs", &format!("{DEFAULTS} --add-config {values}"));
+        let parts = [
+            "log.retention.hours=1 in",
+            "num.partitions=3 in",
+            "!log.roll",
+            "--entity-default",
+        ];
+        let status = self.expect(&self.open, "status --json", 0, &parts);
+        let status: Value = serde_json::from_str(&status).unwrap();
+        let findings = status["findings"].as_array().unwrap().iter();
+        for it in findings.filter(|it| it["check"] == "setting-overridden") {
+            self.sh(it["commands"][0].as_str().unwrap_or("true"));
+        }
+        self.tool(
+            "configs",
+            &format!("{DEFAULTS} --delete-config log.retention.ms"),
+        );
+        self.quorum.add_line("num.partitions=3");
+        self.quorum.stop(1);
+        self.quorum.start(1);
+        self.expect(&self.open, "status", 0, &["![setting-"]);
+    }
+
+    fn gain_rights(&self) {
+        self.expect(
+            &self.guarded,
+            "status",
+            3,
+            &["SASL_PLAINTEXT in --command-config"],
+        );
+        self.expect(
+            &self.open,
+            "status --broker-config right",
+            3,
+            &["=PLAINTEXT in --broker-config"],
+        );
+        self.expect(
+            &self.guarded,
+            "status --broker-config wrong",
+            3,
+            &["sasl.jaas.config in --broker-config"],
+        );
+        self.as_reader("status", 3, &["0 topics", "lacks DESCRIBE on the cluster"]);
+        self.allow("Describe --cluster --topic orders --topic single");
+        let parts = [
+            "controller 1 leads",
+            "4 partitions",
+            "DESCRIBE_CONFIGS on 2 topics",
+            "as --broker-config",
+        ];
+        self.as_reader("status", 3, &parts);
+        self.as_reader("status --topic hidden", 1, &["lacks DESCRIBE"]);
+        self.expect(
+            &self.guarded,
+            "status --broker-config right",
+            0,
+            &["Healthy"],
+        );
+    }
+
+    fn lose_nodes(&mut self) {
+        let words = "plan --topic single --replication-factor 2";
+        let plan = self.as_reader(words, 0, &["hidden topics", "copies 1 replica"]);
+        assert_eq!(plan, self.expect(&self.open, words, 0, &["!hidden topics"]));
+        std::fs::write(self.quorum.path("plan"), plan).unwrap();
+        self.brokers[1].kill();
+        let fenced = format!("broker {SECOND} is fenced");
+        self.as_reader("status", 2, &[&fenced, "3 partitions are under-replicated"]);
+        self.tool(
+            "reassign-partitions",
+            "--execute --reassignment-json-file plan",
+        );
+        self.allow("DescribeConfigs --topic orders --topic single");
+        self.as_reader(
+            "status",
+            2,
+            &["3 partitions reject acks=all", "[reassignment-stuck]"],
+        );
+        self.as_reader("status --topic orders", 2, &["orders-2 rejects acks=all"]);
+        self.quorum.kill(1);
+        self.as_reader("status", 2, &[&fenced, "no active controller"]);
+        self.expect(&self.open, "status", 2, &[&fenced, "no active controller"]);
+        self.as_reader("plan --balance", 0, &["reassignments are unknown"]);
+    }
+}
+
+#[test]
+fn commands_answer_with_what_the_brokers_tell() {
+    if !is_full() {
+        return;
+    }
+    let mut site = Site::start();
+    let (one, pairs) = (
+        BROKER.to_string(),
+        vec![format!("{BROKER},{SECOND}"); 3].join(";"),
+    );
+    for (name, replicas) in [("orders", &pairs), ("single", &one), ("hidden", &one)] {
+        site.driver
+            .job(&["create-assigned", &site.open, name, replicas]);
+    }
+    site.mend_the_settings();
+    site.gain_rights();
+    site.lose_nodes();
+}

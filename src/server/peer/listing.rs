@@ -1,0 +1,197 @@
+//! Requests for what a broker tells any client: partitions, reassignments and settings.
+
+use std::collections::BTreeMap;
+
+use bytes::BytesMut;
+use kafka_protocol::messages as m;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_topic_partitions_request::Cursor;
+use kafka_protocol::messages::describe_topic_partitions_response as described;
+use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
+
+use super::connection::Connection;
+use super::errors::PeerError;
+use crate::records::PartitionRecord;
+use crate::types::ids::{DIR_LOST, DIR_UNASSIGNED};
+use crate::types::{ErrorCode, Uuid};
+use crate::wire::check::Shape;
+use crate::wire::raft::client_requests::{self as apis, Api};
+use crate::wire::raft::client_responses::Garbage;
+use crate::wire::shapes;
+
+/// A topic and an index.
+pub type Position = (String, i32);
+/// The replicas that each reassignment adds, and those that it removes.
+pub type Reassignments = BTreeMap<Position, [Vec<i32>; 2]>;
+/// The values of each key, the one in effect first.
+pub type Layers = BTreeMap<String, Vec<Layer>>;
+
+/// A value of a key, or of a synonym such as `log.retention.hours`. Secrets have none.
+#[derive(Clone, Debug)]
+pub struct Layer {
+    pub key: String,
+    pub value: String,
+    pub place: Place,
+}
+
+/// Where a value is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// A dynamic value of one topic or broker.
+    Own,
+    /// A dynamic value of all brokers.
+    Cluster,
+    File,
+    Default,
+}
+
+/// Some partitions, each with the name of its topic.
+pub struct Page {
+    pub partitions: Vec<(String, PartitionRecord)>,
+    pub next: Option<Position>,
+}
+
+impl Connection {
+    /// Leaves out the topics on which the user lacks DESCRIBE.
+    pub async fn list_partitions(&mut self, from: Option<Position>) -> Result<Page, PeerError> {
+        let cursor = from.clone().map(|(topic, index)| {
+            let cursor = Cursor::default().with_partition_index(index);
+            cursor.with_topic_name(m::TopicName(topic.into()))
+        });
+        let request = m::DescribeTopicPartitionsRequest::default().with_cursor(cursor);
+        let response: m::DescribeTopicPartitionsResponse = self
+            .call_large(
+                apis::DESCRIBE_PARTITIONS,
+                &request,
+                &shapes::PARTITION_PAGES,
+            )
+            .await?;
+        let next = response.next_cursor;
+        let next = next.map(|it| (it.topic_name.to_string(), it.partition_index));
+        if next.is_some() && next <= from {
+            return Err(Garbage("the list of partitions does not advance".to_owned()).into());
+        }
+        let partitions = response.topics.iter().flat_map(|topic| {
+            let all = topic.partitions.iter();
+            all.filter_map(|it| {
+                Some((topic.name.as_ref()?.to_string(), record(topic.topic_id, it)))
+            })
+        });
+        let partitions = partitions.collect();
+        Ok(Page { partitions, next })
+    }
+
+    /// Needs DESCRIBE on the cluster, and an active controller.
+    pub async fn list_reassignments(
+        &mut self,
+    ) -> Result<Result<Reassignments, ErrorCode>, PeerError> {
+        let request = m::ListPartitionReassignmentsRequest::default().with_topics(None);
+        let shape = std::slice::from_ref(&shapes::REASSIGNMENTS_RESPONSE);
+        let response: m::ListPartitionReassignmentsResponse = self
+            .call_large(apis::LIST_REASSIGNMENTS, &request, shape)
+            .await?;
+        if response.error_code != 0 {
+            return Ok(Err(ErrorCode::of(response.error_code)));
+        }
+        let all = response.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|it| {
+                let lists = [ids(&it.adding_replicas), ids(&it.removing_replicas)];
+                ((topic.name.to_string(), it.partition_index), lists)
+            })
+        });
+        Ok(Ok(all.collect()))
+    }
+
+    /// The settings of those resources on which the user has DESCRIBE_CONFIGS, by name. Without
+    /// `keys`, all settings.
+    pub async fn list_settings(
+        &mut self,
+        kind: i8,
+        names: &[String],
+        keys: Option<&[&'static str]>,
+    ) -> Result<BTreeMap<String, Layers>, PeerError> {
+        let keys = keys.map(|it| Vec::from_iter(it.iter().copied().map(StrBytes::from_static_str)));
+        let resources = names.iter().map(|name| {
+            DescribeConfigsResource::default()
+                .with_resource_type(kind)
+                .with_resource_name(name.clone().into())
+                .with_configuration_keys(keys.clone())
+        });
+        let request = m::DescribeConfigsRequest::default()
+            .with_include_synonyms(true)
+            .with_resources(resources.collect());
+        let shape = std::slice::from_ref(&shapes::DESCRIBE_CONFIGS_RESPONSE);
+        let response: m::DescribeConfigsResponse = self
+            .call_large(apis::DESCRIBE_CONFIGS, &request, shape)
+            .await?;
+        let allowed = response.results.iter().filter(|it| it.error_code == 0);
+        let all = allowed.map(|resource| {
+            let configs = resource.configs.iter().map(|it| {
+                let own = (&it.name, &it.value, it.config_source);
+                let synonyms = it
+                    .synonyms
+                    .iter()
+                    .map(|it| (&it.name, &it.value, it.source));
+                let all = synonyms.chain(it.synonyms.is_empty().then_some(own));
+                (it.name.to_string(), all.filter_map(layer).collect())
+            });
+            (resource.resource_name.to_string(), configs.collect())
+        });
+        Ok(all.collect())
+    }
+
+    /// For a response with one of `shapes`, and more elements than controllers send.
+    async fn call_large<M: Decodable>(
+        &mut self,
+        api: Api,
+        request: &impl Encodable,
+        shapes: &[Shape],
+    ) -> Result<M, PeerError> {
+        let body = |version, out: &mut BytesMut| apis::put(request, version, out);
+        let (version, mut body) = self.send(api, body).await?;
+        if !shapes.iter().any(|it| it.check(&body, version).is_ok()) {
+            return Err(Garbage("the response is invalid or too large".to_owned()).into());
+        }
+        Ok(M::decode(&mut body, version).map_err(|error| Garbage(error.to_string()))?)
+    }
+}
+
+fn layer((key, value, source): (&StrBytes, &Option<StrBytes>, i8)) -> Option<Layer> {
+    Some(Layer {
+        key: key.to_string(),
+        value: value.as_ref()?.trim().to_owned(),
+        place: match source {
+            1 | 2 => Place::Own,
+            3 => Place::Cluster,
+            4 => Place::File,
+            _ => Place::Default,
+        },
+    })
+}
+
+fn ids(brokers: &[m::BrokerId]) -> Vec<i32> {
+    brokers.iter().map(|it| it.0).collect()
+}
+
+/// An offline replica is in the lost directory.
+fn record(
+    topic_id: Uuid,
+    it: &described::DescribeTopicPartitionsResponsePartition,
+) -> PartitionRecord {
+    let directory = |id| match it.offline_replicas.contains(id) {
+        true => DIR_LOST,
+        false => DIR_UNASSIGNED,
+    };
+    PartitionRecord {
+        topic_id,
+        partition_id: it.partition_index,
+        replicas: ids(&it.replica_nodes),
+        isr: ids(&it.isr_nodes),
+        leader: it.leader_id.0,
+        leader_epoch: it.leader_epoch,
+        directories: it.replica_nodes.iter().map(directory).collect(),
+        eligible_leader_replicas: it.eligible_leader_replicas.as_deref().map(ids),
+        last_known_elr: it.last_known_elr.as_deref().map(ids),
+        ..PartitionRecord::default()
+    }
+}

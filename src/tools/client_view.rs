@@ -1,0 +1,266 @@
+//! A cluster as a broker shows it to any client, for commands that cannot get the metadata log.
+
+use std::collections::BTreeSet;
+
+use super::brokers::{Brokers, MIN_ISR};
+use super::quorum::members::Quorum;
+use super::quorum::outline::Outline;
+use super::quorum::survey::Answer;
+use super::quorum::view::View;
+use crate::advice::{Check, Finding};
+use crate::config::HostPort;
+use crate::image::replayer::{OnFault, Replayer};
+use crate::image::{Image, configs};
+use crate::records::{ConfigRecord, FeatureLevelRecord, Record, RegisterBrokerRecord, TopicRecord};
+use crate::server::PeerSettings;
+use crate::server::peer::listing::{Place, Reassignments};
+use crate::server::peer::{Connection, PeerError};
+use crate::types::format::count;
+use crate::types::ids::DIR_UNASSIGNED;
+use crate::types::{ErrorCode, Failure, FailureKind, NodeId, Offset};
+
+const CLEANUP: &str = "cleanup.policy";
+/// The keys of a topic that checks read.
+const KEYS: [&str; 5] = [
+    MIN_ISR,
+    CLEANUP,
+    "unclean.leader.election.enable",
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+];
+/// The topics in one DescribeConfigs.
+const BATCH: usize = 500;
+
+pub(crate) struct ClientView {
+    /// A broker that has replicas, but is not listed, is fenced in this image.
+    pub(crate) image: Image,
+    /// The leader's report, if the broker got one.
+    pub(crate) outline: Option<Outline>,
+    address: HostPort,
+    /// Why reassignments are unknown.
+    refusal: Option<ErrorCode>,
+    topics_without_settings: usize,
+}
+
+impl ClientView {
+    pub(crate) async fn read(settings: &PeerSettings, brokers: &Brokers) -> Result<Self, Failure> {
+        let address = &brokers.entrance;
+        Self::query(settings, address).await.map_err(|why| {
+            FailureKind::Unreachable.with(format!("Cannot query a broker at {address}: {why}"))
+        })
+    }
+
+    async fn query(settings: &PeerSettings, address: &HostPort) -> Result<Self, Failure> {
+        let open = async || {
+            let connection = Connection::open(settings, address).await;
+            connection.map(Connection::allowing_slow_responses)
+        };
+        // Without a leader, these requests block their connections.
+        let (quorum, moves) =
+            tokio::join!(async { open().await?.describe_quorum().await }, async {
+                open().await?.list_reassignments().await
+            },);
+        let moves = moves.unwrap_or(Err(ErrorCode::RequestTimedOut));
+        let refusal = moves.as_ref().err().copied();
+        let mut reader = Reader {
+            connection: open().await.map_err(failed)?,
+            replayer: Replayer::empty(OnFault::Stop),
+        };
+        reader.features().await?;
+        reader.partitions(moves.unwrap_or_default()).await?;
+        let topics_without_settings = reader.settings().await?;
+        let leader = quorum.ok().and_then(|it| View::forwarded(it, address));
+        Ok(Self {
+            image: reader.replayer.image().clone(),
+            outline: leader.map(outline),
+            address: address.clone(),
+            refusal,
+            topics_without_settings,
+        })
+    }
+
+    /// Where the view comes from.
+    pub(crate) fn source(&self) -> String {
+        format!(
+            "This answer has only what the broker at {} tells this user: {}. Topics on which the \
+             user lacks DESCRIBE are missing.",
+            self.address,
+            count(self.image.topic_count(), "topic")
+        )
+    }
+
+    /// What a client can know, but this one does not: sentences with the cause.
+    pub(crate) fn gaps(&self) -> Vec<String> {
+        let what = match self.outline {
+            Some(_) => "Running reassignments",
+            None => "The quorum and running reassignments",
+        };
+        let moves = self.refusal.map(|code| match code {
+            ErrorCode::ClusterAuthorizationFailed => {
+                format!("{what} are unknown: the user lacks DESCRIBE on the cluster.")
+            }
+            _ => format!(
+                "{what} are unknown: no active controller answers the broker ({code}). So the \
+                 broker may show dead brokers as running."
+            ),
+        });
+        let quorum = (self.outline.is_none() && moves.is_none())
+            .then(|| "The quorum is unknown: the broker got no report from a leader.".to_owned());
+        let settings = (self.topics_without_settings > 0).then(|| {
+            format!(
+                "The user lacks DESCRIBE_CONFIGS on {}, so a partition may be below its \
+                 {MIN_ISR} unnoticed.",
+                count(self.topics_without_settings, "topic")
+            )
+        });
+        [moves, quorum, settings].into_iter().flatten().collect()
+    }
+
+    /// Whether a finding about the image holds for the cluster, whatever the image lacks.
+    pub(crate) fn proves(&self, finding: &Finding) -> bool {
+        match finding.check {
+            Check::SingleReplica
+            | Check::UncleanElection
+            | Check::Reassigning
+            | Check::ReassignmentStuck
+            | Check::FewVoters
+            | Check::SettingOverridden
+            | Check::SettingMisplaced => true,
+            // These checks skip partitions that are being reassigned.
+            Check::NoRestart
+            | Check::MinIsrAboveReplicas
+            | Check::WeakMinIsr
+            | Check::UnevenReplicas
+            | Check::RackSpread
+            | Check::RackLoss
+            | Check::TopicThrottle => self.refusal.is_none(),
+            Check::NotCompacted => self.topics_without_settings == 0,
+            _ => finding.is_problem(),
+        }
+    }
+}
+
+fn outline((address, view): (HostPort, View)) -> Outline {
+    let answers = [Answer {
+        address,
+        is_bootstrap: false,
+        view: Ok(view),
+    }];
+    let mut quorum = Quorum::new(&answers);
+    quorum.is_outside = true;
+    Outline {
+        leader_address: None,
+        ..Outline::of(&quorum)
+    }
+}
+
+fn failed(error: PeerError) -> Failure {
+    error.text.into()
+}
+
+/// Turns the responses of a broker into records.
+struct Reader {
+    connection: Connection,
+    replayer: Replayer,
+}
+
+impl Reader {
+    fn add(&mut self, record: impl Into<Record>) -> Result<(), Failure> {
+        let added = self.replayer.record(&record.into(), Offset::ZERO);
+        added.map_err(|bad| bad.cause.to_string().into())
+    }
+
+    async fn features(&mut self) -> Result<(), Failure> {
+        let features = self.connection.describe_features().await.map_err(failed)?;
+        for (name, feature_level) in features.levels {
+            // A level that this release does not know changes no response to clients.
+            let _ = self.add(FeatureLevelRecord {
+                name,
+                feature_level,
+                ..Default::default()
+            });
+        }
+        Ok(())
+    }
+
+    async fn partitions(&mut self, mut moves: Reassignments) -> Result<(), Failure> {
+        let cluster = self.connection.describe_cluster().await.map_err(failed)?;
+        let cluster = cluster.map_err(|code| format!("DescribeCluster failed with {code}"))?;
+        let is_listed = |id: i32| cluster.controllers.contains_key(&NodeId(id));
+        let mut ids = BTreeSet::from_iter(cluster.controllers.keys().map(|it| it.0));
+        let mut from = None;
+        loop {
+            let page = self
+                .connection
+                .list_partitions(from)
+                .await
+                .map_err(failed)?;
+            for (name, mut it) in page.partitions {
+                if self.replayer.image().topic_by_id(it.topic_id).is_none() {
+                    self.add(TopicRecord {
+                        name: name.clone(),
+                        topic_id: it.topic_id,
+                        ..Default::default()
+                    })?;
+                }
+                // A reassignment may have ended between the two responses.
+                let lists = moves.remove(&(name, it.partition_id));
+                let lists =
+                    lists.filter(|all| all.iter().flatten().all(|id| it.replicas.contains(id)));
+                [it.adding_replicas, it.removing_replicas] = lists.unwrap_or_default();
+                for (id, directory) in it.replicas.iter().zip(&mut it.directories) {
+                    if !is_listed(*id) {
+                        ids.insert(*id);
+                        *directory = DIR_UNASSIGNED;
+                    }
+                }
+                self.add(it)?;
+            }
+            from = page.next;
+            if from.is_none() {
+                break;
+            }
+        }
+        ids.into_iter().try_for_each(|broker_id| {
+            self.add(RegisterBrokerRecord {
+                broker_id,
+                fenced: !is_listed(broker_id),
+                rack: cluster.racks.get(&NodeId(broker_id)).cloned(),
+                ..Default::default()
+            })
+        })
+    }
+
+    /// Sets the values in effect on each topic. Returns the number of topics that hide them.
+    async fn settings(&mut self) -> Result<usize, Failure> {
+        let topics = self.replayer.image().topics();
+        let (names, mut hidden) = (Vec::from_iter(topics.map(|it| it.name().to_owned())), 0);
+        for some in names.chunks(BATCH) {
+            let found = self
+                .connection
+                .list_settings(configs::TOPIC, some, Some(&KEYS));
+            let found = found.await.map_err(failed)?;
+            hidden += some.len().saturating_sub(found.len());
+            for (topic, settings) in found {
+                for (name, layers) in settings {
+                    // The file of a broker does not decide on elections.
+                    let counts = |place| {
+                        matches!(place, Place::Own | Place::Cluster)
+                            || [MIN_ISR, CLEANUP].contains(&&*name)
+                    };
+                    let Some(layer) = layers.first().filter(|it| counts(it.place)) else {
+                        continue;
+                    };
+                    self.add(ConfigRecord {
+                        resource_type: configs::TOPIC,
+                        resource_name: topic.clone(),
+                        name,
+                        value: Some(layer.value.clone()),
+                        ..Default::default()
+                    })?;
+                }
+            }
+        }
+        Ok(hidden)
+    }
+}
