@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, TopicName};
 use serde_json::Value;
 
 use crate::harness::{
-    BROKER, Driver, Kind, Quorum, Server, Voters, free_port, is_full, kraftd, release, run, shell,
-    tool_script, until,
+    BROKER, Driver, Kind, Quorum, Server, Voters, call, connect, free_port, is_full, kraftd,
+    release, run, shell, tool_script, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -179,29 +183,50 @@ impl Site {
         );
     }
 
+    /// Kafka's tool refuses such a target.
+    fn move_to_dead_broker(&self) {
+        let replicas = Some(vec![BROKER.into(), SECOND.into()]);
+        let topic = ReassignableTopic::default()
+            .with_name(TopicName("single".into()))
+            .with_partitions(vec![
+                ReassignablePartition::default().with_replicas(replicas),
+            ]);
+        let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+        let mut stream = connect(self.quorum.member(1).port, None).unwrap();
+        call(&mut stream, 0, &request).unwrap();
+    }
+
     fn lose_nodes(&mut self) {
         let words = "plan --topic single --replication-factor 2";
         let plan = self.as_reader(words, 0, &["hidden topics", "copies 1 replica"]);
         assert_eq!(plan, self.expect(&self.open, words, 0, &["!hidden topics"]));
-        std::fs::write(self.quorum.path("plan"), plan).unwrap();
+        self.driver
+            .job(&["create-assigned", &self.open, "lonely", &SECOND.to_string()]);
         self.brokers[1].kill();
         let fenced = format!("broker {SECOND} is fenced");
         self.as_reader("status", 2, &[&fenced, "3 partitions are under-replicated"]);
-        self.tool(
-            "reassign-partitions",
-            "--execute --reassignment-json-file plan",
+        self.allow("Describe --topic lonely");
+        self.as_reader(
+            "status --topic lonely",
+            2,
+            &["lonely-0 is offline", "so it can lead"],
         );
+        self.move_to_dead_broker();
         self.allow("DescribeConfigs --topic orders --topic single");
         self.as_reader(
             "status",
             2,
-            &["3 partitions reject acks=all", "[reassignment-stuck]"],
+            &["partitions reject acks=all", "[reassignment-stuck]"],
         );
         self.as_reader("status --topic orders", 2, &["orders-2 rejects acks=all"]);
         self.quorum.kill(1);
-        self.as_reader("status", 2, &[&fenced, "no active controller"]);
+        self.as_reader("status", 2, &[&fenced, "gets no answer"]);
         self.expect(&self.open, "status", 2, &[&fenced, "no active controller"]);
-        self.as_reader("plan --balance", 0, &["reassignments are unknown"]);
+        self.as_reader(
+            "plan --topic orders --replication-factor 1",
+            0,
+            &["reassignments are unknown"],
+        );
     }
 }
 

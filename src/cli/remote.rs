@@ -102,7 +102,7 @@ impl RemoteArgs {
             let found = self.query_brokers();
             match &found {
                 Ok(it) => it.notes.iter().for_each(|it| report::note(it)),
-                Err(it) if is_tolerable(it) => report::note(&format!("{it}; continuing without")),
+                Err(it) if is_tolerable(it) => report::note(&format!("{it}; skipping the brokers")),
                 Err(_) => {}
             }
             found

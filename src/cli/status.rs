@@ -225,6 +225,7 @@ fn of_brokers(
          clients do not see counts as fenced."
             .to_owned(),
     );
+    outline.findings.splice(..0, view.isolation());
     let forwarded = view
         .outline
         .take()
@@ -262,8 +263,11 @@ fn of_brokers(
         advice.join(" "),
     ));
     let overview = format!("{}{}.", outline.leader, node::online(&view.image));
+    let known = Vec::from_iter(findings.iter().map(|it| it.check));
     let mut verdict = Verdict::new(Some(&subject), findings, overview);
-    verdict.findings.retain(|it| view.proves(it));
+    verdict
+        .findings
+        .retain(|it| known.contains(&it.check) || view.proves(it));
     let cluster_id = remote.brokers()?.map(|it| it.cluster_id.clone());
     Ok(print(args, verdict, Some(&subject), None, cluster_id))
 }

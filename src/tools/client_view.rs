@@ -7,7 +7,7 @@ use super::quorum::members::Quorum;
 use super::quorum::outline::Outline;
 use super::quorum::survey::Answer;
 use super::quorum::view::View;
-use crate::advice::{Check, Finding};
+use crate::advice::{Check, Finding, Severity};
 use crate::config::HostPort;
 use crate::image::replayer::{OnFault, Replayer};
 use crate::image::{Image, configs};
@@ -116,6 +116,18 @@ impl ClientView {
         [moves, quorum, settings].into_iter().flatten().collect()
     }
 
+    /// A problem if the broker could pass neither request on to a controller.
+    pub(crate) fn isolation(&self) -> Option<Finding> {
+        let is_silence = |it| it != ErrorCode::ClusterAuthorizationFailed;
+        let text = format!(
+            "The broker at {} gets no answer from an active controller.",
+            self.address
+        );
+        let advice = "Check that most controllers run, and that the broker reaches them.";
+        (self.outline.is_none() && self.refusal.is_some_and(is_silence))
+            .then(|| Finding::new(Check::Unreachable, Severity::Degraded, text, advice))
+    }
+
     /// Whether a finding about the image holds for the cluster, whatever the image lacks.
     pub(crate) fn proves(&self, finding: &Finding) -> bool {
         match finding.check {
@@ -123,9 +135,7 @@ impl ClientView {
             | Check::UncleanElection
             | Check::Reassigning
             | Check::ReassignmentStuck
-            | Check::FewVoters
-            | Check::SettingOverridden
-            | Check::SettingMisplaced => true,
+            | Check::FewVoters => true,
             // These checks skip partitions that are being reassigned.
             Check::NoRestart
             | Check::MinIsrAboveReplicas
