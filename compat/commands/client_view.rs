@@ -55,7 +55,7 @@ impl Site {
                 "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
                  sasl.jaas.config={MODULE} username=reader password={password};"
             );
-            std::fs::write(quorum.path(password), text).unwrap();
+            std::fs::write(quorum.path(password), text).expect("a writable directory");
         }
         let [open, guarded] = [ports[0].1, ports[0].2].map(|it| format!("localhost:{it}"));
         let driver = Driver::start_on("4.4.0", "");
@@ -131,8 +131,8 @@ impl Site {
             "--entity-default",
         ];
         let status = self.expect(&self.open, "status --json", 0, &parts);
-        let status: Value = serde_json::from_str(&status).unwrap();
-        let findings = status["findings"].as_array().unwrap().iter();
+        let status: Value = serde_json::from_str(&status).expect("a document");
+        let findings = status["findings"].as_array().expect("a list").iter();
         for it in findings.filter(|it| it["check"] == "setting-overridden") {
             self.sh(it["commands"][0].as_str().unwrap_or("true"));
         }
@@ -192,8 +192,8 @@ impl Site {
                 ReassignablePartition::default().with_replicas(replicas),
             ]);
         let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
-        let mut stream = connect(self.quorum.member(1).port, None).unwrap();
-        call(&mut stream, 0, &request).unwrap();
+        let mut stream = connect(self.quorum.member(1).port, None).expect("a connection");
+        call(&mut stream, 0, &request).expect("a response");
     }
 
     fn lose_nodes(&mut self) {
