@@ -48,3 +48,36 @@ fn peer_not_denied_by_old_acls_after_restart() {
         assert_eq!(kraftd.call(1, &heartbeat(0, -1)).error_code, -1);
     }
 }
+
+/// librdkafka reports REQUEST_TIMED_OUT (7) as a success if the timeout was 0.
+#[test]
+fn timeout_of_zero_does_not_hide_a_refusal() {
+    use kafka_protocol::messages as km;
+    let name = || TopicName("t".into());
+    let new = km::create_topics_request::CreatableTopic::default().with_name(name());
+    let create = km::CreateTopicsRequest::default()
+        .with_topics(vec![new])
+        .with_timeout_ms(0);
+    let grown = km::create_partitions_request::CreatePartitionsTopic::default().with_name(name());
+    let grow = km::CreatePartitionsRequest::default().with_topics(vec![grown]);
+    let delete = km::DeleteTopicsRequest::default().with_topic_names(vec![name()]);
+    let elect = km::ElectLeadersRequest::default()
+        .with_topic_partitions(None)
+        .with_timeout_ms(0);
+    for (line, expected) in [
+        ("delete.topic.enable=false", [29, 29, 73, 31]),
+        ("super.users=User:ANONYMOUS", [7; 4]),
+    ] {
+        let kraftd = Kraftd::start(&[AUTHORIZER, line]);
+        let codes = || {
+            [
+                kraftd.call(7, &create).topics[0].error_code,
+                kraftd.call(3, &grow).results[0].error_code,
+                kraftd.call(5, &delete).responses[0].error_code,
+                kraftd.call(2, &elect).error_code,
+            ]
+        };
+        kraftd.await_line("kraftd started");
+        assert_eq!(codes(), expected);
+    }
+}

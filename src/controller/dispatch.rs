@@ -75,6 +75,17 @@ pub(super) fn dispatch(
     }
 }
 
+/// Whether Java refuses all items before its queue, so that a timeout of 0 does not hide why.
+/// librdkafka reports such a timeout as a success.
+pub fn is_refused_at_once(view: &View<'_>, context: &Context, request: &Request) -> bool {
+    match request {
+        Request::CreateTopics(body) => create_topics::refuses_all(view, context, body),
+        Request::CreatePartitions(body) => create_partitions::refuses_all(view, context, body),
+        Request::DeleteTopics(body) => delete_topics::refuses_all(view, body),
+        _ => false,
+    }
+}
+
 /// Handles a request that is rejected because the controller is overloaded. A heartbeat still
 /// renews the session: a slow controller must not fence healthy brokers.
 pub fn note_undecided(view: &View<'_>, soft: &mut SoftState, request: &Request) {

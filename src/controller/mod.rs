@@ -45,10 +45,9 @@ use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, Instant, Now, SplitMix};
 
 pub use self::brokers::heartbeat::BrokerRollback;
-pub use self::dispatch::{decide, note_undecided};
+pub use self::dispatch::{decide, is_refused_at_once, note_undecided};
 pub use self::requests::{Reply, Request};
 pub use self::settings::Settings;
-pub use self::topics::create_topics::creates_nothing;
 
 /// State of the active controller that is not replicated.
 pub struct SoftState {

@@ -132,12 +132,13 @@ fn too_many_invalid_topics_are_rejected() {
         let request = km::CreateTopicsRequest::default()
             .with_timeout_ms(0)
             .with_topics(topics);
+        let (request, context) = (Request::CreateTopics(request), Default::default());
         assert_eq!(
-            crate::controller::creates_nothing(&request),
+            world.rule(|view, _| crate::controller::is_refused_at_once(view, &context, &request)),
             nothing_left,
             "{count}"
         );
-        assert_eq!(code(&mut world, 7, Request::CreateTopics(request)), wanted);
+        assert_eq!(code(&mut world, 7, request), wanted);
     }
 }
 

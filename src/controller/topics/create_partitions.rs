@@ -9,11 +9,12 @@ use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse
 use super::mutation_quota::{self, Meter};
 use super::new_partitions::{self, ALL_FENCED, NewPartition};
 use super::protection::Limits;
-use crate::controller::security::authorize::{Operation, Resource};
+use crate::controller::security::authorize::{Audit, Operation, Resource};
 use crate::controller::{
     Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, bounded, bounded_items,
     error_fields, unique_items,
 };
+use crate::image::TopicRef;
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, PartitionId};
 
@@ -68,6 +69,27 @@ pub(in crate::controller) fn decide(
         .with_throttle_time_ms(meter.throttle_time_ms())
         .with_results(results);
     Ok(Decision::atomic(records, Reply::CreatePartitions(reply)))
+}
+
+/// Whether every topic is a duplicate or forbidden.
+pub(in crate::controller) fn refuses_all(
+    view: &View<'_>,
+    context: &Context,
+    request: &CreatePartitionsRequest,
+) -> bool {
+    let allows = |name: &str| {
+        view.allows_with(
+            context,
+            Operation::Alter,
+            Resource::Topic(name),
+            Audit::Nothing,
+        )
+    };
+    let names = request.topics.iter().map(|it| (it.name.clone(), ()));
+    bounded_items(names.len()).is_ok()
+        && !unique_items(names)
+            .iter()
+            .any(|(name, once)| once.is_some() && allows(name))
 }
 
 /// Rejects the request before any partition is placed: a count can be any 32-bit number.
@@ -143,7 +165,7 @@ fn create(
                 .collect::<Result<_, _>>()
                 .map_err(|message| ApiError::new(ErrorCode::InvalidReplicaAssignment, message))?
         }
-        None => place(view, soft, additional, factor)
+        None => place(view, soft, topic, additional, factor)
             .map_err(|message| ApiError::new(ErrorCode::InvalidReplicationFactor, message))?,
     };
     limits.add(topic.name(), partitions.iter().map(|it| &it.replicas[..]))?;
@@ -155,10 +177,11 @@ fn create(
 fn place(
     view: &View<'_>,
     soft: &mut SoftState,
+    topic: TopicRef<'_>,
     additional: usize,
     factor: usize,
 ) -> Result<Vec<NewPartition>, String> {
-    let placed = new_partitions::place(view.image, soft, additional, factor)?;
+    let placed = new_partitions::place(view.image, soft, Some(topic), additional, factor)?;
     placed
         .ok_or_else(|| format!("Unable to replicate the partition {factor} time(s): {ALL_FENCED}"))
 }

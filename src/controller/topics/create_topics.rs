@@ -118,13 +118,18 @@ fn keep_authorized(
     });
 }
 
-/// Whether every topic is rejected before the controller processes it. Such a request never times
-/// out.
-pub fn creates_nothing(request: &CreateTopicsRequest) -> bool {
-    // Only a request with an expired deadline needs this check.
-    request.timeout_ms <= 0
-        && request.topics.len() <= RECORDS_PER_OPERATION_MAX
-        && split(request.topics.clone()).0.is_empty()
+/// Whether every topic is a duplicate, internal or forbidden.
+pub(in crate::controller) fn refuses_all(
+    view: &View<'_>,
+    context: &Context,
+    request: &CreateTopicsRequest,
+) -> bool {
+    let create = authorize::Operation::Create;
+    let allows = |it: Resource<'_>| view.allows_with(context, create, it, Audit::Nothing);
+    let is_allowed =
+        |it: &CreatableTopic| allows(Resource::Cluster) || allows(Resource::Topic(&it.name));
+    request.topics.len() <= RECORDS_PER_OPERATION_MAX
+        && !split(request.topics.clone()).0.iter().any(is_allowed)
 }
 
 /// Limits the partitions of the request, before any is placed. The sum of 32-bit counts needs 64
@@ -292,7 +297,7 @@ fn automatic(
         count.try_into().unwrap_or(0),
         factor.try_into().unwrap_or(0),
     );
-    let placed = new_partitions::place(view.image, soft, count, replicas).map_err(failed)?;
+    let placed = new_partitions::place(view.image, soft, None, count, replicas).map_err(failed)?;
     placed.ok_or_else(|| failed(ALL_FENCED.to_owned()))
 }
 

@@ -67,6 +67,15 @@ pub(in crate::controller) fn decide(
     Ok(Decision::atomic(records, Reply::DeleteTopics(reply)))
 }
 
+/// Whether deletion is disabled, or every item is invalid. Java looks the topics up in its queue
+/// before it checks their ACLs.
+pub(in crate::controller) fn refuses_all(view: &View<'_>, request: &DeleteTopicsRequest) -> bool {
+    let is_empty = |it: Requested| it.names.is_empty() && it.ids.is_empty();
+    !view.settings.delete_topic_enable
+        || (bounded_items(request.topics.len() + request.topic_names.len()).is_ok()
+            && is_empty(Requested::read(request, &mut Vec::new())))
+}
+
 fn delete(
     view: &View<'_>,
     soft: &mut SoftState,

@@ -2,10 +2,13 @@
 
 use kafka_protocol::messages::BrokerId;
 
+use super::growth::Growth;
 use super::placement::{self, UsableBroker};
 use crate::controller::SoftState;
+use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::partitions::partition_change::Rules;
-use crate::image::{Broker, Image};
+use crate::image::{Broker, Image, TopicRef};
+use crate::keys::{DEMOTED, SICK_BROKERS};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
 use crate::types::{NodeId, Uuid};
 
@@ -63,13 +66,15 @@ const fn is_valid(id: NodeId) -> bool {
 pub(super) const ALL_FENCED: &str = "All brokers are currently fenced or in controlled shutdown.";
 
 /// Places partitions on the brokers that are not shutting down and have a directory for new
-/// replicas. Returns `None` if a partition would have no active broker.
+/// replicas. Returns `None` if a partition would have no active broker. `topic` has the existing
+/// partitions, if there are any.
 ///
 /// # Errors
 /// The message for `INVALID_REPLICATION_FACTOR`.
 pub(in crate::controller) fn place(
     image: &Image,
     soft: &mut SoftState,
+    topic: Option<TopicRef<'_>>,
     partitions: usize,
     replicas: usize,
 ) -> Result<Option<Vec<NewPartition>>, String> {
@@ -86,9 +91,31 @@ pub(in crate::controller) fn place(
             fenced: broker.fenced,
         })
         .collect();
-    let placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
+    let mut placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
+    if let Some(topic) = topic {
+        growth(image, topic, &usable).fit(&mut placed);
+    }
     let placed = placed.into_iter();
     Ok(placed.map(|it| NewPartition::new(image, it)).collect())
+}
+
+fn growth<'a>(image: &Image, topic: TopicRef<'a>, usable: &[UsableBroker<'a>]) -> Growth<'a> {
+    let avoided = [DEMOTED, SICK_BROKERS].map(|key| BrokerList(own::stored(image, key)));
+    let is_target = |id: &i32| {
+        image.broker(NodeId(*id)).is_some_and(Broker::is_active)
+            && !avoided.iter().any(|it| it.contains(*id))
+    };
+    // A reassignment lists its target first, and then the replicas that it removes.
+    let existing = topic.partitions().map(|(_, it)| {
+        let kept = it.replicas().len().saturating_sub(it.removing().len());
+        &it.replicas()[..kept]
+    });
+    Growth {
+        brokers: usable.iter().map(|it| (it.id, *it)).collect(),
+        targets: usable.iter().map(|it| it.id).filter(is_target).collect(),
+        existing: existing.collect(),
+        salt: topic.id().as_u128() as u32,
+    }
 }
 
 /// A partition with a manual assignment. `expected` is the number of replicas of previous

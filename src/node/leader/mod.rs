@@ -121,7 +121,9 @@ impl Node {
         };
         let waited = now.instant.since(meta.arrived);
         self.counters.queue_ms.add(waited);
-        let limit = queue_limit_ms(request, &self.settings);
+        let is_refused =
+            || controller::is_refused_at_once(&self.view(now, &[]), &meta.context, request);
+        let limit = queue_limit_ms(request, &self.settings).filter(|it| *it > 0 || !is_refused());
         let message = if limit.is_some_and(|limit| waited >= limit) {
             tracing::debug!("Rejected a request that waited for {waited} ms");
             None
@@ -433,7 +435,6 @@ fn text_of(error: ApiError) -> String {
 /// timeout, or nothing to do.
 fn queue_limit_ms(request: &Request, settings: &Settings) -> Option<u64> {
     let timeout_ms = match request {
-        Request::CreateTopics(body) if controller::creates_nothing(body) => return None,
         Request::CreateTopics(body) => body.timeout_ms,
         Request::DeleteTopics(body) => body.timeout_ms,
         Request::CreatePartitions(body) => body.timeout_ms,

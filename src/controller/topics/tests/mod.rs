@@ -300,3 +300,20 @@ fn defaults_apply_to_missing_counts() {
         .unwrap_err();
     assert_eq!(error.code, ErrorCode::PolicyViolation);
 }
+
+#[test]
+fn added_partitions_go_to_the_brokers_that_lead_none() {
+    let mut world = World::with_brokers(&[1, 2, 3, 4, 5, 6]);
+    for round in 1..=20 {
+        let new = topic(&format!("t{round}"), 3, 3);
+        let grown = km::create_partitions_request::CreatePartitionsTopic::default();
+        let grown = grown.with_name(new.name.clone()).with_assignments(None);
+        world.take(7, create(vec![new])).unwrap();
+        for count in [4, 6] {
+            let topics = vec![grown.clone().with_count(count)];
+            let request = km::CreatePartitionsRequest::default().with_topics(topics);
+            world.take(3, Request::CreatePartitions(request)).unwrap();
+        }
+        assert!((1..=6).all(|id| world.led_by(id) == round));
+    }
+}
