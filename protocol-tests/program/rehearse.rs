@@ -7,6 +7,7 @@ use kraftd::records::Record;
 use kraftd::records::batch::BatchBuilder;
 use serde_json::{Value, json};
 
+use crate::harness::controller::Kraftd;
 use crate::harness::fixture::{
     LOG, batches, copy, edit, fixtures, metadata_folders, metadata_records,
 };
@@ -131,6 +132,7 @@ fn file_of_a_controller_is_checked_and_decides() {
     expect(&words, 2, "refuses with POLICY_VIOLATION");
     node.configure("process.roles=broker,controller");
     expect(&words, 2, "would have written the same");
+    expect(&words, 2, "Next: this node is both broker and controller");
     output(&["rehearse", node.root(), "--config=missing"]).assert(1, "missing");
 }
 
@@ -148,4 +150,26 @@ fn damage_before_a_snapshot_is_no_success() {
         3,
         "Unknown: a part of the log cannot be read.\nNo difference in",
     );
+}
+
+#[test]
+fn calm_log_is_partial_and_has_a_next_step() {
+    let kraftd = Kraftd::start(&[]);
+    kraftd.set("", "log.retention.ms", 1);
+    let node = kraftd.stop();
+    for text in [
+        "Partial: ",
+        "Period: 2",
+        "Compared: configuration change (",
+        "Not in this log: broker fencing, ",
+        "Next: restart one broker",
+    ] {
+        expect(&[node.root()], 0, text);
+    }
+    let (_, report) = rehearse(&fixtures().join("4.4.0/full/dynamic-killed"), &[]);
+    assert!(
+        report["partial"] == false && report["kinds"]["ISR change"].as_u64() > Some(0),
+        "{report}"
+    );
+    expect(&["--help"], 0, "A backup does");
 }

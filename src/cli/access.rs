@@ -19,6 +19,7 @@ const LINES_SHOWN: usize = 20;
 pub(super) const JSON: &str = "\
 kraftd access --json: one object
   allowed                true, false or null for unknown; without --principal, whether any may
+  partial                whether a client may need a permission that the question leaves out
   reason, notes          the first line, and the others
   acls                   the ACLs in these lines, the deciding one first: the keys of acls/byId/ID,
                          and added (ISO-8601, or null before the history)
@@ -30,18 +31,18 @@ kraftd access --json: one object
 pub(super) struct AccessArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// Such as User:shop. Without it, the command lists who may.
+    /// The user to check, such as User:shop. Without this flag, the command lists who has access.
     #[arg(long, value_name = "TYPE:NAME", value_parser = access::parse_principal)]
     principal: Option<Principal>,
-    /// Such as Read, Write or DescribeConfigs.
+    /// The operation to check, such as Read, Write or DescribeConfigs.
     #[arg(long, value_parser = access::parse_operation)]
     #[arg(required_unless_present_any = ["producer", "consumer"])]
     operation: Option<Operation>,
-    /// Instead of an operation: whether it can produce to --topic, perhaps with --transactional-id.
+    /// Check all that a producer needs for --topic. Add --transactional-id if the producer has one.
     #[arg(long, conflicts_with_all = ["operation", "consumer"])]
     #[arg(requires_all = ["principal", "topic"])]
     producer: bool,
-    /// Instead of an operation: whether it can consume from --topic, perhaps in --group.
+    /// Check all that a consumer needs for --topic. Add --group if the consumer is in a group.
     #[arg(long, conflicts_with = "operation", requires_all = ["principal", "topic"])]
     consumer: bool,
     #[command(flatten)]
@@ -49,17 +50,17 @@ pub(super) struct AccessArgs {
     /// The client's IP address, for ACLs with a host.
     #[arg(long, value_name = "ADDRESS")]
     host: Option<IpAddr>,
-    /// The brokers' super.users, separated by semicolons.
+    /// The value of super.users in the brokers' files, such as 'User:admin;User:ops'.
     #[arg(long, value_name = "LIST", value_parser = access::parse_super_users)]
     super_users: Option<BTreeSet<String>>,
-    /// The brokers' allow.everyone.if.no.acl.found.
+    /// The value of allow.everyone.if.no.acl.found in the brokers' files.
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]
     allow_if_no_acl: Option<bool>,
     /// List all principals and ACLs, not only the first.
     #[arg(long)]
     all: bool,
-    /// One JSON document.
+    /// Print one JSON document.
     #[arg(long)]
     json: bool,
 }

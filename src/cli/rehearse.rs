@@ -18,6 +18,9 @@ pub(super) const JSON: &str = "\
 kraftd rehearse --json: one object
   equal, different       records; known: the part of different with a known reason
   decisions, notCompared decisions; reasons: the number of notCompared for each reason
+  kinds                  the number of compared decisions of each kind, 0 if the log has none
+  partial                whether the log lacks a restart of a broker that has partitions
+  from, until            the period of the log (ISO-8601), or null
   partitionChanges       the records of the log with a change of a partition that were compared
   unexplained            the first 100 offsets of such changes that no request explains
   differences            the first 100 of each kind: offset, cause, partition, known (the reason),
@@ -29,12 +32,24 @@ kraftd rehearse --json: one object
 const HINT: &str = "This used Kafka's defaults. If the controllers' files set others, such as \
                     min.insync.replicas, pass one of them with --config.";
 
+const MORE: &str = "Next: restart one broker when `kraftd can-stop` allows it, and rehearse again \
+    on a log directory or the running cluster; a backup has no decisions. Or let `kraftd observe \
+    --rehearse` compare each decision from now on.";
+
+const COMBINED: &str = "Next: this node is both broker and controller, and kraftd replaces only a \
+    controller. Give the controller its own process first: follow \"Move from combined nodes\" in \
+    docs/runbooks.md. The comparison above is valid nevertheless.";
+
+const SOURCE: &str = "The log directory of a controller, a broker or an observer. A backup does \
+    not work, because it has no decisions";
+
 /// Arguments of `rehearse`.
 #[derive(Debug, Args)]
+#[command(mut_arg("source", |it| it.help(SOURCE)))]
 pub(super) struct RehearseArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// The server.properties of a controller: check it, and decide with its settings.
+    /// A controller's server.properties. kraftd checks the file and decides with its settings.
     #[arg(long, value_name = "FILE", value_parser = path::parser())]
     config: Option<PathBuf>,
     /// Print one JSON document.
@@ -75,7 +90,19 @@ pub(super) fn run(args: &RehearseArgs) -> Result<ExitCode, Failure> {
     } else {
         let mut lines = rehearsal::text(found, doubt.as_deref());
         lines.extend((differs && args.config.is_none()).then(|| HINT.to_owned()));
-        [(lines.join("\n") + "\n").into_bytes(), checked].concat()
+        let roles = settings.static_configs.get("process.roles");
+        let is_combined =
+            roles.is_some_and(|it| it.contains("broker") && it.contains("controller"));
+        let next = is_combined
+            .then_some(COMBINED)
+            .or_else(|| (found.is_partial() && !differs).then_some(MORE));
+        lines.extend(
+            String::from_utf8_lossy(&checked)
+                .lines()
+                .chain(next)
+                .map(str::to_owned),
+        );
+        (lines.join("\n") + "\n").into_bytes()
     };
     let code = match (differs || !starts, doubt.is_some()) {
         (true, _) => 2,

@@ -12,7 +12,8 @@ use crate::image::Image;
 use crate::image::replayer::BadRecord;
 use crate::records::VersionedRecord;
 use crate::storage::listing::{self, Location};
-use crate::types::format::{age_ms, count, duration, examples};
+use crate::types::format::{age_ms, count, duration, examples, list, number};
+use crate::types::time::iso_time;
 use crate::types::{Failure, FailureKind, Offset, OneLine};
 
 /// The rules log what they decide, as if it happened.
@@ -92,6 +93,10 @@ pub fn json(report: &Report) -> Value {
         "known": counts.known,
         "notCompared": counts.decisions_not_compared,
         "decisions": counts.decisions,
+        "kinds": Value::from_iter(report.kinds()),
+        "partial": report.is_partial(),
+        "from": report.times.map(|it| iso_time(it.0)),
+        "until": report.times.map(|it| iso_time(it.1)),
         "partitionChanges": counts.changes,
         "uncleanElections": counts.unclean,
         "unexplained": Value::from_iter(report.unexplained.iter().map(|it| it.0)),
@@ -144,6 +149,24 @@ pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
     }
 }
 
+/// The period and the kinds of decisions that the result is about.
+fn coverage(report: &Report) -> impl Iterator<Item = String> {
+    let period = report
+        .times
+        .map(|(first, last)| format!("{} to {}", iso_time(first), iso_time(last)));
+    let (seen, unseen): (Vec<_>, Vec<_>) = report.kinds().partition(|it| it.1 > 0);
+    let seen = seen
+        .iter()
+        .map(|(kind, total)| format!("{kind} ({})", number(total)));
+    let rows = [
+        ("Period", period.unwrap_or_default()),
+        ("Compared", list(seen)),
+        ("Not in this log", list(unseen.iter().map(|it| it.0))),
+    ];
+    let rows = rows.into_iter().filter(|it| !it.1.is_empty());
+    rows.map(|(title, text)| format!("  {title}: {text}."))
+}
+
 /// The result, what it leaves out, and the first differences without a known reason.
 pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     let counts = report.counts;
@@ -151,6 +174,9 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     let scope = format!("({span}, {} compared)", count(counts.decisions, "decision"));
     let equal = count(counts.equal, "record");
     let mut text = Vec::from_iter(doubt.map(|why| format!("Unknown: {why}.")));
+    if doubt.is_none() && report.is_partial() && counts.different == counts.known {
+        text.push("Partial: the log shows no restart of a broker that has partitions.".to_owned());
+    }
     text.push(match (doubt, counts.different) {
         (Some(_), 0) => format!("No difference in {equal} {scope}."),
         (None, 0) => format!(
@@ -161,6 +187,7 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
             count(different, "record")
         ),
     });
+    text.extend(coverage(report));
     for (why, number) in &report.known {
         text.push(format!("  {}, known: {why}.", count(*number, "difference")));
     }

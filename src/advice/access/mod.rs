@@ -1,6 +1,7 @@
 //! Who may do what: the decision of Kafka's standard authorizer, and the entry that makes it.
 
 mod intent;
+mod related;
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,16 +58,22 @@ pub struct Answer {
     pub reason: String,
     /// The further lines.
     pub notes: Vec<String>,
+    /// A client may need a permission that the question leaves out.
+    is_partial: bool,
     /// The entries in these lines, the deciding one first.
     acls: Vec<Value>,
     principals: Vec<Value>,
 }
 
 impl Answer {
+    /// Denied, unknown, allowed.
+    fn rank(allowed: Option<bool>) -> u8 {
+        allowed.map_or(1, |it| 2 * u8::from(it))
+    }
+
     /// The answer if both permissions are needed: the first denial, or else doubt, decides.
     fn and(self, other: Self) -> Self {
-        let rank = |it: &Self| it.allowed.map_or(1, |it| 2 * u8::from(it));
-        let (mut first, second) = match rank(&other) < rank(&self) {
+        let (mut first, second) = match Self::rank(other.allowed) < Self::rank(self.allowed) {
             true => (other, self),
             false => (self, other),
         };
@@ -88,6 +95,7 @@ impl Answer {
     pub fn json(&self) -> Value {
         json!({
             "allowed": self.allowed,
+            "partial": self.is_partial,
             "reason": self.reason,
             "notes": self.notes,
             "acls": self.acls,
@@ -189,11 +197,21 @@ impl Question<'_> {
     #[must_use]
     pub fn answer(&self, evidence: Evidence<'_>) -> Answer {
         let first = self.of_request(evidence);
-        self.also
+        let mut answer = self
+            .also
             .iter()
             .fold(first, |known, &(operation, resource)| {
                 known.and(self.of_other(operation, resource, evidence))
-            })
+            });
+        self.mark_partial(&mut answer, evidence);
+        answer
+    }
+
+    fn rules(&self) -> AuthorizerRules {
+        AuthorizerRules {
+            super_users: self.super_users.clone().unwrap_or_default(),
+            allow_everyone_if_no_acl_found: self.allows_without_acl.unwrap_or_default(),
+        }
     }
 
     fn of_other(
@@ -214,6 +232,12 @@ impl Question<'_> {
     /// the ACLs of the topic. Otherwise a deletion needs DESCRIBE, too.
     fn of_request(&self, evidence: Evidence<'_>) -> Answer {
         let mut own = self.of_resource(evidence);
+        if matches!(
+            (self.operation, self.resource),
+            (Operation::IdempotentWrite, Resource::Cluster)
+        ) {
+            return self.or_any_topic(own, evidence);
+        }
         if let (Operation::Delete, Resource::Topic(_), Some(_)) =
             (self.operation, self.resource, &self.principal)
         {
@@ -250,10 +274,7 @@ impl Question<'_> {
     fn of_resource(&self, evidence: Evidence<'_>) -> Answer {
         let (kind, name) = self.resource.parts();
         let entries: Vec<&Acl> = evidence.acls.about(kind, name).collect();
-        let rules = AuthorizerRules {
-            super_users: self.super_users.clone().unwrap_or_default(),
-            allow_everyone_if_no_acl_found: self.allows_without_acl.unwrap_or_default(),
-        };
+        let rules = self.rules();
         let mut answer = match &self.principal {
             Some(principal) => self.of_one(&rules, principal, &entries, evidence),
             None => self.of_all(&rules, &entries),

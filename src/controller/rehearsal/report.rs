@@ -27,6 +27,42 @@ const BEST_COPY: &str = "a kraftd controller compares the replicas before a doub
     it elects later, and perhaps another one. In a log of Java's controllers, compare \
     unclean.leader.election.enable in the files instead";
 
+/// The kinds of decisions that a rehearsal can compare. A restart of a broker has the first two.
+const KINDS: [&str; 13] = [
+    "broker fencing",
+    "broker unfencing",
+    "controlled shutdown",
+    "broker registration",
+    "broker removal",
+    "disk failure",
+    "directory assignment",
+    "ISR change",
+    "reassignment",
+    "leader election",
+    "topic creation",
+    "topic deletion",
+    "configuration change",
+];
+
+/// The position in [`KINDS`].
+const fn kind(cause: Cause) -> usize {
+    match cause {
+        Cause::Fence(_) => 0,
+        Cause::Unfence(_) => 1,
+        Cause::ShutDown(_) => 2,
+        Cause::Register(_) => 3,
+        Cause::Unregister(_) => 4,
+        Cause::LoseDirectories(_) => 5,
+        Cause::AssignDirectory(..) => 6,
+        Cause::AlterIsr => 7,
+        Cause::Reassign => 8,
+        Cause::Elect => 9,
+        Cause::CreateTopic => 10,
+        Cause::DeleteTopic => 11,
+        Cause::Configure => 12,
+    }
+}
+
 /// Records, unless the name says decisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
@@ -73,6 +109,7 @@ pub struct Report {
     pub not_compared: BTreeMap<&'static str, u64>,
     /// The times of the first and the last batch.
     pub times: Option<(Timestamp, Timestamp)>,
+    by_kind: [u64; KINDS.len()],
     /// The partitions of this batch with [`OLD_ELR`]. Their next record has the same fault.
     with_old_elr: BTreeSet<Key>,
 }
@@ -217,6 +254,17 @@ fn without_secrets(record: &VersionedRecord) -> VersionedRecord {
 }
 
 impl Report {
+    /// Each kind of decision, and how many of them were compared.
+    pub fn kinds(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        KINDS.into_iter().zip(self.by_kind)
+    }
+
+    /// Whether the log lacks what matters most: a broker that leaves, one that joins, and changes
+    /// of partitions.
+    pub fn is_partial(&self) -> bool {
+        self.counts.changes == 0 || self.by_kind[..2].contains(&0)
+    }
+
     pub(super) fn saw(&mut self, time: Timestamp) {
         self.with_old_elr.clear();
         self.times.get_or_insert((time, time)).1 = time;
@@ -236,6 +284,7 @@ impl Report {
 
     pub(super) fn decided(&mut self, cause: &Cause) {
         self.counts.decisions += 1;
+        self.by_kind[kind(*cause)] += 1;
         if *cause == Cause::CreateTopic {
             self.skip(RANDOM);
         }

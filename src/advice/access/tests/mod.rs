@@ -192,3 +192,36 @@ fn answer_is_unknown_without_any_acl_or_with_an_unknown_address() {
         open.notes[0].starts_with("It matches: User:a\\nb ALLOW ALL on all topics from 10.0.0.1")
     );
 }
+
+#[test]
+fn answer_without_the_group_is_partial() {
+    let (mut image, mut question) = (Image::empty(), reading("User:a"));
+    for (kind, end) in [("2", "no such ACL at all."), ("3", "--group NAME).")] {
+        add(&mut image, &[kind, "*", "3", "User:a", "*", "3", "3"]);
+        let found = question.answer(evidence(&image));
+        assert!(
+            found.is_partial && found.notes[0].ends_with(end),
+            "{found:?}"
+        );
+    }
+    assert!(!reading("User:b").answer(evidence(&image)).is_partial);
+    question.also.push((Operation::Read, Resource::Group("g")));
+    assert!(!question.answer(evidence(&image)).is_partial);
+}
+
+#[test]
+fn write_on_any_topic_allows_an_idempotent_producer() {
+    let (mut image, mut question) = (Image::empty(), reading("User:a"));
+    (question.operation, question.resource) = (Operation::IdempotentWrite, Resource::Cluster);
+    for (row, allowed) in [
+        ("2 ab 3 User:b * 4 3", Some(false)),
+        ("2 ab 3 User:a * 4 3", Some(true)),
+        ("2 ab 3 User:* * 4 2", Some(false)),
+        ("2 ab 4 User:a * 2 3", Some(true)),
+        ("2 a 4 User:a * 4 2", Some(false)),
+        ("2 c 3 User:a 10.0.0.1 4 3", None),
+    ] {
+        add(&mut image, &Vec::from_iter(row.split(' ')));
+        assert_eq!(question.answer(evidence(&image)).allowed, allowed, "{row}");
+    }
+}
