@@ -198,3 +198,29 @@ fn mistakes_rejected_before_any_write() {
     assert!(run_in(&dir, 1, "backup old old/meta.properties").contains("exists"));
     assert_eq!(files(dir.path()), before);
 }
+
+#[test]
+fn only_the_move_off_a_combined_node_has_no_warning() {
+    let dir = with_old("4.4.0", "dynamic-stopped");
+    let brokers = json(&dir, "state old cluster/brokers");
+    let id = brokers.as_object().unwrap().keys().next().unwrap();
+    run_in(&dir, 0, &format!("recover old --to both --voters {id}@a:1"));
+    run_in(
+        &dir,
+        0,
+        &format!("recover old --to two --voters {id}@a:1,77@a:2"),
+    );
+    run_in(&dir, 0, "backup both file");
+    for (at, source) in ["both", "file", "old", &format!("two/node-{id}")]
+        .iter()
+        .enumerate()
+    {
+        let report = run_in(
+            &dir,
+            0,
+            &format!("recover {source} --to new{at} --voters 1001@a:3"),
+        );
+        let found = ["process.roles=broker", "is lost"].map(|it| report.contains(it));
+        assert_eq!(found, [at == 0, at > 0], "{report}");
+    }
+}

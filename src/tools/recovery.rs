@@ -9,7 +9,7 @@ use crate::observe::past::Past;
 use crate::raft::VoterNode;
 use crate::storage::MetaProperties;
 use crate::storage::backup::rebuild::{Content, Quorum};
-use crate::types::{Failure, OffsetAndEpoch, Timestamp};
+use crate::types::{Failure, NodeId, OffsetAndEpoch, Timestamp};
 
 /// A recovery, complete before the first write.
 pub(crate) struct Plan {
@@ -17,6 +17,8 @@ pub(crate) struct Plan {
     pub(crate) kept: Past,
     /// The newest of the compared copies.
     pub(crate) other: Option<(PathBuf, Past)>,
+    /// The node whose log directory is the source, if the metadata comes from there.
+    pub(crate) owner: Option<NodeId>,
     pub(crate) old: Quorum,
     pub(crate) new: Quorum,
     pub(crate) gap: Gap,
@@ -58,6 +60,18 @@ impl Plan {
             1 => self.target.clone(),
             _ => self.target.join(format!("node-{}", voter.key.id)),
         }
+    }
+
+    /// The only voter, if it is a broker too and hands its whole log to other nodes. That move is
+    /// planned, and no other node can have later changes.
+    pub(crate) fn combined_node(&self) -> Option<NodeId> {
+        self.owner.filter(|id| {
+            matches!(&self.old.voters[..], [only] if only.key.id == *id)
+                && self.kept.image.broker(*id).is_some()
+                && self.new.voters.iter().all(|it| it.key.id != *id)
+                && !self.kept.lacks_records
+                && self.loss().is_none()
+        })
     }
 
     /// The compared copy that is newer than the source, and its changes.

@@ -44,7 +44,7 @@ pub(super) struct RecoverArgs {
     #[arg(long, value_name = "CHECKPOINT")]
     #[arg(value_parser = path::parser())]
     from: Option<PathBuf>,
-    /// Another log directory or backup: list its changes that would be lost. May be repeated.
+    /// List the changes that this log directory or backup has and SOURCE lacks. May be repeated.
     #[arg(long, value_name = "DIR")]
     #[arg(value_parser = path::parser())]
     compare: Vec<PathBuf>,
@@ -54,7 +54,7 @@ pub(super) struct RecoverArgs {
     /// Print the report and write nothing.
     #[arg(long)]
     dry_run: bool,
-    /// One JSON document.
+    /// Print one JSON document.
     #[arg(long)]
     json: bool,
 }
@@ -124,11 +124,8 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, Failure> {
     let path = args.from.as_deref().unwrap_or(source);
     let mut kept = load(path)?;
     let old = verified::quorum(&Origin::Files(path.into()), &kept)?;
-    let found = root.and_then(|it| {
-        MetaProperties::read(&it.join(META_PROPERTIES_FILE))
-            .ok()??
-            .cluster_id
-    });
+    let identity = root.and_then(|it| MetaProperties::read(&it.join(META_PROPERTIES_FILE)).ok()?);
+    let (found, owner) = identity.map_or((None, None), |it| (it.cluster_id, it.node_id));
     let cluster_id = verified::cluster_id(found.as_deref(), args.cluster_id.as_deref())?;
     check_cluster(path, &kept, &cluster_id)?;
     let voters = args.voters.apply(&old)?;
@@ -159,6 +156,7 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, Failure> {
             epoch: last.epoch,
         })?,
         new: Quorum { voters, ..old },
+        owner: owner.filter(|_| args.from.is_none() && args.source.is_dir()),
         target: args.to.clone(),
         cluster_id,
         kept,

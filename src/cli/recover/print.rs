@@ -57,6 +57,15 @@ impl Plan {
             )?;
         }
         let at = self.kept.provenance;
+        if let Some(id) = self.combined_node() {
+            return writeln!(
+                out,
+                "\nThis moves the controller out of node {id}, which was the only voter.\n\
+                 All metadata is kept if that node has not run since {}.\n\
+                 Do not use an older copy of its directory: brokers would discard newer topics.",
+                iso_time(at.time)
+            );
+        }
         writeln!(
             out,
             "\nEvery change after offset {} ({}) is lost.\n\
@@ -117,6 +126,19 @@ impl Plan {
             true => "controller.quorum.voters",
             false => "controller.quorum.bootstrap.servers",
         };
+        if let Some(id) = self.combined_node() {
+            return writeln!(
+                out,
+                "\nWritten and verified. Next:\n\
+                 1. Stop all other brokers.\n\
+                 2. Give each voter its directory, owned by the user that runs the controller.\n\
+                 3. On node {id}, set process.roles=broker, and remove the controller listener\n   \
+                 from listeners and advertised.listeners. Move __cluster_metadata-0 out of its\n   \
+                 log directory, and keep everything else there.\n\
+                 4. List only the new voters in {key} of all nodes.\n\
+                 5. Start the controllers, then the brokers."
+            );
+        }
         if let Some((path, _)) = self.loss() {
             writeln!(
                 out,
