@@ -85,6 +85,7 @@ checks! {
         RackLoss "rack-loss"
         RackMissing "rack-missing"
         ListenerMissing "listener-missing"
+        ListenerShared "listener-shared"
         NotCompacted "not-compacted"
         ReplicaSkew "replica-skew"
         LeaderSkew "leader-skew"

@@ -14,7 +14,8 @@ use super::timeline::Since;
 use crate::controller::configs::own;
 use crate::image::{Broker, ZkMigration};
 use crate::keys::SHUTDOWN_GUARD;
-use crate::types::format::{age_ms, clock, count, form, number};
+use crate::node::Replica;
+use crate::types::format::{age_ms, clock, count, examples, form, number};
 use crate::types::{PartitionId, quote};
 
 /// A broker may differ from the mean of its rack by this share, and always by one.
@@ -29,16 +30,17 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let replicas = (
         Check::ReplicaSkew,
         "Replicas",
-        "Move replicas with kafka-reassign-partitions.sh. These are counts, not bytes.",
+        "`kraftd plan --balance` plans the moves that even them out. These are counts, not bytes.",
     );
     let leaders = (
         Check::LeaderSkew,
         "Preferred leaders",
-        "Reorder the lists of replicas with kafka-reassign-partitions.sh; that copies nothing.",
+        "`kraftd plan --balance` plans a new order of the replicas, and moves if those are uneven.",
     );
     let found = [
         missing_racks(subject),
         missing_listener(subject),
+        shared_listener(subject),
         skew(subject, Load::replicas, replicas),
         skew(subject, |it| it.preferred, leaders),
         not_preferred(subject),
@@ -92,6 +94,36 @@ fn missing_listener(subject: &Subject<'_>) -> Option<Finding> {
     Some(Finding {
         brokers,
         ..Finding::advice(Check::ListenerMissing, text, advice)
+    })
+}
+
+/// The cause is a copied file, or `localhost` on several machines.
+fn shared_listener(subject: &Subject<'_>) -> Option<Finding> {
+    let mut owners = BTreeMap::<_, BTreeSet<i32>>::new();
+    for broker in subject
+        .image()
+        .brokers()
+        .values()
+        .filter(|it| it.is_active())
+    {
+        for it in &broker.endpoints {
+            owners
+                .entry((&it.host, it.port))
+                .or_default()
+                .insert(broker.id.0);
+        }
+    }
+    let ((host, port), ids) = owners.into_iter().find(|it| it.1.len() > 1)?;
+    let brokers = Vec::from_iter(ids);
+    let text = format!(
+        "Brokers {} advertise the same address {}, so clients can reach the wrong broker.",
+        examples(&brokers, brokers.len()),
+        quote(&Replica::address(host, port))
+    );
+    let advice = "Give each broker its own address in advertised.listeners, and restart it.";
+    Some(Finding {
+        brokers,
+        ..Finding::advice(Check::ListenerShared, text, advice)
     })
 }
 

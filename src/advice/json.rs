@@ -8,7 +8,7 @@ use super::condition::Condition;
 use super::counts::Counts;
 use super::explain::Explanation;
 use super::finding::{Finding, Severity};
-use super::remedy::{Bootstrap, Connection};
+use super::remedy::{Bootstrap, Connection, Shared};
 use super::survey::{Listed, names};
 use super::timeline::Since;
 use super::verdict::Verdict;
@@ -75,6 +75,7 @@ pub fn document<'a>(
         "affected": null,
         "truncated": lists.any(Listed::is_cut),
         "explanations": null,
+        "sharedRemedies": shared(verdict, at),
     });
     let findings = Json::array(verdict.findings.iter().map(move |it| finding(it, at)));
     let explanations = ("explanations", Json::array(explanations));
@@ -82,6 +83,19 @@ pub fn document<'a>(
         short,
         [("findings", findings), ("affected", affected), explanations],
     )
+}
+
+fn shared(verdict: &Verdict, at: Bootstrap<'_>) -> Value {
+    let entry = |it: &Shared<'_>| {
+        json!({
+            "text": it.sentence(),
+            "command": it.command(at),
+            "action": it.first.action.name(),
+            "mayLose": it.first.may_lose.key(),
+            "partitions": Value::from_iter(it.partitions.iter().map(|it| it.0.to_string())),
+        })
+    };
+    verdict.shared_remedies().iter().map(entry).collect()
 }
 
 fn time(since: Option<Since>) -> Option<String> {

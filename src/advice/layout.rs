@@ -15,9 +15,16 @@ pub(super) const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_sta
 pub(super) const CLEANUP: &str = "cleanup.policy";
 
 /// The keys of a topic that list its throttled replicas.
-pub(super) const THROTTLED: [&str; 2] = [
+pub const THROTTLED: [&str; 2] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
+];
+
+/// The keys of a broker that limit replication, and last the one for moves between its disks.
+pub const THROTTLE_RATES: [&str; 3] = [
+    "leader.replication.throttled.rate",
+    "follower.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

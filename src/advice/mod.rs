@@ -41,6 +41,7 @@ pub use self::check::Check;
 pub use self::condition::{ByCondition, Condition};
 pub use self::counts::{Counts, Load};
 pub use self::finding::{Effect, Finding, Severity};
+pub use self::layout::{THROTTLE_RATES, THROTTLED};
 pub use self::quorum::QuorumView;
 pub use self::subject::Subject;
 pub use self::survey::{Listed, PartitionName, Scope};

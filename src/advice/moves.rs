@@ -6,7 +6,7 @@ use super::check::Check;
 use super::condition::Condition;
 use super::explain::earliest;
 use super::finding::Finding;
-use super::layout::THROTTLED;
+use super::layout::{THROTTLE_RATES, THROTTLED};
 use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use super::survey::{Listed, Lists, Survey};
@@ -16,17 +16,15 @@ use crate::image::{ConfigResource, configs};
 use crate::types::NodeId;
 use crate::types::format::{EXAMPLES_MAX, count, form, number};
 
-const RATES: [&str; 2] = [
-    "leader.replication.throttled.rate",
-    "follower.replication.throttled.rate",
-];
+/// The rates between brokers.
+pub(super) const RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RATES[1]];
 
 pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let moving = &survey.affected[Condition::Reassigning as usize];
     let found = [
         stuck(subject, &survey.stuck),
         running(subject, moving).filter(|_| moving.count > survey.stuck.count),
-        throttles(subject),
+        throttles(subject, &THROTTLE_RATES),
     ];
     found.into_iter().flatten().collect()
 }
@@ -116,18 +114,20 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
     Some(finding)
 }
 
-pub(super) fn throttles(subject: &Subject<'_>) -> Option<Finding> {
+pub(super) fn throttles(subject: &Subject<'_>, rates: &[&str]) -> Option<Finding> {
     if subject.counts.of(Condition::Reassigning) > 0 {
         return None;
     }
     let (mut brokers, mut remedies, mut has_default) = (Vec::new(), Vec::new(), false);
+    let mut has_disk_rate = false;
     for (name, map) in subject.image().configs_of(configs::BROKER) {
-        let keys = Vec::from_iter(RATES.into_iter().filter(|key| map.get(key).is_some()));
+        let keys = Vec::from_iter(rates.iter().copied().filter(|key| map.get(key).is_some()));
         if keys.is_empty() {
             continue;
         }
         let id = name.parse::<i32>().ok();
         brokers.extend(id);
+        has_disk_rate |= keys.iter().any(|it| !RATES.contains(it));
         has_default |= id.is_none();
         // The tool would wait for a broker that does not run.
         if id.is_none_or(|id| {
@@ -148,9 +148,19 @@ pub(super) fn throttles(subject: &Subject<'_>) -> Option<Finding> {
     };
     brokers.sort_unstable();
     remedies.truncate(subject.examples_max());
-    let text = format!("{owners} a replication throttle, although nothing is being moved.");
-    let advice = "On topics with throttled replicas, it slows a restarted broker. Remove it \
-                  while the broker runs.";
+    let (what, advice) = match has_disk_rate {
+        true => (
+            "a throttle for moving replicas, although no reassignment runs",
+            "A throttle slows later moves, and can slow a restarted broker. The metadata does not \
+             show moves between the disks of a broker: if none runs, remove the throttle.",
+        ),
+        false => (
+            "a replication throttle, although nothing is being moved",
+            "On topics with throttled replicas, it slows a restarted broker. Remove it while the \
+             broker runs.",
+        ),
+    };
+    let text = format!("{owners} {what}.");
     Some(Finding {
         brokers,
         remedies,

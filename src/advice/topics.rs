@@ -19,23 +19,26 @@ pub(super) const STATE_MIN_ISR: &str = "Set a default for the cluster, or give k
     value: a command or an observer with --min-isr or --bootstrap-server, a controller with \
     min.insync.replicas in its file.";
 
+const ADD_REPLICAS: &str = "Add replicas, at most one for each broker: `kraftd plan --topic NAME \
+    --replication-factor N` plans the reassignment.";
+
 /// The check, what the topics have, and the remedy.
 const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
     match weakness {
         Weakness::SingleReplica => (
             Check::SingleReplica,
             "partitions with one replica, which a restart takes offline",
-            "Add replicas with kafka-reassign-partitions.sh.",
+            ADD_REPLICAS,
         ),
         Weakness::NoRestart => (
             Check::NoRestart,
             "no replica beyond min.insync.replicas, so a restart stops writes with acks=all",
-            "Add a replica with kafka-reassign-partitions.sh.",
+            ADD_REPLICAS,
         ),
         Weakness::MinIsrAboveReplicas => (
             Check::MinIsrAboveReplicas,
             "fewer replicas than min.insync.replicas, so writes succeed with fewer copies",
-            "Add replicas with kafka-reassign-partitions.sh.",
+            ADD_REPLICAS,
         ),
         Weakness::WeakMinIsr => (
             Check::WeakMinIsr,
@@ -50,7 +53,7 @@ const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
         Weakness::UnevenReplicas => (
             Check::UnevenReplicas,
             "partitions with different numbers of replicas",
-            "Give all partitions the same number with kafka-reassign-partitions.sh.",
+            "`kraftd plan --topic NAME --replication-factor N` plans the same number for all.",
         ),
         Weakness::RackSpread => (
             Check::RackSpread,

@@ -9,6 +9,7 @@ use super::explain::{earliest, shortage, would_erase};
 use super::finding::{Effect, Finding, Severity};
 use super::layout::THROTTLED;
 use super::moves;
+use super::plan::check_drain;
 use super::remedy::{Action, Remedy};
 use super::sick;
 use super::subject::Subject;
@@ -16,6 +17,7 @@ use super::survey::{Cause, Listed, Lists, Scope, Survey};
 use super::timeline::{BrokerEvent, Since};
 use crate::controller::partitions::partition_change::Rules;
 use crate::image::{BrokerPhase, Partition};
+use crate::node::Replica;
 use crate::types::NoteKind;
 use crate::types::format::{EXAMPLES_MAX, clock, count, form, list, number};
 use crate::types::shell::word;
@@ -93,7 +95,7 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     let mut offline = subject.partitions(&lists[Condition::Offline as usize]);
     let is_waiting = offline.all(|it| is_compared(subject, it));
     let (check, broker, what, advice) = match cause {
-        Cause::Down(id) => return broker_down(subject, id),
+        Cause::Down(id) => return broker_down(subject, id, lists),
         Cause::Directory(id) if subject.quorum.has_note(NodeId(id), NoteKind::NewDisk) => (
             Check::DirectoryOffline,
             Some(id),
@@ -198,7 +200,8 @@ fn blame_throttle(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
     let topics = lists.iter().flat_map(Listed::topics);
     let mut configs = topics.filter_map(|name| subject.image().topic_config(name));
     if configs.any(|it| THROTTLED.iter().any(|key| it.get(key).is_some()))
-        && let Some(throttle) = moves::throttles(subject).filter(|it| !it.remedies.is_empty())
+        && let Some(throttle) =
+            moves::throttles(subject, &moves::RATES).filter(|it| !it.remedies.is_empty())
     {
         finding.advice += " First remove the replication throttle, which no reassignment needs:";
         finding.remedies.splice(..0, throttle.remedies);
@@ -236,7 +239,26 @@ fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
     ))
 }
 
-fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
+/// What to do if the broker does not return, as further sentences. A drain must move something.
+fn retirement(subject: &Subject<'_>, id: i32, lists: &Lists, actions: &mut Vec<Action>) -> String {
+    let [offline, led @ ..] = lists;
+    let led = Vec::from_iter(led.iter().flat_map(|it| subject.partitions(it)));
+    let stay = match offline.count {
+        0 => "",
+        _ => " Offline partitions can move to other brokers only after they have a leader.",
+    };
+    match check_drain(subject.image(), id, &led) {
+        _ if led.is_empty() => stay.to_owned(),
+        Ok(()) => {
+            actions.push(Action::Drain(id));
+            " If it was retired, the commands below move its replicas to other brokers.".to_owned()
+                + stay
+        }
+        Err(why) => format!(" If it was retired, its drain has an obstacle: {why}"),
+    }
+}
+
+fn broker_down(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
     let (broker, event) = (
         subject.image().broker(NodeId(id)),
         subject.timeline.broker_state(id),
@@ -250,10 +272,13 @@ fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
         BrokerPhase::Fenced => "is fenced",
     };
     let at = |time| clock(time, subject.now);
-    let mut advice = format!("Start broker {id}.");
+    let endpoint = broker.and_then(|it| it.endpoints.first());
+    let address = endpoint.map(|it| format!(" ({})", Replica::address(&it.host, it.port)));
+    let name = format!("broker {id}{}", address.unwrap_or_default());
+    let mut advice = format!("Start {name}.");
     let text = match event {
         Some((time, BrokerEvent::Registered)) => {
-            advice = format!("Wait for broker {id}. If this lasts, check that it still runs.");
+            advice = format!("Wait for {name}. If this lasts, check that it still runs.");
             format!(
                 "Broker {id} is still fenced after its start at {}.",
                 at(time)
@@ -279,15 +304,15 @@ fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
         };
         if let Some((starts, since)) = subject.restarts(id) {
             advice = format!(
-                "It has started {starts} times since {}: its log says why it ends. Then start it.",
+                "It has started {starts} times since {}: its log says why it ends. Then start \
+                 {name}.",
                 at(since)
             );
             actions.insert(0, Action::Inspect(id));
         }
         advice.extend(obstacle(subject, id));
         if is_long {
-            advice += " If it was retired, the commands below move its replicas to other brokers.";
-            actions.push(Action::Drain(id));
+            advice += &retirement(subject, id, lists, &mut actions);
         }
         let check = broker.map_or(Check::BrokerUnregistered, |_| Check::BrokerDown);
         Finding {

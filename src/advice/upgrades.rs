@@ -29,11 +29,12 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let controllers = image.controllers().values();
     let controllers = controllers.map(|it| ("controller", it.id, highest(&it.features)));
     let nodes: Vec<(&str, NodeId, i16)> = brokers.chain(controllers).collect();
-    let levels = nodes.iter().map(|it| it.2);
+    // Only a broker shows that an upgrade has begun: kraftd supports every level from the start.
+    let of_brokers = nodes.iter().filter(|it| it.0 == "broker");
     let (Some(used), Some(common), Some(newest)) = (
         image.features().metadata_version(),
-        levels.clone().min(),
-        levels.max(),
+        nodes.iter().map(|it| it.2).min(),
+        of_brokers.map(|it| it.2).max(),
     ) else {
         return Vec::new();
     };

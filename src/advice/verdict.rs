@@ -6,6 +6,7 @@ use super::check::Check;
 use super::condition::Condition;
 use super::explain::{Explanation, explain};
 use super::finding::{Finding, Severity};
+use super::remedy::Shared;
 use super::subject::Subject;
 use super::survey::{Listed, Scope};
 use super::{cluster, moves, topics, trouble};
@@ -72,6 +73,18 @@ impl Verdict {
             affected,
             explanations,
         }
+    }
+
+    /// The remedies that several of the explained partitions have in common.
+    pub fn shared_remedies(&self) -> Vec<Shared<'_>> {
+        let offline = self
+            .affected
+            .as_ref()
+            .map_or(0, |it| it[Condition::Offline as usize].count);
+        Shared::find(
+            self.explanations.iter().flat_map(|it| &it.remedies),
+            offline,
+        )
     }
 
     /// The findings that are not only advice.

@@ -1,7 +1,7 @@
 //! A verdict for a terminal: the answer, the other problems, explanations, then advice.
 
 use crate::advice::explain::Explanation;
-use crate::advice::remedy::{Bootstrap, Connection};
+use crate::advice::remedy::{Bootstrap, Connection, Shared};
 use crate::advice::stop::survival;
 use crate::advice::{Check, Finding, Scope, Severity, Subject, Verdict};
 use crate::observe::text::one_line;
@@ -19,7 +19,7 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let has_upgrade = checks().any(Check::is_upgrade);
     let answers = [
         (is_skewed, balance),
-        (has_upgrade, "No node supports a newer metadata.version."),
+        (has_upgrade, "No broker supports a newer metadata.version."),
     ];
     let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);
     let survival = survival(subject);
@@ -55,13 +55,18 @@ pub(super) fn text(
     }
     lines.extend(fine.map(|it| format!("  {it}")));
     let shown = subject.map_or(0, Subject::examples_max);
+    let shared = verdict.shared_remedies();
     for explanation in verdict.explanations.iter().take(shown) {
         lines.push(String::new());
-        lines.extend(explained(explanation, bootstrap));
+        lines.extend(explained(explanation, &shared, bootstrap));
     }
     if verdict.explanations.len() > shown {
         let first = count(shown, "partition");
         lines.push(format!("These are the first {first}; --all explains all."));
+    }
+    for remedy in &shared {
+        lines.extend([String::new(), remedy.sentence()]);
+        lines.extend(remedy.command(bootstrap).map(|it| format!("  {it}")));
     }
     let advice = verdict.findings.iter().filter(|it| !it.is_problem());
     for (at, finding) in advice.enumerate() {
@@ -116,12 +121,16 @@ fn details(
     lines.iter().map(|it| format!("{indent}{it}")).collect()
 }
 
-fn explained(it: &Explanation, at: Bootstrap<'_>) -> Vec<String> {
+fn explained(it: &Explanation, shared: &[Shared<'_>], at: Bootstrap<'_>) -> Vec<String> {
     let mut lines = vec![it.text.clone()];
     lines.extend(it.replicas.iter().map(|(_, text)| format!("  {text}")));
     for (number, remedy) in (1..).zip(&it.remedies) {
         lines.push(format!("  {number}. {}", remedy.sentence()));
-        lines.extend(remedy.command(at).map(|it| format!("       {it}")));
+        let command = match shared.iter().any(|it| it.covers(remedy)) {
+            true => Some("See the command for several partitions below.".to_owned()),
+            false => remedy.command(at),
+        };
+        lines.extend(command.map(|it| format!("       {it}")));
     }
     lines
 }

@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};
 use super::subject::brokers_have;
-use super::survey::{LISTED_MAX, Listed};
+use super::survey::{LISTED_MAX, Listed, PartitionName};
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::configs::own::{self, BrokerList};
 use crate::image::{Broker, FoundPartition, Image};
@@ -87,7 +87,7 @@ impl<'a> Plan<'a> {
             Goal::Drain(ids) => ids,
             Goal::Balance | Goal::Factor(_) => &[],
         };
-        let ids = broker_ids(image);
+        let ids = broker_ids(image, image.partitions());
         let nodes = nodes(image, &ids, leaving, request)?;
         let rows = partitions
             .iter()
@@ -143,6 +143,38 @@ impl<'a> Plan<'a> {
     }
 }
 
+/// Whether a drain of the broker moves any of these partitions.
+///
+/// # Errors
+/// The obstacle of the first one, as a sentence.
+pub(super) fn check_drain(
+    image: &Image,
+    id: i32,
+    partitions: &[FoundPartition<'_>],
+) -> Result<(), Failure> {
+    let goal = Goal::Drain(&[id]);
+    let request = Request {
+        goal,
+        selects: &|_| true,
+        ignores_racks: false,
+        min_isr: None,
+        silent: &[],
+    };
+    let ids = broker_ids(image, partitions.iter().copied());
+    let nodes = nodes(image, &ids, &[id], request)?;
+    let rows = partitions.iter().map(|it| row(*it, &ids, &nodes, goal));
+    let mut placement = Placement::new(rows.collect(), nodes);
+    placement.drain();
+    match partitions.first().zip(placement.rows.first()) {
+        Some((first, row)) if !placement.rows.iter().any(|it| it.is_changed) => {
+            let usable = placement.nodes.iter().filter(|it| it.is_usable).count();
+            let why = REASONS[reason(*first, row, &placement.nodes, row.replicas.len() > usable)];
+            Err(format!("{} {why}.", PartitionName::of(first.0, first.1)).into())
+        }
+        _ => Ok(()),
+    }
+}
+
 /// A running reassignment counts as done.
 fn row(
     (_, index, partition): FoundPartition<'_>,
@@ -172,9 +204,9 @@ fn row(
 type Ids = IndexSet<i32, FixedState>;
 
 /// The registered brokers and those with replicas, sorted.
-fn broker_ids(image: &Image) -> Ids {
+fn broker_ids<'a>(image: &Image, partitions: impl Iterator<Item = FoundPartition<'a>>) -> Ids {
     let mut ids = Ids::from_iter(image.brokers().keys().map(|it| it.0));
-    ids.extend(image.partitions().flat_map(|it| it.2.replicas()).copied());
+    ids.extend(partitions.flat_map(|it| it.2.replicas()).copied());
     ids.sort_unstable();
     ids
 }
@@ -230,37 +262,42 @@ fn sentence(listed: &Listed, what: &str) -> Option<String> {
     (total > 0).then(|| format!("{} ({names}) {what}.", count(total, "partition")))
 }
 
+const REASONS: [&str; 5] = [
+    "cannot move without a leader",
+    "cannot move during a reassignment",
+    "cannot move while another of the brokers is down or cordoned; start or uncordon that \
+     one, or drain it too",
+    "cannot move all replicas: too few other brokers are usable",
+    "cannot move all replicas without using fewer racks; --disable-rack-aware allows that",
+];
+
+/// The position in [`REASONS`] of why a partition has not reached the goal.
+fn reason(found: FoundPartition<'_>, row: &Row, nodes: &[Node], lacks_brokers: bool) -> usize {
+    let has_idle = row.replicas.iter().any(|at| nodes[*at].is_idle());
+    let applies = [
+        found.2.leader() < 0,
+        found.2.reassigning(),
+        has_idle,
+        lacks_brokers,
+    ];
+    applies.iter().take_while(|it| !**it).count()
+}
+
 /// The partitions that are still on a leaving broker, or have another factor.
 fn failures(
     partitions: &[FoundPartition<'_>],
     placement: &Placement,
     goal: Goal<'_>,
 ) -> Vec<String> {
-    const REASONS: [&str; 5] = [
-        "cannot move without a leader",
-        "cannot move during a reassignment",
-        "cannot move while another of their brokers is down or cordoned; start or uncordon that \
-         one, or drain it too",
-        "cannot move all replicas: too few other brokers are usable",
-        "cannot move all replicas without using fewer racks; --disable-rack-aware allows that",
-    ];
     let (mut lists, nodes) = (<[Listed; 5]>::default(), &placement.nodes);
     let usable = nodes.iter().filter(|it| it.is_usable).count();
     for (found, row) in partitions.iter().zip(&placement.rows) {
-        let having =
-            |test: fn(&Node) -> bool| row.replicas.iter().filter(|at| test(&nodes[**at])).count();
         let size = match goal {
             Goal::Factor(factor) => factor,
             _ => row.replicas.len(),
         };
-        if having(|it| it.is_leaving) > 0 || row.replicas.len() != size {
-            let applies = [
-                found.2.leader() < 0,
-                found.2.reassigning(),
-                having(Node::is_idle) > 0,
-                size > usable,
-            ];
-            lists[applies.iter().take_while(|it| !**it).count()].add(LISTED_MAX, *found);
+        if row.replicas.iter().any(|at| nodes[*at].is_leaving) || row.replicas.len() != size {
+            lists[reason(*found, row, nodes, size > usable)].add(LISTED_MAX, *found);
         }
     }
     let sentences = lists

@@ -167,9 +167,13 @@ impl Placement {
         let mut rows = Vec::from_iter((0..self.rows.len()).filter(|at| leaves(&self.rows[*at])));
         SplitMix::new(1).shuffle(&mut rows);
         for row in rows {
-            let mut steps = Vec::new();
+            let (mut steps, before) = (Vec::new(), self.rows[row].replicas.clone());
             // One move can free a rack for another.
             while let Some((from, to)) = self.next_of_drain(row) {
+                self.replace(row, from, to);
+                steps.push((from, to));
+            }
+            for (from, to) in self.rest_of_drain(row, &before).unwrap_or_default() {
                 self.replace(row, from, to);
                 steps.push((from, to));
             }
@@ -185,6 +189,35 @@ impl Placement {
                 self.rows[row].is_changed = false;
             }
         }
+    }
+
+    /// A move can improve the spread over racks, so later moves may undo that gain. Returns the
+    /// moves of all remaining replicas, if the result is no worse than the list `before`.
+    fn rest_of_drain(&self, row: usize, before: &[usize]) -> Option<Vec<(usize, usize)>> {
+        let replicas = Some(&self.rows[row])
+            .filter(|it| it.is_changed)?
+            .replicas
+            .iter();
+        let leaving = replicas.clone().filter(|at| self.nodes[**at].is_leaving);
+        leaving.clone().next()?;
+        let mut new = Vec::from_iter(replicas.copied().filter(|at| !self.nodes[*at].is_leaving));
+        let rack = |at: &usize| self.nodes[*at].rack;
+        let beside =
+            |list: &[usize], at: &usize| list.iter().filter(|it| rack(it) == rack(at)).count();
+        let mut steps = Vec::new();
+        for from in leaving {
+            let free = self
+                .by_load
+                .iter()
+                .map(|it| it.1)
+                .filter(|it| !new.contains(it));
+            let to = free.min_by_key(|it| beside(&new, it))?;
+            new.push(to);
+            steps.push((*from, to));
+        }
+        let racks = |list: &[usize]| BTreeSet::from_iter(list.iter().map(rack)).len();
+        let crowd = |list: &[usize]| list.iter().map(|it| beside(list, it)).max();
+        (racks(&new) >= racks(before) && crowd(&new) <= crowd(before)).then_some(steps)
     }
 
     fn next_of_drain(&self, row: usize) -> Option<(usize, usize)> {

@@ -206,6 +206,28 @@ impl Bootstrap<'_> {
         ])
     }
 
+    /// As [`Action::Abandon`]. The tool for elections ignores the replicas in the file.
+    pub(super) fn abandon_all(
+        self,
+        moves: &[(&PartitionName, Vec<i32>)],
+    ) -> Result<[CommandLine; 4]> {
+        let file = CommandLine::write_file(PLAN_FILE, &plan(moves.iter().map(|it| (it.0, &it.1))));
+        let elect = self.tool(
+            ELECT,
+            &[
+                "--election-type",
+                "unclean",
+                "--path-to-json-file",
+                PLAN_FILE,
+            ],
+        )?;
+        Ok([file, self.execute()?, elect, self.execute()?])
+    }
+
+    pub(super) fn elect_topic(self, topic: &str) -> Result<CommandLine> {
+        self.tool("kraftd elect", &["--topic", topic, "--execute"])
+    }
+
     fn elect_best(self, partition: &PartitionName) -> Result<CommandLine> {
         let (topic, index) = (&*partition.topic, partition.index.to_string());
         let options = ["--topic", topic, "--partition", &index, "--execute"];

@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod commands;
+mod shared;
 
 use crate::advice::survey::PartitionName;
 use crate::image::{Acl, ConfigResource, QuotaEntity};
@@ -11,6 +12,7 @@ use crate::types::{NodeId, ReplicaKey};
 
 pub use self::bootstrap::{Bootstrap, Connection, Login};
 pub use self::commands::{commands, is_plain};
+pub use self::shared::Shared;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remedy {

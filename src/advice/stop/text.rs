@@ -312,16 +312,16 @@ fn partitions_survive(subject: &Subject<'_>) -> &'static str {
     let defaults = &counts.default_min_isr;
     let racks = BTreeSet::from_iter(brokers.map(|it| it.rack.as_deref()));
     if has(Weakness::SingleReplica) || has(Weakness::NoRestart) {
-        "Some partitions lose their writes if one broker fails."
+        "Some partitions stop accepting writes if one broker fails."
     } else if defaults.is_guessed() {
-        "Whether all partitions keep their writes if one broker fails depends on --min-isr."
+        "Whether all partitions accept writes if one broker fails depends on --min-isr."
     } else if counts.of(Condition::Reassigning) > 0 {
-        "Whether all partitions keep their writes if one broker fails depends on the reassignments."
+        "Whether all partitions accept writes if one broker fails depends on the reassignments."
     } else if racks.len() < 2 || racks.contains(&None) {
-        "All partitions keep their writes if any one broker fails."
+        "All partitions still accept writes if any one broker fails."
     } else if has(Weakness::RackLoss) {
-        "All partitions keep their writes if any one broker fails, but not if a rack does."
+        "All partitions still accept writes if any one broker fails, but not if a rack does."
     } else {
-        "All partitions keep their writes if any one broker or rack fails."
+        "All partitions still accept writes if any one broker or rack fails."
     }
 }

@@ -81,7 +81,7 @@ fn throttles_are_leftovers_only_without_a_reassignment() {
     let mut cluster = Cluster::new("---");
     cluster.set(configs::BROKER, "", MIN_ISR, "1");
     cluster.topic("t", &[&[1, 2]]);
-    cluster.set(configs::TOPIC, "t", layout::THROTTLED[0], "0:1");
+    cluster.set(configs::TOPIC, "t", THROTTLED[0], "0:1");
     cluster.set(
         configs::BROKER,
         "2",
@@ -105,7 +105,7 @@ fn throttle_belongs_to_its_topic_and_is_removed_only_from_a_running_broker() {
     let mut cluster = Cluster::new("---");
     cluster.set(configs::BROKER, "", MIN_ISR, "1");
     cluster.topic("old", &[&[1, 2]]);
-    cluster.set(configs::TOPIC, "old", layout::THROTTLED[0], "*");
+    cluster.set(configs::TOPIC, "old", THROTTLED[0], "*");
     cluster.set(
         configs::BROKER,
         "2",
@@ -282,4 +282,32 @@ fn move_that_only_adds_is_turned_back_before_kafka_3_cancels_it() {
     let commands = cluster.commands("reassignment-stuck");
     assert!(commands[0].contains("[2,1]") && commands[1].contains("--execute"));
     assert_eq!(commands[2..], cancel);
+}
+
+#[test]
+fn newer_controller_alone_causes_no_advice_to_upgrade() {
+    for racks in ["", "--"] {
+        let mut cluster = Cluster::new(racks);
+        cluster.add(RegisterControllerRecord {
+            controller_id: 9,
+            features: vec![SupportedFeature {
+                name: METADATA_VERSION.into(),
+                max_supported_version: 33,
+                ..Default::default()
+            }],
+            ..Default::default()
+        });
+        assert_eq!(cluster.checks(), NOTHING);
+    }
+}
+
+#[test]
+fn throttle_between_disks_is_a_leftover_but_explains_no_lag() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.isr("t", &[1]);
+    cluster.set(configs::TOPIC, "t", THROTTLED[0], "*");
+    cluster.set(configs::BROKER, "2", THROTTLE_RATES[2], "9");
+    assert!(cluster.commands("broker-throttle")[0].ends_with(THROTTLE_RATES[2]));
+    assert_eq!(cluster.commands("replica-lagging"), NOTHING);
 }

@@ -176,7 +176,7 @@ fn each_obstacle_has_its_sentence() {
         [
             "1 partition (offline-0) cannot move without a leader.",
             "1 partition (moving-0) cannot move during a reassignment.",
-            "1 partition (beside-0) cannot move while another of their brokers is down or \
+            "1 partition (beside-0) cannot move while another of the brokers is down or \
              cordoned; start or uncordon that one, or drain it too.",
             "1 partition (full-0) cannot move all replicas: too few other brokers are usable.",
             "1 partition (spread-0) cannot move all replicas without using fewer racks; \
@@ -434,4 +434,15 @@ fn plan_warns_of_racks_demotions_and_the_limit() {
         warnings(4)
     );
     assert!(cluster.checks().contains(&"protection-unused"));
+}
+
+#[test]
+fn drain_of_two_replicas_compares_racks_with_the_original_list() {
+    let mut cluster = Cluster::new("aaabc");
+    cluster.topic("t", &[&[1, 2, 4]]);
+    cluster.topic("other", &[&[3]]);
+    let drain = plan(&cluster.image, Goal::Drain(&[1, 4]));
+    assert_eq!(drain.failures, [""; 0]);
+    let after = loads(&executed(&cluster.image, &drain), 3);
+    assert_eq!(Vec::from_iter(after.into_values()), [0, 1, 2, 0, 1]);
 }

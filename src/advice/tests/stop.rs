@@ -288,7 +288,7 @@ fn survival_names_the_weakest_failure() {
     for (name, replicas, end) in [
         ("a", &[1, 3, 4][..], "if any one broker or rack fails."),
         ("b", &[1, 2, 3], "but not if a rack does."),
-        ("c", &[1, 3], "lose their writes if one broker fails."),
+        ("c", &[1, 3], "stop accepting writes if one broker fails."),
     ] {
         cluster.topic(name, &[replicas]);
         assert!(

@@ -165,7 +165,7 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     cluster.take_offline("t", &[1], 1);
     cluster.change_broker(1, 1, 0);
     let advice = |cluster: &Cluster| cluster.finding("broker-down").advice;
-    assert!(advice(&cluster).starts_with("Start broker 1. On a new disk it can lead with empty"));
+    assert!(advice(&cluster).starts_with("Start broker 1 (b1:9092). On a new disk it can lead"));
     cluster.register(1, '-', 29);
     assert!(cluster.explained("t")[3].starts_with("Wait until broker 1"));
     cluster.add(RegisterBrokerRecord {
@@ -269,7 +269,7 @@ fn dead_broker_names_what_has_taken_its_place() {
     cluster.topic("t", &[&[1, 2]]);
     cluster.isr("t", &[1]);
     cluster.change_broker(2, 1, 0);
-    assert_eq!(advice(&cluster), "Start broker 2.");
+    assert_eq!(advice(&cluster), "Start broker 2 (b2:9092).");
     cluster.add(RegisterBrokerRecord {
         broker_id: 7,
         end_points: vec![Endpoint {
@@ -285,6 +285,9 @@ fn dead_broker_names_what_has_taken_its_place() {
     assert!(cluster.checks().contains(&"listener-missing"));
     cluster.quorum.voters = vec![member(2, 0)];
     assert!(advice(&cluster).contains("Node 2 runs as a controller"));
+    assert!(!cluster.checks().contains(&"listener-shared"));
+    cluster.change_broker(2, -1, 0);
+    assert_eq!(cluster.finding("listener-shared").brokers, [2, 7]);
 }
 
 #[test]
@@ -299,4 +302,48 @@ fn shrinking_onto_a_dead_broker_is_stuck_and_schemas_need_compaction() {
     assert!(!checks.contains(&"not-compacted") && !checks.contains(&"listener-missing"));
     cluster.topic("_schemas", &[&[1]]);
     assert!(cluster.checks().contains(&"not-compacted"));
+}
+
+#[test]
+fn drain_is_printed_only_if_it_moves_a_replica() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("single", &[&[2]]);
+    cluster.take_offline("single", &[2], 2);
+    cluster.change_broker(2, 1, 0);
+    cluster.wait(3_600);
+    let expect = |cluster: &Cluster, commands: usize, text: &str| {
+        let advice = cluster.finding("broker-down").advice;
+        assert!(advice.contains(text), "{advice}");
+        assert_eq!(cluster.commands("broker-down").len(), commands);
+    };
+    expect(&cluster, 0, "only after they have a leader");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.isr("t", &[1]);
+    expect(&cluster, 0, "t-0 cannot move all replicas: too few");
+    cluster.register(3, '-', 29);
+    cluster.change_broker(3, -1, 0);
+    expect(&cluster, 2, "move its replicas");
+}
+
+#[test]
+fn shared_command_touches_only_the_partitions_that_it_names() {
+    let shared = |lists: &[&[i32]]| {
+        let mut cluster = Cluster::new("--");
+        cluster.topic("t", lists);
+        for index in (0..).take(lists.len()) {
+            cluster.change("t", |it| {
+                (it.partition_id, it.leader, it.isr) = (index, -1, Some(vec![2]))
+            });
+        }
+        cluster.change_broker(2, 1, 0);
+        cluster.wait(3_600);
+        let verdict = cluster.verdict(Scope::Topic("t"));
+        let all = verdict.shared_remedies().into_iter();
+        String::from_iter(all.filter_map(|it| it.command(remedy::Bootstrap::Variable)))
+    };
+    assert_eq!(shared(&[&[2]]), "");
+    assert!(shared(&[&[2, 1], &[2, 1]]).ends_with("--topic t --execute"));
+    let mixed = shared(&[&[2], &[2], &[2, 1], &[2, 1]]);
+    let counts = ["replicas", ".sh ", "kraftd elect"].map(|it| mixed.matches(it).count());
+    assert_eq!(counts, [2, 3, 0], "{mixed}");
 }

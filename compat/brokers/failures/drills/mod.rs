@@ -63,6 +63,40 @@ fn each_kind_of_remedy_ends_its_finding() {
     );
 }
 
+#[test]
+fn one_command_serves_all_partitions_or_throttles() {
+    let mut cluster = Cluster::new(Kind::under_test(), &[2, 3, 4]);
+    cluster.launch(&["--release-version", "3.9"]);
+    cluster.create("single", "3;3;3", &[]);
+    cluster.create("pair", "3,4;3,4", &[]);
+    cluster.job("send", &["pair", "first"]);
+    let rates = kraftd::advice::THROTTLE_RATES
+        .map(|key| format!("{key}=9000000"))
+        .join(",");
+    let words = format!("--alter --entity-type brokers --entity-name 2 --add-config {rates}");
+    cluster.tool(CONFIGS, &Vec::from_iter(words.split(' ')));
+    cluster.stop_broker(4);
+    cluster.stop_broker(3);
+    cluster.start_broker(4);
+    let mut drill = Drill {
+        cluster,
+        done: BTreeSet::new(),
+    };
+    drill.follow("broker-throttle", "delete-configs");
+    let unregister = [Action::UnregisterBroker(3).into()];
+    remedy::commands(&unregister, Bootstrap::Variable).for_each(|it| drill.sh(&it));
+    for (topic, action) in [("single", "abandon-partition"), ("pair", "elect-unclean")] {
+        drill.expect_remedy(topic, 2, action);
+        let shared = status(&drill.cluster, &["--topic", topic])["sharedRemedies"][0].take();
+        drill.sh(shared["command"].as_str().expect("a command"));
+        drill
+            .cluster
+            .until_rows("all have leaders", topic, |it| it.leader.is_some());
+    }
+    drill.follow("broker-unregistered", "drain-broker");
+    assert_eq!(drill.cluster.job("read", &["pair"]), ["first"]);
+}
+
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
