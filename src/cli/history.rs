@@ -34,27 +34,27 @@ const UNDO_MAX: usize = 100_000;
 pub(super) struct HistoryArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// Only this topic: its partitions, its configuration and the ACLs that match it.
+    /// Show only this topic: its partitions, its configuration and the ACLs that match it.
     #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
     topic: Option<String>,
-    /// Only this broker, its configuration, and topics and partitions with a replica on it.
+    /// Show only this broker, its configuration, and topics and partitions with a replica on it.
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
-    /// Only changes of this type; may be repeated.
+    /// Show only changes of this type. You can repeat the flag.
     #[arg(long = "type", value_name = "TYPE", value_parser = PossibleValuesParser::new(KINDS))]
     kinds: Vec<String>,
-    /// From this offset, time, date or age (90s, 5m, 1h, 2d) on, inclusive.
+    /// Start at this offset, UTC time, date or age, such as 1510, 21:55, 2026-01-31 or 2h.
     #[arg(long, value_name = "POINT", value_parser = past::parse_at)]
     #[arg(allow_hyphen_values = true)]
     since: Option<At>,
-    /// Up to this point, inclusive.
+    /// End at this point, written as for --since. The output includes both ends.
     #[arg(long, value_name = "POINT", value_parser = past::parse_at)]
     #[arg(allow_hyphen_values = true)]
     until: Option<At>,
-    /// A JSON line for each change, as `observe --follow` prints it.
+    /// Print one JSON line for each change, as `observe --follow` does.
     #[arg(long)]
     json: bool,
-    /// Print Kafka's commands that take the listed changes back. Runs nothing.
+    /// Print Kafka's commands that take the listed changes back. kraftd does not run them.
     #[arg(long, conflicts_with = "json")]
     undo: bool,
 }

@@ -3,12 +3,15 @@
 //! The log records no causes. The controller writes the change of a broker and the changes of its
 //! partitions into one batch, so neighbours that involve the broker count as its effects.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
 use super::change::{Change, ConfigKind, PartitionChange, Style, broker_fields};
 use super::feed::Event;
 use super::history::Filter;
+use super::throttles::{Throttles, named};
+use crate::image::PartitionValue;
 use crate::image::diff::{BrokerField, PartitionField};
 use crate::records::audit::Audit;
 use crate::types::features::METADATA_VERSION;
@@ -19,7 +22,7 @@ use crate::types::{Offset, OneLine, Timestamp, quote};
 const GROUP_MS: u64 = 2_000;
 
 /// The effects that are counted, each a noun and what follows it.
-const EFFECTS: [(&str, &str); 8] = [
+const EFFECTS: [(&str, &str); 11] = [
     ("leader", " moved"),
     ("partition", " offline"),
     ("leader", " elected"),
@@ -28,7 +31,13 @@ const EFFECTS: [(&str, &str); 8] = [
     ("ISR", " shrank"),
     ("ISR", " grew"),
     ("other partition change", ""),
+    ("reassignment", " began"),
+    ("reassignment", " completed"),
+    ("reassignment", " cancelled"),
 ];
+const BEGAN: usize = 8;
+const COMPLETED: usize = 9;
+const CANCELLED: usize = 10;
 
 /// What a sentence starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,18 +120,36 @@ pub fn is_noise(change: &Change) -> bool {
     }
 }
 
+/// The position in [`EFFECTS`] of a change that begins or ends a reassignment.
+fn reassignment(change: &PartitionChange) -> Option<usize> {
+    let (old, new) = change.values.both()?;
+    let moves = |it: &PartitionValue| !it.adding.is_empty() || !it.removing.is_empty();
+    if moves(new) {
+        return (old.adding != new.adding || old.removing != new.removing).then_some(BEGAN);
+    }
+    let is_as_planned = |id: &i32| new.replicas.contains(id) != old.removing.contains(id);
+    moves(old).then(|| {
+        if old.replicas.iter().all(is_as_planned) {
+            COMPLETED
+        } else {
+            CANCELLED
+        }
+    })
+}
+
 /// The position of a partition's change in [`EFFECTS`].
 fn effect(change: &PartitionChange) -> usize {
-    match (change.values.map(|it| it.leader), change.isr_change()) {
+    let other = match (change.values.map(|it| it.leader), change.isr_change()) {
         ([None, _], _) => 3,
-        ([Some(0..), Some(-1)], _) => 1,
-        ([Some(-1), Some(0..)], _) => 2,
+        ([Some(0..), Some(-1)], _) => return 1,
+        ([Some(-1), Some(0..)], _) => return 2,
         _ if change.fields.contains(&PartitionField::Leader) => 0,
         _ if change.fields.contains(&PartitionField::Replicas) => 4,
         (_, (true, false)) => 5,
         (_, (false, true)) => 6,
         _ => 7,
-    }
+    };
+    reassignment(change).unwrap_or(other)
 }
 
 /// Whether the controller writes this change of a broker before those of its partitions.
@@ -159,6 +186,9 @@ struct Draft {
     /// Otherwise the line has only changes of partitions.
     has_cause: bool,
     effects: [usize; EFFECTS.len()],
+    /// The topics whose replicas have changed.
+    moved: BTreeSet<String>,
+    throttles: Option<Throttles>,
 }
 
 impl Draft {
@@ -181,6 +211,8 @@ impl Draft {
             began: event.time,
             has_cause: event.change.partition().is_none(),
             effects: [0; EFFECTS.len()],
+            moved: BTreeSet::new(),
+            throttles: Throttles::of(&event.change),
         }
     }
 
@@ -191,11 +223,29 @@ impl Draft {
             && self.began.0.abs_diff(event.time.0) <= GROUP_MS
     }
 
+    /// Adds the event if it continues a series of throttles.
+    fn absorb(&mut self, event: &Event) -> bool {
+        let is_near =
+            self.line.by == event.by && self.line.time.0.abs_diff(event.time.0) <= GROUP_MS;
+        if let Some(own) = self.throttles.as_mut().filter(|_| is_near)
+            && let Some(next) = Throttles::of(&event.change).filter(|it| it.are_set == own.are_set)
+        {
+            own.add(next);
+            (self.line.offset, self.line.time) = (event.offset, event.time);
+            return true;
+        }
+        false
+    }
+
     fn add(&mut self, event: &Event, change: &PartitionChange) {
         let line = &mut self.line;
         (line.offset, line.time) = (line.offset.max(event.offset), event.time);
         line.unclean += usize::from(change.is_unclean);
-        self.effects[effect(change)] += 1;
+        let effect = effect(change);
+        self.effects[effect] += 1;
+        if effect >= BEGAN || change.fields.contains(&PartitionField::Replicas) {
+            self.moved.insert(change.topic.clone());
+        }
         if matches!(&line.sentence.subject, Subject::Topic(it) if *it != change.topic) {
             line.sentence.subject = Subject::None;
         }
@@ -207,9 +257,17 @@ impl Draft {
         let counted = counted.map(|(total, (noun, verb))| count(total, noun) + verb);
         let unclean = (line.unclean > 0).then(|| count(line.unclean, "unclean election"));
         let (effects, sentence) = (list(counted.chain(unclean)), &mut line.sentence);
+        if let Some(throttles) = self.throttles.filter(|it| it.changes > 1) {
+            (sentence.subject, sentence.rest) = (Subject::None, throttles.words());
+        }
+        let moved = named("topic", &self.moved).map(|it| format!(" (replicas of {it})"));
         match (self.has_cause, total, &sentence.subject) {
+            (false, 1, _) if self.effects[BEGAN] == 1 => sentence.rest += " (reassignment began)",
+            (false, 1, _) if self.effects[COMPLETED] == 1 => {
+                sentence.rest += " (reassignment completed)"
+            }
             (_, 0, _) | (false, 1, _) => {}
-            (false, _, Subject::None) => sentence.rest = effects,
+            (false, _, Subject::None) => sentence.rest = effects + &moved.unwrap_or_default(),
             (false, ..) => sentence.rest = format!(": {effects}"),
             _ => sentence.rest += &format!(": {effects}"),
         }
@@ -262,6 +320,9 @@ impl<'a> Causes<'a> {
             };
             let head = cause.map_or(*event, |at| events[at]);
             if !self.filter.accepts(&event.change) && !self.filter.accepts(&head.change) {
+                continue;
+            }
+            if self.open.as_mut().is_some_and(|it| it.absorb(event)) {
                 continue;
             }
             let continues = match cause {

@@ -27,6 +27,7 @@ pub mod secrets;
 #[cfg(test)]
 mod tests;
 pub mod text;
+mod throttles;
 pub mod timeline;
 pub mod tree;
 pub mod undo;

@@ -279,7 +279,10 @@ fn command_that_the_cluster_would_refuse_is_changed_or_left_out() {
         "{moved:?}"
     );
     let few = undone_on(&[1], 1..=1, &deleted(1));
-    assert_eq!(few, ["Not undone: it needs 2 brokers, of which one runs."]);
+    assert_eq!(
+        few,
+        ["Not undone: the topic needs 2 brokers, but 1 can take new replicas."]
+    );
     assert!(undone(1..=1, &deleted(9_999))[0].contains("at most 10,000 records"));
     let batches = [vec![config(configs::BROKER, "3", "max.connections", "9")]];
     assert!(undone(0..=0, &batches)[0].contains("node 3 is no running broker"));
@@ -362,5 +365,37 @@ fn undo_names_each_setting_that_it_does_not_restore() {
     assert_eq!(
         undone(1..=1, &[default("60d"), default("60")]),
         ["Not undone: the brokers do not accept the old value."]
+    );
+}
+
+#[test]
+fn reassignment_and_its_throttles_are_one_line_each() {
+    use crate::advice::{THROTTLE_RATES, THROTTLED};
+    let assign = |id, replicas: &[i32], adding: &[i32]| {
+        Record::from(PartitionChangeRecord {
+            topic_id: Uuid::from_u128(id),
+            partition_id: 0,
+            replicas: Some(replicas.to_vec()),
+            adding_replicas: Some(adding.to_vec()),
+            directories: Some(vec![Uuid::nil(); replicas.len()]),
+            ..Default::default()
+        })
+    };
+    let lists = ["a", "b"].map(|it| THROTTLED.map(|key| config(configs::TOPIC, it, key, "*")));
+    let rates =
+        ["1", "3"].map(|it| THROTTLE_RATES.map(|key| config(configs::BROKER, it, key, "9")));
+    let batches = [
+        [create("a", 7, 1), create("b", 8, 1)].concat(),
+        [lists.concat(), rates.concat()].concat(),
+        vec![assign(7, &[2, 1, 3], &[3]), assign(8, &[2, 1, 3], &[3])],
+        vec![assign(7, &[2, 1, 3], &[]), assign(8, &[2, 1], &[])],
+    ];
+    assert_eq!(
+        lines(&Filter::default(), &batches)[2..],
+        [
+            "throttles of 9 bytes/s set on brokers 1, 3 and topics a, b",
+            "2 reassignments began (replicas of topics a, b)",
+            "1 reassignment completed, 1 reassignment cancelled (replicas of topics a, b)",
+        ]
     );
 }

@@ -183,12 +183,15 @@ impl<'e> State<'_, 'e> {
         let (obstacle, needed) = (self.why_not_assigned(definition), definition.replicas);
         let brokers = self.now.brokers().values();
         let mut usable = brokers.filter(|it| it.has_uncordoned_dir());
-        let are_enough = usable.clone().count() >= needed && usable.any(|it| it.is_active());
-        if !are_enough {
+        let total = usable.clone().count();
+        if total < needed {
             return Err(format!(
-                "Not undone: it needs {}, of which one runs.",
+                "Not undone: the topic needs {}, but {total} can take new replicas.",
                 count(needed, "broker")
             ));
+        }
+        if !usable.any(|it| it.is_active()) {
+            return Err("Not undone: no broker that can take new replicas is running.".to_owned());
         }
         if 1 + definition.configs.len() + definition.partitions > RECORDS_PER_OPERATION_MAX {
             return Err(format!(
