@@ -8,4 +8,4 @@ pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod program;
 pub(crate) mod requests;
-mod timeout;
+pub(crate) mod timeout;

@@ -8,6 +8,7 @@ use crate::harness::controller::{AUTHORIZER, Kraftd};
 use crate::harness::node::{CLUSTER, Node};
 use crate::harness::ports::free_port;
 use crate::harness::requests::heartbeat;
+use crate::harness::timeout::Timeout;
 
 /// Sends a vote request of node 2 and returns the error code.
 fn vote(kraftd: &Kraftd) -> i16 {
@@ -77,7 +78,9 @@ fn timeout_of_zero_does_not_hide_a_refusal() {
                 kraftd.call(2, &elect).error_code,
             ]
         };
-        kraftd.await_line("kraftd started");
+        // The authorizer answers only after the first commit.
+        let mut timeout = Timeout::new(std::time::Duration::from_secs(30));
+        while codes().contains(&-1) && timeout.lasts() {}
         assert_eq!(codes(), expected);
     }
 }

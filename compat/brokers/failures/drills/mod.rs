@@ -69,7 +69,8 @@ fn one_command_serves_all_partitions_or_throttles() {
     cluster.launch(&["--release-version", "3.9"]);
     cluster.create("single", "3;3;3", &[]);
     cluster.create("pair", "3,4;3,4", &[]);
-    cluster.job("send", &["pair", "first"]);
+    cluster.job("produce", &["pair", "20", "plain"]);
+    let messages = cluster.job("read", &["pair"]);
     let rates = kraftd::advice::THROTTLE_RATES
         .map(|key| format!("{key}=9000000"))
         .join(",");
@@ -94,7 +95,7 @@ fn one_command_serves_all_partitions_or_throttles() {
             .until_rows("all have leaders", topic, |it| it.leader.is_some());
     }
     drill.follow("broker-unregistered", "drain-broker");
-    assert_eq!(drill.cluster.job("read", &["pair"]), ["first"]);
+    assert_eq!(drill.cluster.job("read", &["pair"]), messages);
 }
 
 fn list(value: &Value) -> &[Value] {
