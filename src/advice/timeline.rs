@@ -109,11 +109,32 @@ struct PartitionPast {
 struct RarePast {
     offline: Option<Timestamp>,
     reassigning: Option<Timestamp>,
+    /// The eligible leader replicas, while the partition recovers from an unclean election.
+    recovering: Option<Vec<i32>>,
 }
 
 impl PartitionPast {
     fn isr(&self) -> &[i32] {
         &self.members[..self.sizes.last().map_or(0, |it| it.0.into())]
+    }
+
+    /// Returns whether the change is an unclean election. The record marks such an election only if
+    /// the partition has recovered from the previous one.
+    fn follow_recovery(&mut self, it: &PartitionChangeRecord) -> bool {
+        let eligible = self.rare.as_mut().and_then(|it| it.recovering.take());
+        let is_outsider = eligible
+            .as_ref()
+            .is_some_and(|all| !all.contains(&it.leader) && !self.isr().contains(&it.leader));
+        let eligible = match it.leader_recovery_state {
+            0 => return false,
+            1 => Some(Vec::new()),
+            _ => eligible,
+        };
+        if let Some(known) = eligible {
+            self.rare.get_or_insert_default().recovering =
+                it.eligible_leader_replicas.clone().or(Some(known));
+        }
+        it.leader >= 0 && (it.leader_recovery_state == 1 || is_outsider)
     }
 
     /// `is_known`: the ISR was complete before, unless a change of it was seen.
@@ -330,14 +351,14 @@ impl Timeline {
 
     fn change_partition(&mut self, it: &PartitionChangeRecord, time: Timestamp) {
         let key = (it.topic_id, it.partition_id);
-        if it.leader >= 0 && it.leader_recovery_state == 1 {
+        let is_known = self.is_whole() && self.partitions.horizon.is_none();
+        let past = self.partitions.entry(key, time);
+        if past.follow_recovery(it) {
             self.unclean.insert(it.topic_id, (time, it.partition_id));
             if self.unclean.len() > ENTRIES_MIN {
                 self.unclean.pop_first();
             }
         }
-        let is_known = self.is_whole() && self.partitions.horizon.is_none();
-        let past = self.partitions.entry(key, time);
         if it.leader == NO_LEADER {
             past.rare
                 .get_or_insert_default()
@@ -443,6 +464,32 @@ impl Timeline {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn election_during_a_recovery_is_unclean_unless_the_leader_was_eligible() {
+        let mut timeline = Timeline::default();
+        let steps = [
+            (1, 1, None, 0),
+            (-1, -1, Some(1), 0),
+            (1, -1, None, 0),
+            (-1, -1, None, 0),
+            (1, -1, None, 4),
+        ];
+        for (at, (leader, leader_recovery_state, eligible, last)) in (0..).zip(steps) {
+            let change = PartitionChangeRecord {
+                leader,
+                leader_recovery_state,
+                isr: Some(Vec::from_iter((leader >= 0).then_some(leader))),
+                eligible_leader_replicas: Some(Vec::from_iter(eligible)),
+                ..Default::default()
+            };
+            timeline.add(&change.into(), Offset(at), Timestamp(at));
+            assert!(
+                timeline.unclean.values().eq([&(Timestamp(last), 0)]),
+                "{at}"
+            );
+        }
+    }
 
     #[test]
     fn oldest_entries_are_forgotten_and_the_horizon_says_so() {
