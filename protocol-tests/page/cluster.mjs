@@ -92,11 +92,29 @@ class Node {
   }
 
   /** The last heartbeat of a broker, which has the effect of an expired session. */
-  async fenceBroker(id) {
+  async fenceBroker(id, isFenced = true) {
     const { epoch } = await this.get(`api/v1/image/cluster/brokers/${id}`);
-    const [brokerEpoch, offset] = [epoch, epoch].map((it) => [int(4, 0), int(4, it)]);
-    const [wantsFence, noTags] = [[int(1, 1), int(1, 0)], int(1, 0)];
+    const [brokerEpoch, offset] = [epoch, 2 ** 30].map((it) => [int(4, 0), int(4, it)]);
+    const [wantsFence, noTags] = [[int(1, +isFenced), int(1, 0)], int(1, 0)];
     return this.call(63, 0, noTags, int(4, id), brokerEpoch, offset, wantsFence, noTags);
+  }
+
+  /** Unfences a broker. The leaders of `topics` then report its replicas in sync, one at a time. */
+  async returnBroker(id, topics) {
+    await this.fenceBroker(id, false);
+    const brokers = await this.get('api/v1/image/cluster/brokers');
+    for (const { id: topicId, name, ...partitions } of topics) {
+      for (const [index, { replicas }] of Object.entries(partitions)) {
+        if (!replicas.includes(id)) continue;
+        const it = await this.get(`api/v1/image/topics/byName/${name}/${index}`);
+        if (it.leader < 0 || it.isr.includes(id)) continue;
+        const isr = [int(1, it.isr.length + 2), [...it.isr, id].map((member) => int(4, member))];
+        const change = [int(4, +index), int(4, it.leaderEpoch), isr, int(1, 0), int(4, it.partitionEpoch)];
+        const sender = [int(4, it.leader), int(4, 0), int(4, brokers[it.leader].epoch)];
+        const topic = [int(1, 2), Buffer.from(topicId, 'base64url'), int(1, 2), change];
+        await this.call(56, 2, int(1, 0), sender, topic, int(3, 0));
+      }
+    }
   }
 
   unregisterBroker(id) {
@@ -130,6 +148,7 @@ export async function startQuorum(test, voters, partitions) {
       metadata.log.max.snapshot.interval.ms=0
       authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
       super.users=User:ANONYMOUS
+      kraftd.http.cluster.name=shop-production
       kraftd.audit.records=true
       kraftd.http.listener=${node.url}`);
     const cluster = ['-t', 'MkU3OEVBNTcwNTJENDM2Qg', '--initial-controllers', initial.join()];

@@ -93,9 +93,9 @@ test('three voters', async (t) => {
 
   await t.test('is accessible in light, in dark and on a phone', async () => {
     await page.emulateMedia({ colorScheme: 'dark' });
-    await inspect(page, 'dark');
+    await inspect(page, 'calm-dark');
     await page.emulateMedia({ colorScheme: 'light' });
-    await inspect(page, 'light');
+    await inspect(page, 'calm');
     await page.setViewportSize({ width: 375, height: 800 });
     await inspect(page, 'phone');
     await tab('Changes');
@@ -201,7 +201,7 @@ test('three voters', async (t) => {
     await inspect(page, 'advice');
     await page.click('#advice summary');
     await sees('.lead time', /^\d+ s ago/);
-    await inspect(page, 'incident');
+    await inspect(page, 'onset');
     await page.click('#verdict >> text=1 partition is offline: scratch-0');
     await sees('tr:has(.missing)', `after broker ${id} stopped responding`);
     await page.setViewportSize({ width: 375, height: 800 });
@@ -213,13 +213,60 @@ test('three voters', async (t) => {
     await inspect(page, 'broker', false);
   });
 
+  await t.test('draws the incident, and a click shows that moment', async () => {
+    await page.setViewportSize(DESKTOP);
+    await tab('Overview');
+    const all = await leader.get('api/v1/image/topics/byName');
+    const [first] = all.scratch[0].replicas;
+    const second = all['checkout.orders'][0].replicas.find((id) => id !== first);
+    await leader.configureTopic('checkout.orders', 'min.insync.replicas', '3');
+    await leader.fenceBroker(second);
+    await sees('.band', RegExp(`broker ${second} down \\d+ (s|min)`));
+    await inspect(page, 'incident');
+    for (const id of [first, second]) await leader.returnBroker(id, Object.values(all));
+    await sees('#verdict', '4,829 partitions online');
+    await sees('.counts', /\D0 under-replicated/);
+    await sees('.lane.offline', 'peak 1');
+    await sees('.feed ~ .foot', 'older changes');
+    for (const colorScheme of ['dark', 'light']) {
+      await page.emulateMedia({ colorScheme });
+      await inspect(page, colorScheme);
+    }
+    await page.setViewportSize({ width: 375, height: 800 });
+    await inspect(page, 'graph-phone', false);
+    await page.setViewportSize(DESKTOP);
+    const { x, y, width } = await page.locator('.offline path').boundingBox();
+    await page.mouse.move(x + width / 2, y + 9);
+    await sees('#pointer', '1 offline');
+    await page.mouse.click(x + width / 2, y + 9);
+    await sees('#verdict.past', 'after offset');
+    await sees('.counts', '1 partition offline');
+    assert.equal(await page.evaluate(() => getComputedStyle(document.activeElement).outlineStyle), 'none');
+    const plot = await page.locator('#plot').boundingBox();
+    await page.mouse.move(x + width / 3, plot.y + 9);
+    await page.screenshot({ path: `${OUT}/moment.png` });
+    await page.mouse.down();
+    await page.mouse.move(x + width / 2, plot.y + 9, { steps: 3 });
+    await page.mouse.up();
+    await sees('.limits', 'more trouble before this period');
+    await page.click('.offline >> text=peak');
+    await sees('tr:has(.missing)', 'scratch-0');
+    await page.click('text=Back to now');
+    await sees('#age', 'live');
+  });
+
   await t.test('shows the same on an observer', async (t) => {
+    await leader.fenceBroker((await leader.get('api/v1/image/topics/byName/scratch/0')).leader);
     const node = await startObserver(t, own);
     await until(async () => (await node.get('readyz')).ready);
     const observer = await open(t, `${node.url}?view=quorum`);
     await observer.sees('#verdict.critical', 'stopped responding');
     await observer.sees('td', 'observer');
     await inspect(observer.page, 'observer');
+    await observer.page.setViewportSize({ width: 375, height: 800 });
+    await observer.page.click('header nav >> text=Overview');
+    await observer.sees('.lane.offline', 'peak 1');
+    await inspect(observer.page, 'observer-phone');
   });
 
   await t.test('has logged no error', () => assert.deepEqual(errors, []));
@@ -263,6 +310,17 @@ test('a million partitions', async (t) => {
       return Math.round(performance.now() - start);
     }, `events-${number}`);
     t.diagnostic(`one of 100,000 topics found: ${ms} ms`);
+  }
+  await page.goto('about:blank');
+  await node.fenceBroker(101);
+  const overview = async () => (await fetch(node.url)).text();
+  await timed(t, 'first overview after a broker failed', overview);
+  await timed(t, 'graph has the failure', () =>
+    until(async () => (await overview()).includes('1 broker down')));
+  for (let round = 0; round < 5; round++) {
+    await timed(t, 'overview with its graph', async () => {
+      assert.ok((await overview()).length < 100_000);
+    });
   }
   assert.deepEqual(errors, []);
 });

@@ -69,9 +69,24 @@ impl Counts {
         &self.image
     }
 
+    /// Whether a topic belongs to Kafka or a tool. Lists have such topics after those of the users.
+    pub fn is_internal(topic: &str) -> bool {
+        topic.starts_with("__")
+    }
+
+    /// The topics that need attention, by name, with the internal ones last.
+    pub fn troubled(&self) -> impl Iterator<Item = (&Arc<str>, &ByCondition)> {
+        let part = move |wanted| {
+            self.topics
+                .iter()
+                .filter(move |it| Self::is_internal(it.0) == wanted)
+        };
+        part(false).chain(part(true))
+    }
+
     /// Reads only the topics that need attention.
     pub(super) fn survey(&self, scope: Scope<'_>, limit: usize) -> Survey {
-        let names = self.topics.keys();
+        let names = self.troubled().map(|it| it.0);
         let names = names.filter(|name| !matches!(scope, Scope::Topic(only) if *only != ***name));
         let topics = names.filter_map(|name| self.image.topic_by_name(name));
         Survey::of(&self.image, topics, &self.default_min_isr, scope, limit)

@@ -24,6 +24,7 @@ pub mod quorum;
 pub mod refusals;
 pub mod remedy;
 mod rules;
+pub mod series;
 pub mod settings;
 mod sick;
 pub mod stop;

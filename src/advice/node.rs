@@ -60,7 +60,7 @@ pub fn online(image: &Image) -> String {
 pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
     if status.source.is_some() {
         return format!(
-            "{}. The voters are unknown: files do not show them.",
+            "{}. Files do not show whether the voters run.",
             online(image)
         );
     }

@@ -1,8 +1,8 @@
 //! Who may read what: the `Host` header, basic authentication (RFC 7617) and access control.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -11,6 +11,7 @@ use hyper::{HeaderMap, StatusCode};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
+use super::guesses::Guesses;
 use super::response::Error;
 use super::settings::{LISTENER, Level, Settings};
 use super::workers::Workers;
@@ -55,6 +56,8 @@ pub(super) struct Client {
     pub(super) is_admitted: AtomicBool,
     /// The last accepted header, and the time of its check.
     login: Mutex<Option<(HeaderValue, Instant)>>,
+    /// The user of its certificate.
+    certified: OnceLock<String>,
 }
 
 impl Client {
@@ -63,6 +66,14 @@ impl Client {
             address,
             is_admitted: AtomicBool::new(false),
             login: Mutex::default(),
+            certified: OnceLock::new(),
+        }
+    }
+
+    /// Takes the result of the handshake, which is anonymous unless a certificate is a login.
+    pub(super) fn certify(&self, principal: Principal) {
+        if principal != Principal::default() {
+            self.certified.get_or_init(|| principal.name);
         }
     }
 }
@@ -72,6 +83,7 @@ pub(super) struct Access {
     pub(super) settings: Settings,
     pub(super) security: Security,
     logins: Workers,
+    guesses: Arc<Guesses>,
     warnings: Arc<Warnings>,
 }
 
@@ -81,6 +93,7 @@ impl Access {
             settings,
             security,
             logins: Workers::new(1),
+            guesses: Arc::default(),
             warnings: Arc::new(Warnings::new(Instant::now())),
         }
     }
@@ -124,7 +137,16 @@ impl Access {
                 "This node does not have the current users yet.",
             ));
         }
-        let name = self.log_in(headers, client, Arc::clone(&published)).await?;
+        // After a certificate without the permissions, the browser asks for a password.
+        let (name, denial) = match client.certified.get() {
+            Some(name) if !headers.contains_key(AUTHORIZATION) => {
+                (name.clone(), StatusCode::UNAUTHORIZED)
+            }
+            _ => (
+                self.log_in(headers, client, Arc::clone(&published)).await?,
+                StatusCode::FORBIDDEN,
+            ),
+        };
         let principal = Principal {
             name,
             ..Principal::default()
@@ -143,7 +165,7 @@ impl Access {
         for &(operation, resource, name) in needed {
             if !authorize::allows(rules, acls, requester, (operation, resource), Audit::Both) {
                 let message = format!("{principal} needs the permission {name}.");
-                return Err(Error::new(StatusCode::FORBIDDEN, message));
+                return Err(Error::new(denial, message));
             }
         }
         Ok(())
@@ -164,26 +186,35 @@ impl Access {
         let (user, password) = parse_basic(header).ok_or_else(rejected)?;
         let mut last = client.login.lock().await;
         // Removed first, so that a connection gets only one fast comparison.
-        *last = last
-            .take()
-            .filter(|(known, at)| known == header && at.elapsed() < LOGIN_TIME);
-        if last.is_some() {
+        let known = last.take().filter(|(known, _)| known == header);
+        if known
+            .as_ref()
+            .is_some_and(|(_, at)| at.elapsed() < LOGIN_TIME)
+        {
+            *last = known;
             return Ok(user);
         }
+        let (guesses, is_guess) = (Arc::clone(&self.guesses), known.is_none());
+        let pair = guesses.pair(client.address.ip(), &user);
         let (name, is_plain) = (user.clone(), self.security.accepts_plain(&user, &password));
         let (warnings, address) = (Arc::clone(&self.warnings), client.address);
         // Every attempt takes the time of a hash, and is logged even if the client disconnects.
         let check = move || {
+            // On the only worker, so that parallel requests get no further attempts.
+            if is_guess {
+                guesses.admit(pair, Instant::now())?;
+            }
             let is_valid =
                 is_scram_password(published.quorum_access(), &name, &password) || is_plain;
             if !is_valid {
+                guesses.count(pair, Instant::now());
                 METRICS.count_failed_login();
                 let reason = format!("unknown user '{}' or wrong password", quote(&name));
                 warnings.warn(address, LISTENER, &reason);
             }
-            is_valid
+            Ok::<_, Error>(is_valid)
         };
-        if self.logins.run(check).await? {
+        if self.logins.run(check).await?? {
             *last = Some((header.clone(), Instant::now()));
             return Ok(user);
         }

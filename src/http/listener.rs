@@ -82,10 +82,10 @@ async fn serve(tcp: TcpStream, client: &Client, service: &Service) -> anyhow::Re
     tcp.set_nodelay(true)?;
     let stream = match service.access.settings.tls() {
         Some(tls) => {
-            timeout(HEAD_TIME_MAX, tls.accept(tcp))
-                .await?
-                .map_err(anyhow::Error::msg)?
-                .0
+            let accepted = timeout(HEAD_TIME_MAX, tls.accept(tcp)).await?;
+            let (stream, principal) = accepted.map_err(anyhow::Error::msg)?;
+            client.certify(principal);
+            stream
         }
         None => Stream::Plain(tcp),
     };

@@ -13,6 +13,7 @@ mod can_stop;
 mod document;
 mod events;
 mod facts;
+mod guesses;
 mod listener;
 mod metrics;
 mod page;
@@ -95,7 +96,11 @@ impl Server {
             old.live.recent().close();
         }
         if let Some(runtime) = &self.runtime {
-            let task = runtime.spawn(reader.maintain()).abort_handle();
+            let task = runtime
+                .spawn(async move {
+                    tokio::join!(Arc::clone(&reader).maintain(), reader.maintain_series())
+                })
+                .abort_handle();
             let old = self.maintenance.swap(Some(Arc::new(task)));
             old.inspect(|it| it.abort());
         }

@@ -3,10 +3,13 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout_at};
+use arc_swap::ArcSwap;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::response::Error;
 use super::workers::Workers;
+use crate::advice::series::Series;
 use crate::advice::{Counts, Timeline};
 use crate::controller;
 use crate::controller::configs::min_isr::Defaults;
@@ -15,6 +18,7 @@ use crate::observe::changes::Changes;
 use crate::observe::live::Live;
 use crate::observe::origin::Origin;
 use crate::observe::past::{At, Target};
+use crate::observe::series::SeriesFollower;
 use crate::observe::timeline::Follower;
 use crate::observe::{Provenance, View};
 use crate::types::Offset;
@@ -28,6 +32,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 const RECOUNT_RECORDS: i64 = 20_000;
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
+/// How long a request, or a step in the background, reads the log for the series.
+const SERIES_TIME: Duration = Duration::from_millis(20);
 
 /// What HTTP reads of a node.
 pub struct Sources {
@@ -72,6 +78,11 @@ pub(super) struct Reader {
     current: Mutex<(Arc<Counts>, Offset, Follower)>,
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
+    series_follower: Mutex<SeriesFollower>,
+    /// The follower's last result, for which no request waits.
+    series: ArcSwap<Series>,
+    /// A request has found the series behind the log.
+    series_wanted: Notify,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -80,7 +91,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Reader {
     pub(super) fn new(sources: Sources) -> Self {
+        let follower = SeriesFollower::new(sources.live.published(), sources.settings.min_isr());
         Self {
+            series_follower: Mutex::new(follower),
+            series: ArcSwap::default(),
+            series_wanted: Notify::new(),
             live: sources.live,
             settings: sources.settings,
             current: Mutex::default(),
@@ -97,6 +112,43 @@ impl Reader {
         Metadata {
             timeline: follower.up_to(published.end),
             ..self.counted(published.image.clone(), Provenance::of(&published), counts)
+        }
+    }
+
+    /// The series, as far as the log is read after a short time.
+    pub(super) fn series(&self) -> Arc<Series> {
+        if let Ok(mut follower) = self.series_follower.try_lock()
+            && (self.extend_series(&mut follower) || self.series.load().period.is_none())
+        {
+            self.series_wanted.notify_one();
+        }
+        self.series.load_full()
+    }
+
+    /// Returns whether more can be read.
+    fn extend_series(&self, follower: &mut SeriesFollower) -> bool {
+        let has_more = follower.catch_up(&self.live.published(), SERIES_TIME);
+        self.series.store(Arc::new(follower.series()));
+        has_more
+    }
+
+    /// Reads the older log for the series, and then keeps the series close to the end.
+    pub(super) async fn maintain_series(self: Arc<Self>) {
+        let worker = Workers::new(1);
+        loop {
+            let reader = Arc::clone(&self);
+            let work = move || {
+                let mut follower = lock(&reader.series_follower);
+                follower.begin(reader.live.dir(), &reader.live.published());
+                reader.extend_series(&mut follower)
+            };
+            let pause = match worker.run(work).await {
+                Ok(true) => PAUSE,
+                // An observer has no log at first.
+                _ if self.live.published().end == Offset::ZERO => PERIOD / 50,
+                _ => PERIOD,
+            };
+            let _ = timeout(pause, self.series_wanted.notified()).await;
         }
     }
 

@@ -21,7 +21,6 @@ use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::advice::QuorumView;
 use crate::advice::node::quorum_view;
 use crate::advice::stop::Reply;
-use crate::controller::security::authorize::AuthorizerRules;
 use crate::observe::json;
 use crate::observe::past::{parse_after, parse_at};
 use crate::raft::RoleName;
@@ -113,13 +112,8 @@ impl Service {
         };
         let reader = reader.ok_or_else(|| Error::unavailable(self.why_starting()))?;
         let (published, rules) = (reader.live.published(), reader.settings.authorizer.as_ref());
-        // An observer may lack the cluster's configuration, so it assumes an authorizer.
-        let assumed = reader
-            .live
-            .status()
-            .only_observes
-            .then(AuthorizerRules::default);
-        let rules = rules.or(assumed.as_ref());
+        let assumed = &self.access.settings.assumed_rules;
+        let rules = rules.or_else(|| reader.live.status().only_observes.then_some(assumed));
         self.access
             .check(level, &request.headers, client, published, rules)
             .await?;
@@ -137,8 +131,9 @@ impl Service {
                 }
                 let query = query(&page::PARAMETERS)?;
                 let workers = query.get("at").map_or(&self.pages, |_| &self.replays);
+                let name = self.access.settings.cluster_name.clone();
                 workers
-                    .run(move || page::respond(&reader, &query, facts))
+                    .run(move || page::respond(&reader, name.as_deref(), &query, facts))
                     .await
             }
             "/page/events" => Ok(events::refreshes(live)),

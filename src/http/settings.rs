@@ -4,7 +4,8 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use hyper::http::uri::Authority;
 
-use crate::config::{Config, Finding, Severity};
+use crate::config::{Config, Finding, Scope, Severity};
+use crate::controller::security::authorize::AuthorizerRules;
 use crate::net::Tls;
 use crate::types::{SecurityProtocol, quote};
 
@@ -26,6 +27,9 @@ pub(super) enum Level {
 pub struct Settings {
     pub(super) address: Address,
     pub(super) anonymous: Level,
+    pub(super) cluster_name: Option<String>,
+    /// An observer may lack the cluster's configuration, so it assumes an authorizer.
+    pub(super) assumed_rules: AuthorizerRules,
     hosts: Vec<String>,
     tls: Option<Tls>,
 }
@@ -79,6 +83,43 @@ impl Address {
     }
 }
 
+/// The plain `ssl.client.auth` never applies: probes and most browsers have no certificate.
+fn load_tls(scope: &Scope) -> Result<(Tls, Vec<Finding>), Vec<Finding>> {
+    const KEY: &str = "ssl.client.auth";
+    if !scope.global().boolean("kraftd.http.certificate.login") {
+        return Tls::load(scope, SecurityProtocol::SaslSsl);
+    }
+    let requested = (format!("{}{KEY}", scope.prefix()), "requested".to_owned());
+    Tls::load(
+        &scope.with(scope.own(KEY).is_none().then_some(requested)),
+        SecurityProtocol::Ssl,
+    )
+}
+
+fn assumed_rules(global: &Scope) -> AuthorizerRules {
+    let users = global.text("super.users").unwrap_or_default();
+    AuthorizerRules {
+        super_users: users.split(';').map(|it| it.trim().to_owned()).collect(),
+        allow_everyone_if_no_acl_found: false,
+    }
+}
+
+fn own_hosts(config: &Config, global: &Scope, address: &Address) -> Vec<String> {
+    let machine = rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .into_owned();
+    let mut hosts = global.list("kraftd.http.hosts");
+    hosts.extend(["localhost".to_owned(), address.host.clone(), machine]);
+    hosts.extend(
+        config
+            .advertised_listeners
+            .iter()
+            .filter_map(|it| it.host.clone()),
+    );
+    hosts
+}
+
 impl Settings {
     /// Reads the settings and the key store; `None` if HTTP is off. Also returns warnings.
     ///
@@ -111,8 +152,7 @@ impl Settings {
         };
         let (mut tls, mut findings) = (None, Vec::new());
         if address.is_https {
-            // As with SASL_SSL, passwords identify clients, so plain `ssl.client.auth` is ignored.
-            let loaded = Tls::load(&scope, SecurityProtocol::SaslSsl).map_err(|mut findings| {
+            let loaded = load_tls(&scope).map_err(|mut findings| {
                 let rule = "means HTTPS, which needs valid TLS settings";
                 let fix = "correct them, or start the address with http:// to serve only what \
                            kraftd.http.anonymous allows";
@@ -133,23 +173,15 @@ impl Settings {
             let fix = "remove it, unless the network or a proxy restricts access";
             findings.push(finding(Severity::Warning, ANONYMOUS, rule, fix));
         }
-        let machine = rustix::system::uname()
-            .nodename()
-            .to_string_lossy()
-            .into_owned();
-        let mut hosts = global.list("kraftd.http.hosts");
-        hosts.extend(["localhost".to_owned(), address.host.clone(), machine]);
-        hosts.extend(
-            config
-                .advertised_listeners
-                .iter()
-                .filter_map(|it| it.host.clone()),
-        );
         Ok((
             Some(Self {
+                hosts: own_hosts(config, &global, &address),
                 address,
                 anonymous,
-                hosts,
+                cluster_name: global
+                    .text("kraftd.http.cluster.name")
+                    .filter(|it| !it.is_empty()),
+                assumed_rules: assumed_rules(&global),
                 tls,
             }),
             findings,

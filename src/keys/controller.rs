@@ -180,6 +180,10 @@ pub(super) const KEYS: &[Key] = &[
         .about("What HTTP serves without a login; default: `all` on loopback, else `health`"),
     key("kraftd.http.hosts", List, "")
         .about("More host names under which clients reach HTTP; `*` allows all"),
+    key("kraftd.http.certificate.login", Boolean, "false")
+        .about("HTTPS accepts a client certificate in place of a password"),
+    unset("kraftd.http.cluster.name", String)
+        .about("The name of the cluster on the status page; default: the cluster id"),
     key("kraftd.accept.lost.vote", Boolean, "false")
         .about("As `--accept-lost-vote`: a recovery gives up controllers that do not answer"),
     key(LEADERSHIP, String, "normal").one_of(&["normal", "avoid", "prefer"]).cluster_wide()

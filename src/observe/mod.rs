@@ -24,6 +24,7 @@ pub mod past;
 pub mod recent;
 pub mod rehearsal;
 pub mod secrets;
+pub mod series;
 #[cfg(test)]
 mod tests;
 pub mod text;

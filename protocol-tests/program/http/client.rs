@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::Value;
 
@@ -19,6 +19,8 @@ pub(super) type Body = Box<dyn BufRead>;
 pub(super) struct Client {
     pub(super) address: String,
     is_https: bool,
+    /// A file in `fixtures/tls` with a key and its certificate.
+    pub(super) identity: Option<&'static str>,
     headers: String,
 }
 
@@ -64,6 +66,7 @@ impl Client {
             Self {
                 address,
                 is_https: scheme == "https://",
+                identity: None,
                 headers: String::new(),
             },
             line,
@@ -82,7 +85,7 @@ impl Client {
         let tcp = TcpStream::connect(&self.address).unwrap();
         let request = format!("{method} {path} HTTP/1.0\r\n{}\r\n", self.headers);
         let mut stream = match self.is_https {
-            true => send(encrypt(tcp), &request),
+            true => send(encrypt(tcp, self.identity), &request),
             false => send(tcp, &request),
         };
         (read_until(&mut stream, "\r\n\r\n"), stream)
@@ -130,7 +133,7 @@ fn send(mut stream: impl Read + Write + 'static, request: &str) -> Body {
     Box::new(BufReader::new(stream))
 }
 
-fn encrypt(tcp: TcpStream) -> impl Read + Write {
+fn encrypt(tcp: TcpStream, identity: Option<&str>) -> impl Read + Write + use<> {
     let (mut roots, ca) = (RootCertStore::empty(), fixtures().join("tls/ca.pem"));
     roots
         .add(CertificateDer::from_pem_file(ca).unwrap())
@@ -139,8 +142,16 @@ fn encrypt(tcp: TcpStream) -> impl Read + Write {
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
+        .with_root_certificates(roots);
+    let config = match identity.map(|it| fixtures().join("tls").join(it)) {
+        Some(file) => {
+            let chain = vec![CertificateDer::from_pem_file(&file).unwrap()];
+            config
+                .with_client_auth_cert(chain, PrivateKeyDer::from_pem_file(&file).unwrap())
+                .unwrap()
+        }
+        None => config.with_no_client_auth(),
+    };
     let connection = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap());
     StreamOwned::new(connection.unwrap(), tcp)
 }

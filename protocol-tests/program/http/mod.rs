@@ -4,7 +4,9 @@ mod client;
 mod clients;
 mod dashboards;
 mod golden;
+mod graph;
 mod health;
+mod logins;
 mod maintenance;
 mod page;
 mod permission;
@@ -464,7 +466,7 @@ fn last_of_three_voters_names_the_missing_ones() {
 }
 
 #[test]
-fn topic_shows_only_values_that_the_metadata_determines() {
+fn topic_marks_values_that_the_metadata_does_not_determine() {
     let (kraftd, client) = start("log.retention.ms=123456");
     add_broker(&kraftd, "a");
     create(&kraftd, ["t"]);
@@ -476,8 +478,12 @@ fn topic_shows_only_values_that_the_metadata_determines() {
     };
     // Values of the controller mean nothing to the brokers.
     set("1", "222222");
-    assert!(row().contains(">unknown<"), "{}", row());
-    for value in ["123456", "222222", "604800000"] {
+    assert!(
+        row().contains(">604800000") && row().contains(">assumed: Kafka's default"),
+        "{}",
+        row()
+    );
+    for value in ["123456", "222222"] {
         assert!(!row().contains(value), "{}", row());
     }
     set("", "333333");

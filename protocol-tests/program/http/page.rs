@@ -24,7 +24,7 @@ fn words(client: &Client, query: &str) -> String {
 }
 
 #[track_caller]
-fn shows(client: &Client, query: &str, parts: &[&str]) {
+pub(super) fn shows(client: &Client, query: &str, parts: &[&str]) {
     let text = words(client, query);
     for part in parts {
         assert!(text.contains(part), "{query} lacks {part}: {text}");
@@ -48,7 +48,7 @@ fn incident_has_the_sentences_of_status_and_leads_to_the_broker() {
         shows(
             &client,
             query,
-            &["Start broker 7.", history, "History starts at "],
+            &["Start broker 7 (", history, "History starts at "],
         );
     }
     let row = " UTC, after broker 7 stopped responding–7 down";

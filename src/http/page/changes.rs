@@ -8,8 +8,9 @@ use super::parts::{Page, Size, Table, ago, optional, prose, state, text};
 use crate::advice::Severity;
 use crate::http::response::Error;
 use crate::observe::causes::{Causes, Line, NO_REQUESTER, Sentence, Subject, is_noise, requester};
+use crate::observe::change::Change;
 use crate::observe::history::Filter;
-use crate::types::format::{clock, number};
+use crate::types::format::{clock, count, number};
 
 const FEED_ENTRIES: usize = 14;
 
@@ -24,17 +25,39 @@ fn sentence(page: &Page<'_>, sentence: &Sentence) -> Markup {
     }
 }
 
-fn change(page: &Page<'_>, line: &Line) -> Markup {
+fn change(page: &Page<'_>, line: &Line, harm: Option<Severity>) -> Markup {
     let words = sentence(page, &line.sentence);
-    match line.unclean {
-        0 => words,
-        _ => state(Severity::Critical, words),
+    html! { @if let Some(severity) = harm { (state(severity, words)) } @else { (words) } }
+}
+
+/// How bad a change is, if that change begins an outage.
+fn harm(change: &Change) -> Option<Severity> {
+    match change {
+        Change::Partition(it) => {
+            let is_lost = matches!(it.values.map(|it| it.leader), [Some(0..), Some(-1)]);
+            (is_lost || it.is_unclean).then_some(Severity::Critical)
+        }
+        Change::Broker(_, it) => it
+            .both()
+            .filter(|(a, b)| b.fenced && !a.fenced)
+            .map(|_| Severity::Degraded),
+        _ => None,
     }
 }
 
-/// Up to the shown offset, the newest first.
-fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Line> {
-    let mut lines = Causes::lines(filter, page.earlier_events().rev());
+/// Up to the shown offset, the newest first, each with the worst harm of its events.
+fn lines(page: &Page<'_>, filter: &Filter) -> Vec<(Line, Option<Severity>)> {
+    let mut events = page.earlier_events().rev().peekable();
+    let lines = Causes::lines(filter, page.earlier_events().rev());
+    let mut lines = Vec::from_iter(lines.into_iter().map(|line| {
+        let own = std::iter::from_fn(|| events.next_if(|it| it.offset <= line.offset));
+        let worst = own
+            .filter(|it| filter.accepts(&it.change))
+            .filter_map(|it| harm(&it.change))
+            .min();
+        let unclean = (line.unclean > 0).then_some(Severity::Critical);
+        (line, unclean.or(worst))
+    }));
     lines.reverse();
     lines
 }
@@ -71,6 +94,13 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
     let all = page.to("changes").with("topic", topic.unwrap_or_default());
     let all = broker.map_or_else(|| all.clone(), |id| all.with("broker", id));
     let lines = lines(page, filter);
+    // The many lines of a recovery would push its cause out of the overview.
+    let is_minor = |it: &(Line, Option<Severity>)| {
+        it.0.kind == "partition" && it.1.is_none() && it.0.by.is_none()
+    };
+    let runs = lines.chunk_by(|a, b| page.view().is_empty() && is_minor(a) && is_minor(b));
+    let runs = Vec::from_iter(runs.take(FEED_ENTRIES));
+    let older = lines.len() - runs.iter().map(|it| it.len()).sum::<usize>();
     html! {
         section {
             div.head {
@@ -79,17 +109,29 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
                 a href=(all.link()) { "Show all" span.hidden { " changes" } }
             }
             ul.feed {
-                @for line in lines.iter().take(FEED_ENTRIES) {
+                @for ((line, harm), rest) in runs.iter().filter_map(|it| it.split_first()) {
                     li data-key={ (line.offset.0) (line.kind) } {
                         small {
                             (ago(line.time, page.facts.now)) " · offset " (offset_link(page, line))
                         }
-                        (change(page, line))
+                        (change(page, line, *harm))
                         @if let Some(by) = &line.by { small { "by " (text(requester(by))) } }
+                        @if !rest.is_empty() {
+                            small { a href=(all.link()) {
+                                "and " (count(rest.len(), "earlier line")) " about partitions"
+                            } }
+                        }
                     }
                 }
             }
-            p.foot { @if lines.is_empty() { "No changes. " } (start(page)) }
+            p.foot {
+                @if lines.is_empty() { "No changes. " }
+                @if older > 0 {
+                    a href=(all.link()) { (count(older, "older change")) }
+                    " not shown. "
+                }
+                (start(page))
+            }
         }
     }
 }
@@ -111,11 +153,11 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
     };
     let who = |line: &Line| line.by.as_deref().map(requester);
     let found = lines(page, &filter);
-    let lacks_requester = found.iter().any(|it| it.lacks_requester);
+    let lacks_requester = found.iter().any(|it| it.0.lacks_requester);
     let foot = html! { (start(page)) @if lacks_requester { " " (NO_REQUESTER) } };
-    let found = found
-        .into_iter()
-        .filter(|it| matches(&it.sentence.to_string()) || who(it).is_some_and(|by| matches(&by)));
+    let found = found.into_iter().filter(|(it, _)| {
+        matches(&it.sentence.to_string()) || who(it).is_some_and(|by| matches(&by))
+    });
     let columns = [
         "Time|dim",
         "Offset|n wide",
@@ -123,11 +165,11 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
         "By|name by",
     ];
     let table = Table::new("Changes", Size::Full, columns).note(note);
-    Ok(table.foot(foot).render(page, found, |it| {
+    Ok(table.foot(foot).render(page, found, |(it, harm)| {
         [
             text(clock(it.time, page.facts.now)),
             offset_link(page, &it),
-            change(page, &it),
+            change(page, &it, harm),
             optional(who(&it).map(text)),
         ]
     }))

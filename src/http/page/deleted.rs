@@ -28,13 +28,15 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
         return Markup::default();
     }
     let columns = ["Name|name", "Deleted", "By|name"];
-    Table::new("Deleted topics", Size::Fixed, columns).render(page, found, |(name, event)| {
-        [
-            page.topic_link(name),
-            text(clock(event.time, page.facts.now)),
-            optional(event.by.as_deref().map(requester).map(text)),
-        ]
-    })
+    Table::new("Deleted topics", Size::Fixed, columns)
+        .foot(changes::start(page))
+        .render(page, found, |(name, event)| {
+            [
+                page.topic_link(name),
+                text(clock(event.time, page.facts.now)),
+                optional(event.by.as_deref().map(requester).map(text)),
+            ]
+        })
 }
 
 /// The page of a topic that does not exist.

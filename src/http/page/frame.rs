@@ -59,11 +59,12 @@ pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Marku
 
 pub(super) fn document(page: &Page<'_>, content: &Markup) -> Markup {
     let state = page.verdict.as_ref().map_or("Earlier state", |it| it.title);
+    let cluster = page.cluster_name.unwrap_or(&page.facts.status.cluster_id);
     html! {
         (DOCTYPE)
         html lang="en" {
             head {
-                (head(&format!("{state} · cluster {}", page.facts.status.cluster_id)))
+                (head(&format!("{state} · cluster {cluster}")))
                 script type="module" src="page/script.js" {}
             }
             body {
@@ -109,13 +110,21 @@ fn header(page: &Page<'_>) -> Markup {
             a.skip href="#view" { "Skip to the content" }
             div.bar {
                 (logo())
-                span.mono.dim.wider title="Cluster id" { (status.cluster_id) }
+                @if let Some(name) = page.cluster_name {
+                    b title={ "Cluster id " (status.cluster_id) } { (name) }
+                } @else {
+                    span.mono.dim.wider title="Cluster id; kraftd.http.cluster.name sets a name" {
+                        (status.cluster_id)
+                    }
+                }
                 span.dim {
-                    "seen by node " (status.node_id.0) ", " (status.role.as_str())
+                    @if status.source.is_some() { "read from a node's files" }
+                    @else if status.only_observes { "seen by an observer" }
+                    @else { "seen by controller " (status.node_id.0) ", " (status.role.as_str()) }
                     @if let Some(id) = leader {
                         " · "
                         a href={ "?view=quorum#voter-" (id.0) } data-host=[other_host(id)] {
-                            "leader: node " (id.0)
+                            "leader: controller " (id.0)
                         }
                     }
                 }

@@ -5,6 +5,7 @@ mod acls;
 mod changes;
 mod deleted;
 mod frame;
+mod graph;
 mod lists;
 mod nodes;
 mod partitions;
@@ -23,12 +24,12 @@ use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
 use crate::observe::history::Filter;
-use crate::observe::past::parse_at;
+use crate::observe::past::{At, Target, parse_at};
 use crate::types::Offset;
 
 const HTML: &str = "text/html; charset=utf-8";
 
-pub(super) const PARAMETERS: [&str; 13] = [
+pub(super) const PARAMETERS: [&str; 14] = [
     "view",
     "name",
     "q",
@@ -37,6 +38,7 @@ pub(super) const PARAMETERS: [&str; 13] = [
     "sort",
     "page",
     "at",
+    "period",
     "topic",
     "broker",
     "principal",
@@ -50,6 +52,7 @@ pub(super) fn failure(error: &Error) -> Response {
         StatusCode::SERVICE_UNAVAILABLE => ("Not ready", Some("2")),
         StatusCode::FORBIDDEN => ("No permission", Some("30")),
         StatusCode::UNAUTHORIZED => ("Login needed", None),
+        StatusCode::TOO_MANY_REQUESTS => ("Login paused", Some("60")),
         _ => ("Invalid request", None),
     };
     let text = frame::failure(title, &error.message, seconds).into_string();
@@ -72,9 +75,14 @@ pub(super) fn asset(path: &str) -> Option<Response> {
 /// Renders the view that `query` names. An error takes the place of the view.
 pub(super) fn respond(
     reader: &Reader,
+    cluster_name: Option<&str>,
     query: &Query,
     facts: impl FnOnce(Metadata) -> Facts,
 ) -> Response {
+    let time = match query.read("at", parse_at) {
+        Ok(Some(At(Target::Time(time)))) => Some(time),
+        _ => None,
+    };
     let (metadata, query, error) = match query.read("at", parse_at).and_then(|at| reader.at(at)) {
         // An age in a link would mean another state with each request.
         Ok(metadata) if query.get("at").is_some() => {
@@ -88,6 +96,8 @@ pub(super) fn respond(
     let is_now = query.get("at").is_none();
     let page = Page {
         reader,
+        cluster_name,
+        moment: (!is_now).then(|| time.unwrap_or(facts.metadata.provenance.time)),
         query,
         verdict: is_now.then(|| facts.verdict(&facts.subject())),
         facts: &facts,
@@ -108,6 +118,7 @@ pub(super) fn respond(
 }
 
 fn view(page: &Page<'_>) -> Result<Markup, Error> {
+    page.query.read("period", timeline::parse_period)?;
     Ok(match page.view() {
         "" => overview(page),
         "search" => search(page),
@@ -158,6 +169,11 @@ fn search(page: &Page<'_>) -> Markup {
     let found = html! { @for table in tables { (table(page, Size::Matches)) } };
     html! {
         (found)
-        @if found.0.is_empty() { p.empty { "Nothing matches “" (page.search()) "”." } }
+        @if found.0.is_empty() {
+            p.empty {
+                "Nothing matches “" (page.search()) "”. Deleted topics are known only from the "
+                "history. " (changes::start(page))
+            }
+        }
     }
 }

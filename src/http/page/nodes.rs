@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, address, ago, optional, state, text};
+use super::parts::{Page, Size, Table, address, ago, is_blank, optional, prose, state, text};
 use super::{changes, partitions, verdict};
 use crate::advice::Severity::{self, Critical, Degraded, Healthy};
 use crate::advice::{Check, Scope, Subject, Verdict, health};
@@ -13,21 +13,26 @@ use crate::image::{Broker, BrokerPhase, Endpoint, FeatureRange};
 use crate::node::Replica;
 use crate::observe::history::Filter;
 use crate::types::features::METADATA_VERSION;
-use crate::types::format::{clock, count, duration, list, number};
+use crate::types::format::{age_ms, clock, count, duration, list, number};
 use crate::types::ids::base64url;
 use crate::types::{MetadataVersion, NodeId, Timestamp};
 
-const BROKER_COLUMNS: [&str; 9] = [
+const BROKER_COLUMNS: [&str; 11] = [
     "Broker",
     "State|name",
-    "Rack|wide",
+    "Host|mono",
+    "Up for|n wide sparse",
+    "Rack|wide sparse",
     "Listeners|mono widest",
     "Leaders|n",
-    "Replicas|n",
-    "Heartbeat|n wide",
-    "Directories|dim wider",
+    "Replicas|n wide",
+    "Heartbeat|n wider sparse",
+    "Directories|dim wider sparse",
     "Supports|dim widest",
 ];
+
+const NO_VOTERS: &str = "Files do not show whether the voters run. To ask the voters, use \
+                         `kraftd quorum --bootstrap-controller HOST:PORT`.";
 
 /// Nodes do not report their release, only the newest `metadata.version` that they support.
 fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
@@ -62,6 +67,14 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
         }
         " · kraft.version " (status.kraft_version)
     };
+    if status.source.is_some() {
+        return html! {
+            section {
+                div.head { h2 { "Quorum" } span.note { (note) } }
+                p.answer.dim { span { (prose(NO_VOTERS)) } }
+            }
+        };
+    }
     let observers = status
         .observers
         .iter()
@@ -249,7 +262,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
                     (verdict::can_stop(page, id))
                     section {
                         dl.facts.pairs {
-                            @for (column, cell) in cells.skip(1) {
+                            @for (column, cell) in cells.skip(1).filter(|it| !is_blank(&it.1)) {
                                 dt { (column.split('|').next().unwrap_or_default()) } dd { (cell) }
                             }
                         }
@@ -262,7 +275,21 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
     })
 }
 
-fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 9] {
+/// How long a broker has been unfenced at the last record.
+fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
+    let metadata = &page.facts.metadata;
+    page.image.broker(id).filter(|it| it.is_active())?;
+    let (bound, since) = match metadata.timeline.broker_state(id.0) {
+        Some((time, _)) => ("", time),
+        None => ("≥ ", metadata.timeline.start()?.1),
+    };
+    Some(format!(
+        "{bound}{}",
+        duration(age_ms(since, metadata.provenance.time))
+    ))
+}
+
+fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 11] {
     let (status, broker) = (&page.facts.status, page.image.broker(id));
     let load = page
         .facts
@@ -280,9 +307,12 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 9] {
     let heartbeat = age.map(|ms| Timestamp(status.at.0.saturating_sub_unsigned(*ms)));
     let event = page.facts.metadata.timeline.broker_state(id.0);
     let event = event.filter(|_| !broker.is_some_and(Broker::is_active) || page.view() == "broker");
+    let host = broker.and_then(|it| it.endpoints.first());
     // A fenced broker reports nothing about its directories.
     let directories = broker
         .filter(|it| !it.fenced && !it.directories.is_empty())
+        // The overview has space only for a failure.
+        .filter(|it| !page.view().is_empty() || load.offline_directories(it) > 0)
         .map(|it| {
             let online = it.directories.len();
             match load.offline_directories(it) {
@@ -298,6 +328,8 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 9] {
                 span.dim { ", " (event.words()) " at " (clock(time, page.facts.now)) }
             }
         },
+        optional(host.map(|it| html! { span.whole.host { (text(&it.host)) } })),
+        optional(uptime(page, id)),
         optional(broker.and_then(|it| it.rack.as_ref()).map(text)),
         optional(broker.map(|it| listeners(&it.endpoints))),
         text(number(load.leaders)),

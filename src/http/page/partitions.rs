@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, optional, state};
 use crate::advice::explain::onset;
-use crate::advice::{Condition, Severity, Since};
+use crate::advice::{Condition, Counts, Severity, Since};
 use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::http::response::Error;
@@ -35,8 +35,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
     let condition = condition.ok_or_else(|| Error::invalid("Unknown state of partitions."))?;
     let (counts, matches) = (&page.facts.metadata.counts, page.matcher());
     let names = counts
-        .topics
-        .iter()
+        .troubled()
         .filter(|(name, it)| it[condition as usize] > 0 && matches(name));
     let topics = names.filter_map(|(name, _)| page.image.topic_by_name(name));
     let found = topics.flat_map(|topic| {
@@ -53,7 +52,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     let matches = page.matcher();
     let is_own = |(.., it): &FoundPartition<'_>| it.replicas().contains(&id);
-    let names = page.facts.metadata.counts.topics.keys();
+    let names = page.facts.metadata.counts.troubled().map(|it| it.0);
     let topics = names.filter_map(|name| page.image.topic_by_name(name));
     let own = topics.filter(|it| matches(it.name())).flat_map(all_of);
     let own = own.filter(is_own);
@@ -61,7 +60,7 @@ pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     troubled.sort_by_key(|(rank, _)| *rank);
     let mut topics = Vec::from_iter(page.image.topics_unordered());
     topics.retain(|it| matches(it.name()));
-    topics.sort_unstable_by_key(|it| it.name());
+    topics.sort_unstable_by_key(|it| (Counts::is_internal(it.name()), it.name()));
     let others = topics.into_iter().flat_map(all_of).filter(is_own);
     let others = others.filter(|it| worst(page, *it).is_none());
     let found = troubled.into_iter().map(|(_, it)| it).chain(others);

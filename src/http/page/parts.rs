@@ -13,7 +13,7 @@ use crate::observe::feed::Event;
 use crate::observe::iso_time;
 use crate::types::Timestamp;
 use crate::types::format::as_duration;
-use crate::types::format::{age_ms, duration, number};
+use crate::types::format::{age_ms, count, duration, number};
 
 const PAGE_ROWS: usize = 100;
 const PREVIEW_ROWS: usize = 8;
@@ -23,6 +23,9 @@ const TEXT_CHARS_MAX: usize = 300;
 /// One request for the page.
 pub(super) struct Page<'a> {
     pub(super) reader: &'a Reader,
+    pub(super) cluster_name: Option<&'a str>,
+    /// The time of an earlier state.
+    pub(super) moment: Option<Timestamp>,
     pub(super) query: Query,
     /// Of the cluster; `None` for an earlier state.
     pub(super) verdict: Option<Verdict>,
@@ -82,8 +85,10 @@ impl Page<'_> {
 
     /// Another view at the same point in time.
     pub(super) fn to(&self, view: &str) -> Query {
-        let at = self.query.get("at").unwrap_or_default();
-        Query::default().with("view", view).with("at", at)
+        let keep = |to: Query, name| to.with(name, self.query.get(name).unwrap_or_default());
+        ["at", "period"]
+            .into_iter()
+            .fold(Query::default().with("view", view), keep)
     }
 
     pub(super) fn topic_link(&self, name: &str) -> Markup {
@@ -163,7 +168,7 @@ pub(super) struct Table<'a, const N: usize> {
     /// A line below the rows.
     pub(super) foot: Option<Markup>,
     /// Headings, each with its classes after `|`: `n` for numbers, `wide` and `wider` for columns
-    /// that small screens drop.
+    /// that small screens drop, `sparse` for a column that is left out if no row has a value.
     pub(super) columns: [&'a str; N],
     pub(super) size: Size,
 }
@@ -220,6 +225,10 @@ impl<'a, const N: usize> Table<'a, N> {
             it.split_once('|')
                 .map_or((it, None), |(name, class)| (name, Some(class)))
         });
+        let is_shown = |at: &usize| {
+            !self.columns[*at].ends_with("sparse") || rows.iter().any(|it| !is_blank(&it[*at]))
+        };
+        let shown = Vec::from_iter((0..N).filter(is_shown).map(|at| (at, columns[at])));
         html! {
             section {
                 div.head {
@@ -233,18 +242,19 @@ impl<'a, const N: usize> Table<'a, N> {
                 } @else {
                     table aria-label=(self.title) {
                         thead { tr {
-                            @for (name, class) in columns { th class=[class] { (name) } }
+                            @for (_, (name, class)) in &shown { th class=[class] { (name) } }
                         } }
                         tbody {
                             @for row in rows { tr {
-                                @for (cell, (_, class)) in row.iter().zip(columns) {
-                                    td class=[class] { (cell) }
-                                }
+                                @for (at, (_, class)) in &shown { td class=[class] { (row[*at]) } }
                             } }
                         }
                     }
                 }
                 @if self.size == Size::Full && rows.len() < total { (pager(page, total)) }
+                @else if rows.len() < total {
+                    p.foot { (count(total - rows.len(), "more row")) " not shown." }
+                }
                 @if let Some(foot) = &self.foot { p.foot { (foot) } }
             }
         }
@@ -292,6 +302,10 @@ pub(super) fn text(value: impl ToString) -> Markup {
         None if value.is_empty() => html! { span.dim { "–" } },
         None => value.render(),
     }
+}
+
+pub(super) fn is_blank(cell: &Markup) -> bool {
+    cell.0 == text("").0
 }
 
 pub(super) fn optional(value: Option<impl Render>) -> Markup {

@@ -3,6 +3,8 @@
 /** The server sends an event every 2 s, so older data means that something is wrong. */
 const STALE_MS = 6_000;
 const TIMEOUT_MS = 60_000;
+const COLUMNS = 240;
+const DRAG_PX = 8;
 const ROWS = 'main > .findings li, #view tbody tr, .feed li';
 
 const $ = (selector) => document.querySelector(selector);
@@ -152,6 +154,7 @@ addEventListener('popstate', () => {
 
 addEventListener('click', async (event) => {
   if (event.target.matches('[data-copy]')) return copy(event.target);
+  if (event.target.closest('#plot')) return event.preventDefault();
   const link = event.target.closest('a[href^="?"]');
   if (link?.dataset.host) {
     link.href = Object.assign(new URL(location.origin), { hostname: link.dataset.host });
@@ -172,13 +175,71 @@ addEventListener('submit', async (event) => {
 
 addEventListener('input', ({ target }) => {
   if (target.type === 'search') submit(target.form);
-  if (target.id === 'slider') $('#at').value = target.value === target.max ? '' : target.value;
+  if (target.id === 'slider') $('#at').value = sliderTime(target);
 });
 
 addEventListener('change', ({ target }) => {
   if (target.id !== 'slider') return;
-  $('#at').value = target.value === target.max ? '' : target.value;
+  $('#at').value = sliderTime(target);
   submit(target.form);
+});
+
+// The timeline
+
+const iso = (ms) => new Date(Math.round(ms)).toISOString();
+const sliderTime = ({ value, max, dataset }) => (+value >= +max && 'now' in dataset ? '' : iso(value));
+const clamp = (value, min, max) => Math.min(Math.max(value, min), max);
+
+/** Where a button went down on the graph. */
+let pressedX = null;
+
+function timeAt(x) {
+  const [{ left, width }, { min, max }] = [$('#plot').getBoundingClientRect(), $('#slider')];
+  return Math.round(+min + clamp((x - left) / width, 0, 1) * (max - min));
+}
+
+function goWith(name, value) {
+  const query = new URLSearchParams(location.search);
+  query.set(name, value);
+  query.delete('page');
+  return go(`?${query}`);
+}
+
+function release() {
+  pressedX = null;
+  if ($('#pointer')) $('#pointer').hidden = true;
+}
+
+addEventListener('pointercancel', release);
+addEventListener('dragstart', (event) => pressedX !== null && event.preventDefault());
+addEventListener('pointerdown', ({ target, button, clientX }) => {
+  if (button === 0 && target.closest('#plot')) pressedX = clientX;
+});
+
+addEventListener('pointermove', ({ target, clientX }) => {
+  const pointer = $('#pointer');
+  if (!pointer || (pressedX === null && !target.closest?.('#plot'))) return release();
+  const { left, width } = $('#plot').getBoundingClientRect();
+  const [a, b] = [pressedX ?? clientX, clientX].map((x) => clamp(x - left, 0, width));
+  Object.assign(pointer.style, { left: `${Math.min(a, b)}px`, width: `${Math.abs(a - b)}px` });
+  Object.assign(pointer, { hidden: false, className: b > width / 2 ? 'late' : '' });
+  const levels = a === b ? (target.closest('#plot a')?.textContent ?? 'no trouble').split(', ') : [];
+  const time = `${iso(timeAt(clientX)).slice(0, 19).replace('T', ' ')} UTC`;
+  pointer.firstChild.textContent = [time, ...levels].join('\n');
+});
+
+addEventListener('pointerup', ({ target, clientX }) => {
+  const start = pressedX;
+  release();
+  if (start === null || !$('#plot')) return;
+  const [from, until] = [start, clientX].map(timeAt).sort((a, b) => a - b);
+  if (Math.abs(clientX - start) > DRAG_PX) return goWith('period', `${from}-${until + 1}`);
+  const link = target.closest('#plot a');
+  if (!link) return goWith('at', iso(from));
+  // Trouble may fill only a part of its first and last column. The link has the exact offset.
+  const [{ left, right }, column] = [link.getBoundingClientRect(), $('#plot').clientWidth / COLUMNS];
+  if (right - left < 3 * column) return go(link.getAttribute('href'));
+  return goWith('at', iso(timeAt(clamp(clientX, left + column, right - column))));
 });
 
 // Keys

@@ -1,18 +1,172 @@
-//! The slider over the offsets that this node can replay, and the field for a time.
+//! The timeline: the choice of a period, its graph, the slider, and the field for a time.
 
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
+use super::graph::{self, COLUMNS};
 use super::parts::Page;
+use crate::advice::series::{Period, Series};
 use crate::image::Broker;
 use crate::observe::change::Change;
 use crate::observe::feed::Event;
-use crate::types::Offset;
-use crate::types::format::{clock, number};
+use crate::types::format::{age_ms, clock, duration};
+use crate::types::{Offset, Timestamp};
 
-/// Marks at the same one of that many positions are drawn once.
-const POSITIONS: i64 = 200;
+/// The periods that end with the log: parameter, label and milliseconds.
+const LENGTHS: [(&str, &str, i64); 4] = [
+    ("15m", "15 min", 900_000),
+    ("1h", "1 h", 3_600_000),
+    ("1d", "1 d", DAY_MS),
+    ("all", "whole log", i64::MAX),
+];
+const DAY_MS: i64 = 86_400_000;
+/// The distances between the labels of the axis, below a day.
+const TICK_SECONDS: [i64; 14] = [
+    1, 2, 5, 10, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 21_600, 43_200,
+];
+const TICKS_MAX: i64 = 8;
+/// The least time that shows before and after an incident.
+const MARGIN_MS: i64 = 5_000;
+/// A leader writes more often, unless its file turns that off.
+const IDLE_MS: u64 = 10_000;
+
+/// The parameter `period`.
+#[derive(Clone, Copy)]
+pub(super) enum Choice {
+    Last(i64),
+    Fixed(Period),
+}
+
+pub(super) fn parse_period(text: &str) -> Result<Choice, &'static str> {
+    let fixed = || {
+        let (from, until) = text.split_once('-')?;
+        let (from, until) = (
+            Timestamp(from.parse().ok()?),
+            Timestamp(until.parse().ok()?),
+        );
+        (from < until).then_some(Choice::Fixed(Period { from, until }))
+    };
+    let last = LENGTHS
+        .iter()
+        .find(|it| it.0 == text)
+        .map(|it| Choice::Last(it.2));
+    last.or_else(fixed)
+        .ok_or("write 15m, 1h, 1d, all, or FROM-TO in milliseconds since 1970")
+}
+
+/// Views that are not about the cluster's health have only the slider, so that they start high.
+fn has_graph(page: &Page<'_>) -> bool {
+    matches!(page.view(), "" | "brokers" | "partitions")
+}
+
+fn with_margins(period: Period) -> Period {
+    let margin = (period.ms() / 8).max(MARGIN_MS);
+    Period {
+        from: Timestamp(period.from.0.saturating_sub(margin).max(0)),
+        until: Timestamp(period.until.0.saturating_add(margin)),
+    }
+}
+
+/// The part of the series whose states this node can still replay.
+fn replayable(page: &Page<'_>, series: &Series) -> Option<Period> {
+    let (status, whole) = (&page.facts.status, series.period?);
+    let oldest = status
+        .snapshots
+        .iter()
+        .find(|it| it.id.offset >= status.log_start);
+    let from = oldest
+        .filter(|_| status.log_start > Offset::ZERO)
+        .and_then(|it| it.last_timestamp);
+    Some(
+        from.and_then(|from| whole.overlap(Period { from, ..whole }))
+            .unwrap_or(whole),
+    )
+}
+
+/// Without a choice, the period has the last incident, the shown moment and the end of the log.
+fn wanted(page: &Page<'_>, series: &Series, whole: Period) -> Period {
+    let since = |from| Period { from, ..whole };
+    let from = match page.query.read("period", parse_period).ok().flatten() {
+        Some(Choice::Fixed(period)) => return period,
+        Some(Choice::Last(ms)) => Timestamp(whole.until.0.saturating_sub(ms)),
+        None if !has_graph(page) => whole.from,
+        None => {
+            let from = series
+                .last_incident()
+                .map_or(whole.from, |it| with_margins(since(it.from)).from);
+            page.moment.map_or(from, |it| it.min(from))
+        }
+    };
+    since(from)
+}
+
+fn percent(period: Period, until: Timestamp) -> String {
+    let share = Period { until, ..period }.ms() as f64 / period.ms().max(1) as f64;
+    format!("{:.2}%", share * 100.0)
+}
+
+/// Round times with their positions. A label at the very edge would be cut.
+fn ticks(period: Period) -> Vec<(String, String)> {
+    let least = period.ms() / TICKS_MAX;
+    let step = TICK_SECONDS
+        .iter()
+        .map(|it| it * 1_000)
+        .find(|it| *it > least);
+    let (step, edge) = (
+        step.unwrap_or((least / DAY_MS + 1) * DAY_MS),
+        period.ms() / 14,
+    );
+    let numbers = (period.from.0 + edge) / step + 1..=(period.until.0 - edge) / step;
+    let ticks = numbers.map(|it| it * step).filter_map(|ms| {
+        let format = match step {
+            _ if ms % DAY_MS == 0 => "%b %-d",
+            ..60_000 => "%T",
+            _ => "%R",
+        };
+        let label = jiff::Timestamp::from_millisecond(ms).ok()?.strftime(format);
+        Some((percent(period, Timestamp(ms)), label.to_string()))
+    });
+    ticks.collect()
+}
+
+/// A sentence for each way in which the graph of `wanted` is partial.
+fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Markup {
+    let (now, metadata) = (page.facts.now, &page.facts.metadata);
+    let is_behind = series.end <= metadata.provenance.offset
+        && (page.is_past() || age_ms(whole.until, metadata.provenance.time) > 1_000);
+    let is_old = wanted.until >= whole.until && age_ms(whole.until, now) > IDLE_MS;
+    let earlier = Period {
+        until: wanted.from,
+        ..whole
+    };
+    html! {
+        @if whole.overlap(wanted).is_none() { "The log does not have the chosen period. " }
+        @if wanted.from <= whole.from {
+            "Nothing is known before " (clock(whole.from, now)) ". "
+        } @else if series.columns(earlier, 1)[0].worst().is_some() {
+            "The log has more trouble before this period. "
+        }
+        @if page.facts.status.incomplete.is_some() { "This node has skipped records. " }
+        @if is_behind {
+            "The log is read only up to " (clock(whole.until, now)) " so far. "
+        } @else if is_old {
+            "This node has no record after " (clock(whole.until, now)) ". "
+        }
+        @if let Some((time, ms)) = series.merged.filter(|it| it.0 >= wanted.from) {
+            "Until " (clock(time, now)) ", changes within " (duration(ms.unsigned_abs()))
+            " show as their peak. "
+        }
+        @if let Some(time) = series.forgotten.filter(|it| *it >= wanted.from) {
+            "Bands of brokers are missing before " (clock(time, now)) ". "
+        }
+        @if let Some(it) = page.reader.live.recent().start().filter(|it| {
+            it.time > wanted.from.max(whole.from)
+        }) {
+            "The marks of events begin at " (clock(it.time, now)) "."
+        }
+    }
+}
 
 /// The class and the label of an event's mark.
 fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
@@ -28,59 +182,92 @@ fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
     }
 }
 
-pub(super) fn render(page: &Page<'_>) -> Markup {
-    let (status, now) = (&page.facts.status, page.facts.now);
-    let (first, time) = match status
-        .snapshots
-        .iter()
-        .find(|it| it.id.offset >= status.log_start)
-    {
-        Some(oldest) if status.log_start > Offset::ZERO => {
-            (oldest.id.offset.prev().0, oldest.last_timestamp)
-        }
-        _ => (
-            0,
-            page.events
-                .last()
-                .filter(|it| it.offset == Offset::ZERO)
-                .map(|it| it.time),
-        ),
-    };
-    let last = page.reader.live.published().end.prev().0.max(first);
-    let shown = if page.is_past() {
-        page.facts.metadata.provenance.offset.0
-    } else {
-        last
-    };
-    let events = page.events.iter().filter(|it| it.offset.0 >= first);
-    // The last mark of a position is drawn.
+/// The slider with the marks of events, and the axis.
+fn track(page: &Page<'_>, period: Period, whole: Period) -> Markup {
+    let events = page.events.iter().filter(|it| period.contains(it.time));
+    // The last mark of a column is drawn.
     let events = events
         .clone()
         .chain(events.filter(|it| it.change.is_unclean_election()));
-    let position =
-        |offset: Offset| (offset.0 - first).saturating_mul(POSITIONS) / (last - first).max(1);
+    let column = |from| period.columns(Period { from, ..period }, COLUMNS).start;
     let marks: BTreeMap<_, _> = events
-        .filter_map(|it| Some((position(it.offset), (mark(it)?, it.time))))
+        .filter_map(|it| Some((column(it.time), (mark(it)?, it.time))))
         .collect();
+    let shown = page.moment.unwrap_or(period.until);
     html! {
-        form #timeline {
-            span.wide {
-                @if let Some(time) = time { (clock(time, now)) } @else { "offset " (number(first)) }
-            }
-            div.track {
-                svg aria-hidden="true" {
-                    @for (at, ((class, label), time)) in marks {
-                        rect.(class) x={ (at as f64 * 100.0 / POSITIONS as f64) "%" }
-                            width="3" height="9" { title { (label) ", " (clock(time, now)) } }
+        div.track {
+            svg aria-hidden="true" {
+                @for ((class, label), time) in marks.into_values() {
+                    rect.(class) x=(percent(period, time)) width="3" height="8" {
+                        title { (label) ", " (clock(time, page.facts.now)) }
                     }
                 }
-                input #slider type="range" min=(first) max=(last) value=(shown) aria-label="Offset";
+                @for (x, label) in ticks(period) { text x=(x) y="32" { (label) } }
             }
-            span { "now" }
-            input #at name="at" value=[page.query.get("at")] placeholder="Offset or time (UTC)"
-                aria-label="Offset or time (UTC)" autocomplete="off"
-                title="For example 8214, 10m, 14:30 or 2026-01-31 14:30:05";
-            kbd.wide { "t" }
+            input #slider type="range" min=(period.from.0) max=(period.until.0) step="any"
+                value=(shown.0) aria-label="Time" aria-valuetext=(clock(shown, page.facts.now))
+                data-now[period.until == whole.until];
+        }
+    }
+}
+
+/// The heading and the graph.
+fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
+    let lines = html! {
+        @for (x, _) in ticks(period) { line x1=(x) x2=(x) y2="100%" {} }
+        @if let Some(time) = page.moment.filter(|it| period.contains(*it)) {
+            line.moment x1=(percent(period, time)) x2=(percent(period, time)) y2="100%" {}
+        }
+    };
+    let (graph, now) = (graph::render(page, series, period, &lines), page.facts.now);
+    let incident = series.last_incident().map(with_margins);
+    let incident = incident.map(|it| format!("{}-{}", it.from.0, it.until.0));
+    let choices = [("", "auto")]
+        .into_iter()
+        .chain(incident.as_deref().map(|it| (it, "last incident")));
+    html! {
+        div.head {
+            h2 { "Timeline" }
+            span.note {
+                (clock(period.from, now).trim_end_matches(" UTC")) " to " (clock(period.until, now))
+                @if graph.is_some() {
+                    span.wide { " · click for a moment, drag to zoom" }
+                } @else {
+                    ": the log shows no broker down and no partition in trouble."
+                }
+            }
+            span { (page.choices("period", choices.chain(LENGTHS.map(|it| (it.0, it.1))))) }
+        }
+        (graph.unwrap_or_default())
+    }
+}
+
+pub(super) fn render(page: &Page<'_>) -> Markup {
+    let series = page.reader.series();
+    let has_graph = has_graph(page);
+    let periods = replayable(page, &series).map(|whole| {
+        let wanted = wanted(page, &series, whole);
+        (whole.overlap(wanted).unwrap_or(whole), wanted, whole)
+    });
+    let drawn = periods.filter(|_| has_graph);
+    html! {
+        form #timeline.box[has_graph] {
+            @if let Some((period, ..)) = drawn { (drawing(page, &series, period)) }
+            div #travel {
+                p {
+                    input #at name="at" value=[page.query.get("at")] autocomplete="off"
+                        placeholder="Offset or time (UTC)" aria-label="Offset or time (UTC)"
+                        title="For example 8214, 10m, 14:30 or 2026-01-31 14:30:05";
+                    kbd.wide { "t" }
+                }
+                @match periods {
+                    Some((period, _, whole)) => (track(page, period, whole)),
+                    None => span.dim { "The timeline appears when this node has read its log." },
+                }
+            }
+            @if let Some((_, wanted, whole)) = drawn {
+                p.limits { (limits(page, &series, wanted, whole)) }
+            }
             (page.hidden_fields("at"))
         }
     }

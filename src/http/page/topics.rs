@@ -7,7 +7,8 @@ use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, config_value, optional, short_value, state, text};
 use super::{acls, changes, deleted, partitions, verdict};
-use crate::advice::{Condition, Scope, Severity};
+use crate::advice::{Condition, Counts, Scope, Severity};
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::topic::{Layers, Source, effective};
 use crate::http::response::Error;
 use crate::image::configs::TOPIC;
@@ -19,6 +20,9 @@ use crate::types::ids::base64url;
 
 /// The configuration values that the list shows of a topic.
 const VALUES_MAX: usize = 2;
+
+/// A topic's page shows these keys even if nothing sets them.
+const MAIN_KEYS: [&str; 4] = ["cleanup.policy", MIN_ISR, "retention.bytes", "retention.ms"];
 
 const ASSUMED: &str = "For topics without min.insync.replicas. The brokers' files have their \
                        value; set it for the cluster to make it known.";
@@ -71,7 +75,10 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         .image
         .topics_unordered()
         .filter(|it| matches(it.name()));
-    let mut found: Vec<_> = topics.map(|it| (Reverse(rank(it)), it.name())).collect();
+    let is_last = |name| sort.is_none() && Counts::is_internal(name);
+    let mut found: Vec<_> = topics
+        .map(|it| (Reverse(rank(it)), is_last(it.name()), it.name()))
+        .collect();
     // Only the rows up to the end of the page need to be in order.
     let end = page.rows(size).end;
     match end < found.len() {
@@ -94,7 +101,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         ];
         table = table.note(html! { "sort by " (page.choices("sort", orders)) });
     }
-    table.render(page, found, |(_, name)| {
+    table.render(page, found, |(.., name)| {
         let topic = page.image.topic_by_name(name);
         let first = topic.and_then(|it| it.partitions().next());
         [
@@ -160,7 +167,21 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
     })
 }
 
-/// Shows as a value only what the metadata determines.
+/// The value and the source of a key that a broker's file can set under one of `names`.
+fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (Markup, Markup) {
+    let stated = page.facts.metadata.counts.default_min_isr.stated();
+    let (value, source) = match stated.filter(|_| key == MIN_ISR) {
+        Some(value) => (text(value), "this node's value"),
+        None => (default, "Kafka's default"),
+    };
+    let source = format!(
+        "assumed: {source}, unless a broker's file sets {}",
+        names.join(" or ")
+    );
+    (value, html! { span.dim { (source) } })
+}
+
+/// A value that the metadata does not determine is marked as assumed.
 fn configuration(page: &Page<'_>, topic: &str) -> Markup {
     let values = |broker| {
         let layers = Layers::of_broker(page.image, broker);
@@ -179,6 +200,7 @@ fn configuration(page: &Page<'_>, topic: &str) -> Markup {
     values.sort_by_key(|it| it.source.id());
     let (set, others): (Vec<_>, Vec<_>) = values.into_iter().partition(|it| {
         matches!(it.source, Source::Topic | Source::Cluster)
+            || MAIN_KEYS.contains(&it.definition.name)
             || overrides.contains_key(it.definition.name)
     });
     let rows = [set, others].map(|values| {
@@ -191,10 +213,7 @@ fn configuration(page: &Page<'_>, topic: &str) -> Markup {
                 _ if it.definition.fallbacks.is_empty() => {
                     (known, html! { span.dim { "default" } })
                 }
-                _ => (
-                    html! { span.dim { "unknown" } },
-                    html! { span.dim { "the brokers' files, else Kafka's default" } },
-                ),
+                _ => assumption(page, key, known, it.definition.fallbacks),
             };
             let source = html! {
                 (source)
@@ -206,13 +225,17 @@ fn configuration(page: &Page<'_>, topic: &str) -> Markup {
         }))
     });
     let table = |title, rows: &[_]| {
-        let table = Table::new(title, Size::Fixed, ["Key|mono", "Value|mono", "Source"]);
+        let table = Table::new(
+            title,
+            Size::Fixed,
+            ["Key|mono", "Value|mono", "Source|name"],
+        );
         table.render_rows(page, rows, rows.len())
     };
     html! {
         (table("Configuration", &rows[0]))
         details #unset.box {
-            summary { b { "Keys that the metadata does not set" } }
+            summary { b { "Other keys, which the metadata does not set" } }
             (table("Not set", &rows[1]))
         }
     }

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
 use crate::advice::explain::Explanation;
-use crate::advice::remedy::Bootstrap;
+use crate::advice::remedy::{Bootstrap, Shared};
 use crate::advice::stop::{Nodes, Question, Reply};
 use crate::advice::{Finding, Scope, Severity, Subject, Verdict};
 use crate::types::NodeId;
@@ -138,6 +138,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
         ..page.facts.subject()
     };
     let verdict = page.facts.verdict(&subject);
+    let shared = verdict.shared_remedies();
     html! {
         (problems(page, verdict.problems()))
         @if !verdict.explanations.is_empty() {
@@ -145,10 +146,21 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
                 summary { b { "Why, replica by replica, and all remedies" } }
                 ul.findings {
                     @for it in verdict.explanations.iter().take(EXAMPLES_MAX) {
-                        (explained(page, it))
+                        (explained(page, it, &shared))
+                    }
+                    @for remedy in &shared {
+                        li {
+                            p.remedy { (prose(&remedy.sentence())) }
+                            @if let Some(text) = &remedy.command(Bootstrap::of(page.image)) {
+                                (command(text))
+                            }
+                        }
                     }
                     @if verdict.explanations.len() > EXAMPLES_MAX {
-                        li.dim { code { "kraftd status --topic NAME --all" } " explains all." }
+                        li.dim {
+                            "These are the first " (EXAMPLES_MAX) " partitions; "
+                            code { "kraftd status --topic NAME --all" } " explains all."
+                        }
                     }
                 }
             }
@@ -196,7 +208,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     }
 }
 
-fn explained(page: &Page<'_>, it: &Explanation) -> Markup {
+fn explained(page: &Page<'_>, it: &Explanation, shared: &[Shared<'_>]) -> Markup {
     html! {
         li {
             p { (state(Severity::of(it.condition), &it.text)) }
@@ -204,7 +216,9 @@ fn explained(page: &Page<'_>, it: &Explanation) -> Markup {
                 @for (_, text) in &it.replicas { p { (text) } }
                 @for (number, remedy) in (1..).zip(&it.remedies) {
                     p.remedy { (format!("{number}. {}", remedy.sentence())) }
-                    @if let Some(text) = &remedy.command(Bootstrap::of(page.image)) {
+                    @if shared.iter().any(|it| it.covers(remedy)) {
+                        p.dim { "See the command for several partitions below." }
+                    } @else if let Some(text) = &remedy.command(Bootstrap::of(page.image)) {
                         (command(text))
                     }
                 }

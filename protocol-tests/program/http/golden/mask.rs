@@ -52,6 +52,10 @@ pub(super) fn table(text: &str) -> String {
 pub(super) fn page(html: &str) -> String {
     static END: LazyLock<Regex> =
         LazyLock::new(|| Regex::new("</(tr|p|li|h2|section|header|nav)>").unwrap());
+    // The scale of the timeline depends on today's date.
+    static TIMELINE: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r#"<form[^>]* id="timeline".*?</form>"#).unwrap());
+    let html = &*TIMELINE.replace(html, "<timeline>");
     let body = html.find("<body").map_or(html, |at| &html[at..]);
     END.replace_all(body, "$0\n").into_owned()
 }

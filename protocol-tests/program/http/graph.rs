@@ -1,0 +1,180 @@
+//! The graph of the page, and the series behind it.
+
+use std::path::Path;
+
+use kraftd::advice::series::{DOWN, Period, Recorder};
+use kraftd::advice::{Condition, Counts, Defaults};
+use kraftd::image::Image;
+use kraftd::image::replayer::{OnFault, Replayer};
+use kraftd::records::batch::{Batch, BatchBuilder};
+use kraftd::records::{
+    AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, PartitionRecord, Record,
+    RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+};
+use kraftd::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
+
+use super::page::shows;
+use super::*;
+use crate::harness::fixture::copy;
+
+const TOPIC_ID: Uuid = Uuid::from_u128(777);
+
+fn batch(offset: i64, ms: i64, record: Record) -> Batch {
+    let mut batch = BatchBuilder::data(Offset(offset), Epoch(1), Timestamp(ms));
+    batch.push(None, Some(&record.at(0).encode().unwrap()));
+    batch.build()
+}
+
+fn period(from: i64, until: i64) -> Period {
+    Period {
+        from: Timestamp(from),
+        until: Timestamp(until),
+    }
+}
+
+fn topic() -> Record {
+    Record::from(TopicRecord {
+        name: "t".into(),
+        topic_id: TOPIC_ID,
+        ..Default::default()
+    })
+}
+
+fn partition(partition_id: i32, leader: i32, isr: &[i32]) -> Record {
+    Record::from(PartitionRecord {
+        topic_id: TOPIC_ID,
+        partition_id,
+        leader,
+        replicas: vec![1, 2, 3],
+        isr: isr.into(),
+        ..Default::default()
+    })
+}
+
+fn broker(fenced: bool) -> Record {
+    Record::from(RegisterBrokerRecord {
+        broker_id: 1,
+        fenced,
+        ..Default::default()
+    })
+}
+
+#[test]
+fn series_has_the_counts_of_each_state() {
+    let min_isr = |resource_type, name: &str, value: &str| {
+        Record::from(ConfigRecord {
+            resource_type,
+            resource_name: name.into(),
+            name: "min.insync.replicas".into(),
+            value: Some(value.into()),
+            ..Default::default()
+        })
+    };
+    let records = [
+        topic(),
+        partition(0, 1, &[1, 2]),
+        partition(1, 2, &[2]),
+        min_isr(4, "", "2"),
+        min_isr(4, "1", "3"),
+        broker(true),
+        min_isr(2, "t", "1"),
+        BeginTransactionRecord::default().into(),
+        partition(0, -1, &[1]),
+        AbortTransactionRecord::default().into(),
+        partition(1, -1, &[2]),
+        Record::from(RemoveTopicRecord {
+            topic_id: TOPIC_ID,
+            ..Default::default()
+        }),
+    ];
+    let mut recorder = Recorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
+    let (mut replayer, mut counts) = (Replayer::empty(OnFault::Stop), Counts::default());
+    for (at, record) in (0..).step_by(2).zip(records) {
+        for batch in [
+            batch(at, at, record),
+            batch(at + 1, at + 1, Record::NoOp(Default::default())),
+        ] {
+            recorder.add_batch(&batch);
+            replayer.batch(&batch, &mut ()).unwrap();
+        }
+        let image = replayer.image().settled();
+        counts.update(image, Defaults::new(image, None));
+        let mut expected = Condition::ALL.map(|it| counts.of(it));
+        // A broker that has never served is not down.
+        expected[DOWN] = 0;
+        assert_eq!(
+            recorder.series.columns(period(at + 1, at + 1), 1)[0].levels(),
+            expected,
+            "{at}"
+        );
+    }
+}
+
+#[test]
+fn full_series_keeps_its_peaks_and_a_clock_that_steps_back_restarts_it() {
+    let mut recorder = Recorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
+    let spike = [topic(), partition(0, -1, &[1]), partition(0, 1, &[1, 2, 3])];
+    let flaps = (0..10_000).map(|it| broker(it % 2 == 1));
+    for (at, record) in (0..).zip(spike.into_iter().chain(flaps)) {
+        recorder.add_batch(&batch(at, at * 1_000, record));
+    }
+    let (series, whole) = (&recorder.series, recorder.series.period.unwrap());
+    assert!(series.merged.is_some() && series.forgotten.is_some());
+    assert_eq!(series.outages(whole)[&NodeId(1)].len(), 4_097);
+    let columns = series.columns(whole, 100);
+    assert_eq!(
+        (columns[0].0[0], columns[1].levels()),
+        ((1, Offset(1)), [0, 0, 0, 1])
+    );
+    recorder.add_batch(&batch(10_003, 5, broker(true)));
+    assert_eq!(recorder.series.outages(whole)[&NodeId(1)], [period(5, 5)]);
+}
+
+#[test]
+fn copied_directory_shows_an_incident_that_has_ended() {
+    let (kraftd, live) = start("metadata.log.max.record.bytes.between.snapshots=1000");
+    let heartbeat = add_broker(&kraftd, "a");
+    create(&kraftd, ["__internal", "t"]);
+    live.await_text("/", "shows no broker down");
+    kraftd.call(1, &heartbeat.clone().with_want_fence(true));
+    live.await_text("/", "offline: t-0, t-1, __internal-0");
+    live.await_text(
+        "/?view=changes",
+        r#"critical"><a href="?view=broker&amp;name=7""#,
+    );
+    kraftd.call(1, &heartbeat);
+    create(&kraftd, 0..20);
+    live.await_text("/", "44 partitions online");
+    let (dir, (client, line)) = (tempfile::tempdir().unwrap(), Client::new(""));
+    kraftd.server.stop_with_log();
+    copy(Path::new(kraftd.node.root()), &dir.path().join("copy"));
+    let observer = serve(
+        program::kraftd(&["observe", "--dir", "data", "--source", "copy"])
+            .args([&line, "kraftd.http.cluster.name=<i>shop"].map(|it| format!("--override={it}")))
+            .current_dir(&dir),
+    );
+    observer.output.await_line("Caught up");
+    client.await_text("/", "older changes</a> not shown");
+    let page = client.await_text("/", "4 offline, 1 broker down").body;
+    assert!(!page.contains("0 voters") && !page.contains("Heartbeat"));
+    let parts = [
+        "<i>shop",
+        "offline peak 4",
+        "broker 7 down ",
+        "Nothing is known before ",
+        "14 more rows not shown",
+        "HostUp for",
+    ];
+    shows(&client, "period=all", &parts);
+    let (before, _) = page
+        .split_once(r#"" tabindex="-1"><desc>4 offline"#)
+        .unwrap();
+    shows(
+        &client,
+        before.rsplit_once('?').unwrap().1,
+        &["Earlier state", "4 partitions offline"],
+    );
+    shows(&client, "period=1-2", &["not have the chosen period"]);
+    shows(&client, &format!("period=0-{}", i64::MAX), &["peak 4"]);
+    client.get("/?period=2-1").assert(400, "Invalid 'period'");
+}

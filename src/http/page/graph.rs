@@ -1,0 +1,161 @@
+//! The graph of an incident: a lane for each condition of partitions, and a band for each broker
+//! that was down. Each lane has its own scale, so one offline partition shows beside thousands of
+//! under-replicated ones.
+
+use std::cmp::Reverse;
+
+use maud::{Markup, html};
+
+use super::parts::{Page, state};
+use crate::advice::series::{DOWN, Peaks, Period, Series};
+use crate::advice::{Condition, Severity};
+use crate::types::format::{count, duration, list, number};
+
+/// The script has this number too.
+pub(super) const COLUMNS: usize = 240;
+const HEIGHT: usize = 100;
+/// The height of the smallest value above zero.
+const HEIGHT_MIN: usize = 8;
+/// The bands of the overview, and those of the list of brokers.
+const BANDS_MAX: (usize, usize) = (6, 200);
+
+/// An area of steps, with a value for each column.
+fn area(values: &[usize]) -> Markup {
+    let (peak, mut x) = (values.iter().copied().max().unwrap_or(0), 0);
+    let mut path = Vec::new();
+    for hill in values.chunk_by(|a, b| (*a == 0) == (*b == 0)) {
+        if hill[0] == 0 {
+            x += hill.len();
+            continue;
+        }
+        path.push(format!("M{x} {HEIGHT}"));
+        for run in hill.chunk_by(|a, b| a == b) {
+            x += run.len();
+            path.push(format!(
+                "V{}H{x}",
+                HEIGHT - (run[0] * HEIGHT / peak).max(HEIGHT_MIN)
+            ));
+        }
+        // Trouble that goes on has no visible edge.
+        path.push(format!("h{}V{HEIGHT}", usize::from(x == COLUMNS)));
+    }
+    html! {
+        svg viewBox={ "0 0 " (COLUMNS) " " (HEIGHT) } preserveAspectRatio="none"
+            aria-hidden="true" { path d=(path.concat()) {} }
+    }
+}
+
+fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
+    let at = condition as usize;
+    let (peak, offset) = columns
+        .iter()
+        .copied()
+        .fold(Peaks::default(), Peaks::with)
+        .0[at];
+    let partitions = page.to("partitions").with("state", condition.key());
+    html! {
+        div.lane.(condition.key()).flat[peak == 0] {
+            p {
+                (state(Severity::of(condition), condition.label())) " "
+                @if peak == 0 { span.dim { "none" } } @else {
+                    a href=(partitions.with("at", offset).link()) title="List these partitions" {
+                        "peak " b { (number(peak)) }
+                    }
+                }
+            }
+            (area(&Vec::from_iter(columns.iter().map(|it| it.0[at].0))))
+        }
+    }
+}
+
+/// If the bands do not fit, the brokers with the shortest outages share the last band.
+fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
+    let total = |parts: &[Period]| parts.iter().map(|it| it.ms().unsigned_abs()).sum::<u64>();
+    let band = |parts: &[Period]| {
+        let mut values = [0; COLUMNS];
+        for part in parts {
+            values[period.columns(*part, COLUMNS)].fill(1);
+        }
+        area(&values)
+    };
+    let max = if page.view() == "brokers" {
+        BANDS_MAX.1
+    } else {
+        BANDS_MAX.0
+    };
+    let mut shown = Vec::from_iter(series.outages(period));
+    shown.sort_by_key(|it| Reverse(total(&it.1)));
+    let others = shown.split_off(max.min(shown.len()));
+    shown.sort_by_key(|it| it.1[0].from);
+    html! {
+        @for (id, parts) in &shown {
+            div.lane.band {
+                p {
+                    a href=(page.to_broker(id.0)) { "broker " (id.0) } " "
+                    span.dim { "down " (duration(total(parts))) }
+                }
+                (band(parts))
+            }
+        }
+        @if !others.is_empty() {
+            div.lane.band {
+                p { a href=(page.to("brokers").link()) { (count(others.len(), "more broker")) } }
+                (band(&Vec::from_iter(others.into_iter().flat_map(|it| it.1))))
+            }
+        }
+    }
+}
+
+fn words(peaks: Peaks) -> String {
+    let levels = peaks.levels();
+    let partitions = levels[..DOWN]
+        .iter()
+        .zip(Condition::ALL)
+        .filter(|it| *it.0 > 0);
+    let partitions = partitions.map(|(level, it)| format!("{} {}", number(level), it.label()));
+    list(partitions.chain((levels[DOWN] > 0).then(|| count(levels[DOWN], "broker") + " down")))
+}
+
+/// A link for each run of equal columns, to its worst state. The keyboard has the slider instead.
+fn links(page: &Page<'_>, columns: &[Peaks]) -> Markup {
+    let runs = columns.chunk_by(|a, b| a.levels() == b.levels());
+    let runs = runs.scan(0, |x, run| {
+        Some((std::mem::replace(x, *x + run.len()), run))
+    });
+    let view = page
+        .to(page.view())
+        .with("state", page.query.get("state").unwrap_or_default());
+    html! {
+        svg viewBox={ "0 0 " (COLUMNS) " 1" } preserveAspectRatio="none" {
+            @for (x, run) in runs {
+                @if let Some(offset) = run[0].worst() {
+                    a href=(view.with("at", offset).link()) tabindex="-1" {
+                        desc { (words(run[0])) } rect x=(x) width=(run.len()) height="1" {}
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// `lines` go across all lanes. `None` if the period had no trouble.
+pub(super) fn render(
+    page: &Page<'_>,
+    series: &Series,
+    period: Period,
+    lines: &Markup,
+) -> Option<Markup> {
+    let columns = series.columns(period, COLUMNS);
+    columns.iter().find_map(|it| it.worst())?;
+    Some(html! {
+        div.lanes {
+            @for condition in &Condition::ALL[..DOWN] { (lane(page, &columns, *condition)) }
+            (bands(page, series, period))
+            div #plot aria-hidden="true" {
+                svg { (lines) }
+                (links(page, &columns))
+                div #pointer hidden data-keep { span {} }
+            }
+        }
+    })
+}
