@@ -23,7 +23,7 @@ pub mod plan;
 pub mod quorum;
 pub mod remedy;
 mod rules;
-pub mod settings;
+mod settings;
 mod sick;
 pub mod stop;
 mod subject;
