@@ -150,19 +150,19 @@ impl Site {
         self.expect(
             &self.guarded,
             "status",
-            3,
+            1,
             &["SASL_PLAINTEXT in --command-config"],
         );
         self.expect(
             &self.open,
             "status --broker-config right",
-            3,
+            1,
             &["=PLAINTEXT in --broker-config"],
         );
         self.expect(
             &self.guarded,
             "status --broker-config wrong",
-            3,
+            1,
             &["sasl.jaas.config in --broker-config"],
         );
         self.as_reader("status", 3, &["0 topics", "lacks DESCRIBE on the cluster"]);

@@ -121,6 +121,7 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
     progress::restart();
     let past = match source.load(false) {
         Ok(past) => past,
+        Err(failure) if failure.kind == FailureKind::Hidden => return Err(failure),
         Err(failure) => {
             let kind = failure.kind;
             let (_, cause, advice) = status::without_metadata(failure)?;

@@ -109,7 +109,9 @@ impl RemoteArgs {
         });
         match found {
             Err(it) if is_tolerable(it) => Ok(None),
-            _ => found.as_ref().map(Some).map_err(Failure::clone),
+            // The exit code of `Unreachable` stands for controllers.
+            Err(it) => Err(it.text.clone().into()),
+            Ok(it) => Ok(Some(it)),
         }
     }
 
@@ -141,7 +143,7 @@ impl RemoteArgs {
 
     fn controllers(&self) -> Result<Option<&str>, Failure> {
         match (&self.bootstrap_controller, self.brokers()?) {
-            (None, Some(brokers)) if brokers.controllers.is_empty() => Err(FailureKind::Denied.with(
+            (None, Some(brokers)) if brokers.controllers.is_empty() => Err(FailureKind::Hidden.with(
                 "The brokers do not tell where the controllers are: add --bootstrap-controller, or \
                  use a user with DESCRIBE_CONFIGS on the cluster",
             )),

@@ -48,8 +48,8 @@ pub(super) fn exit(result: Result<ExitCode, Failure>) -> ExitCode {
     result.unwrap_or_else(|failure| {
         note(&failure.text);
         ExitCode::from(match failure.kind {
-            FailureKind::Unreachable | FailureKind::Rejected => 3,
-            FailureKind::Invalid | FailureKind::NotFound | FailureKind::Denied => 1,
+            FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => 3,
+            FailureKind::Invalid | FailureKind::NotFound | FailureKind::Hidden => 1,
             FailureKind::Unreadable | FailureKind::TooNew => 1,
         })
     })

@@ -282,7 +282,7 @@ pub(super) fn without_metadata(failure: Failure) -> Result<(Check, &'static str,
                 format!("{failure}."),
             ));
         }
-        FailureKind::Denied => {
+        FailureKind::Denied | FailureKind::Hidden => {
             return Ok((
                 Check::Denied,
                 "This user cannot read the metadata",

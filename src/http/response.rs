@@ -41,9 +41,10 @@ impl From<Failure> for Error {
             FailureKind::NotFound | FailureKind::Unreadable | FailureKind::TooNew => {
                 Self::not_found(failure)
             }
-            FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => {
-                Self::unavailable(failure)
-            }
+            FailureKind::Unreachable
+            | FailureKind::Rejected
+            | FailureKind::Denied
+            | FailureKind::Hidden => Self::unavailable(failure),
         }
     }
 }

@@ -12,8 +12,10 @@ pub enum FailureKind {
     Unreachable,
     /// The controllers respond, but refuse what the command needs.
     Rejected,
-    /// The user lacks a permission.
+    /// The user may not read the log.
     Denied,
+    /// The user may not learn the id of the cluster, or where its controllers are.
+    Hidden,
     /// The files have something that this release does not know.
     TooNew,
     /// The files are missing or damaged, or lack the requested state.

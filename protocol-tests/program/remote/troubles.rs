@@ -25,10 +25,13 @@ const READERS: [&str; 9] = [
 ];
 const CAN_STOP: &str = "can-stop --node 1";
 
-/// `codes` are those of the [`READERS`] and of `status`. `can-stop` answers "unknown".
+/// `codes` are those of the [`READERS`] with `can-stop`, and of `status`.
 fn row(options: &str, ports: &[u16], settings: &str, codes: [i32; 2], parts: [&str; 2]) {
     let readers = READERS.map(|it| (it, (codes[0], parts[0])));
-    let others = [("status", (codes[1], parts[1])), (CAN_STOP, (3, parts[1]))];
+    let others = [
+        ("status", (codes[1], parts[1])),
+        (CAN_STOP, (codes[0], parts[1])),
+    ];
     thread::scope(|scope| {
         for (words, expected) in readers.into_iter().chain(others) {
             scope.spawn(move || check(&format!("{words}{options}"), ports, settings, expected));
@@ -43,7 +46,7 @@ fn dead_address() {
     row("", &[dead], "", [3, 3], [&refused; 2]);
     let option = format!(" --bootstrap-server {HOST}:{dead}");
     let refused = format!("--bootstrap-server {refused}");
-    row(&option, &[], "", [3, 3], [&refused; 2]);
+    row(&option, &[], "", [1, 1], [&refused; 2]);
     for (words, expected) in [
         ("status", (3, "controller 1 leads")),
         ("state", (0, "metadataVersion")),
@@ -96,8 +99,8 @@ fn wrong_login_and_each_missing_right() {
             "check sasl.jaas.config in --command-config",
         ),
         ("", login("describe"), 1, "lacks CLUSTER_ACTION and ALTER"),
-        (id, login("describe"), 1, "lacks CLUSTER_ACTION on"),
-        ("", login("alter"), 1, "lacks CLUSTER_ACTION on"),
+        (id, login("describe"), 3, "lacks CLUSTER_ACTION on"),
+        ("", login("alter"), 3, "lacks CLUSTER_ACTION on"),
         (
             "",
             login("fetch"),

@@ -69,11 +69,14 @@ async fn describe(
             .await
             .is_ok_and(|it| it.error.code() == DENIED)
     {
-        let text = match needs_alter {
-            true => format!("the user lacks CLUSTER_ACTION and {ALTER}"),
-            false => "the user lacks CLUSTER_ACTION on the cluster".to_owned(),
+        let (obstacle, rest) = match needs_alter {
+            true => (Obstacle::Denied, format!("and {ALTER}")),
+            false => (Obstacle::FetchDenied, "on the cluster".to_owned()),
         };
-        return Ok(Err((Obstacle::FetchDenied, text)));
+        return Ok(Err((
+            obstacle,
+            format!("the user lacks CLUSTER_ACTION {rest}"),
+        )));
     }
     Ok(cluster.map_err(|code| match code {
         DENIED => (Obstacle::Denied, format!("the user lacks {ALTER}")),

@@ -220,9 +220,8 @@ impl Observer {
                 (Obstacle::Unsupported, None) if self.copies_once => {
                     return Err(FailureKind::Rejected.with(why));
                 }
-                (Obstacle::FetchDenied, _) | (Obstacle::Denied, None) => {
-                    return Err(FailureKind::Denied.with(why));
-                }
+                (Obstacle::FetchDenied, _) => return Err(FailureKind::Denied.with(why)),
+                (Obstacle::Denied, None) => return Err(FailureKind::Hidden.with(why)),
                 (_, Some(id)) => {
                     tracing::info!("{why}; continuing with the id {id}");
                     break (id.clone(), home.controllers());
