@@ -132,6 +132,7 @@ impl<'a> Controller<'a> {
                 ends: ends(&query),
                 query,
             };
+            self.rule(|view, soft| soft.comparisons.answered(view, &answer));
             self.rule(|view, soft| soft.sickness.answered(view, &answer));
         }
     }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::configs::own;
 use crate::controller::sickness::Action;
 use crate::image::{Broker, Image};
-use crate::keys::{COMPARE_MS, SICK_ACTION, SICK_BROKERS};
+use crate::keys::{COMPARE_MS, SICK_ACTION};
 use crate::node::Replica;
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
@@ -162,9 +162,9 @@ impl QuorumView {
 
     /// The active brokers that wait for their trial. Java neither reads nor updates that list.
     pub fn listed_as_sick<'a>(&self, image: &'a Image) -> impl Iterator<Item = i32> + use<'a> {
-        let list = own::stored(image, SICK_BROKERS).filter(|_| !self.is_led_by_java());
+        let list = (!self.is_led_by_java()).then(|| own::sick_brokers(image));
         let is_active = |id: &i32| image.broker(NodeId(*id)).is_some_and(Broker::is_active);
-        BrokerList(list).ids().filter(is_active)
+        list.unwrap_or_default().ids().filter(is_active)
     }
 
     /// The brokers with a diagnosis, and the listed ones.

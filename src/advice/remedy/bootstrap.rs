@@ -1,8 +1,7 @@
 //! The address and the login in a printed command.
 
-use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::configs::own;
 use crate::image::Image;
-use crate::keys::SICK_BROKERS;
 use crate::node::Replica;
 use crate::records::Endpoint;
 use crate::types::SecurityProtocol;
@@ -61,7 +60,7 @@ impl Connection {
         }
         let own = login.map_or(PLAINTEXT, |it| it.protocol.id());
         let brokers = image.into_iter().flat_map(|it| it.brokers().values());
-        let sick = BrokerList(image.and_then(|it| own::stored(it, SICK_BROKERS)));
+        let sick = image.map(own::sick_brokers).unwrap_or_default();
         let endpoints = brokers
             .filter(|it| it.is_active() && !sick.contains(it.id.0))
             .flat_map(|it| &it.endpoints);

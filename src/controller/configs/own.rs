@@ -7,7 +7,7 @@ use crate::controller::{Settings, View};
 use crate::image::Image;
 use crate::keys::{
     BROKER_PARTITIONS_MAX, COMPARE_MS, DEMOTED, LEADERSHIP, PARTITIONS_MAX, PROTECTED_TOPICS,
-    SICK_ACTION,
+    SICK_ACTION, SICK_BROKERS,
 };
 
 /// The keys whose purpose fails while a Java controller leads.
@@ -42,6 +42,11 @@ pub fn leadership<'a>(image: &'a Image, settings: &'a Settings) -> (&'a str, Opt
 /// The default of all brokers, unchecked.
 pub fn stored<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
     default(image, key).map(str::trim)
+}
+
+/// The brokers whose leaders the controller has moved away.
+pub fn sick_brokers(image: &Image) -> BrokerList<'_> {
+    BrokerList(stored(image, SICK_BROKERS))
 }
 
 /// The value of a key with broker ids.

@@ -187,7 +187,7 @@ impl Comparisons {
             return;
         };
         if query.wanted != Wanted::Extents {
-            return self.sources.sampled(now, broker, answer);
+            return self.sources.sampled(view, broker, answer);
         }
         self.sources.answered(now, broker, answer);
         let rejections = &mut Arc::make_mut(&mut self.known).rejections;

@@ -177,14 +177,19 @@ impl Sources {
     }
 
     /// A sample shows when the access to a broker ends, and when it returns. It delays no query.
-    pub(super) fn sampled(&mut self, now: Instant, broker: &Broker, answer: &LogAnswer) {
-        let source = self.of(broker);
+    pub(super) fn sampled(&mut self, view: &View<'_>, broker: &Broker, answer: &LogAnswer) {
+        let (source, now, query) = (self.of(broker), view.now.instant, &answer.query);
+        // Samples also try listeners that elections do not use.
+        let is_usual = || {
+            listener(view.settings, broker)
+                .is_some_and(|it| it.host == query.host && it.port == query.port)
+        };
         match (&answer.ends, &source.access) {
             (Ok(_), Access::Failed(..)) if source.has_worked => source.access = Access::Works,
             (Err(QueryFailure::Failed(why)), Access::Works) => {
                 source.access = Access::Failed(now, why.clone())
             }
-            (Err(QueryFailure::Rejected(why)), _) => {
+            (Err(QueryFailure::Rejected(why)), _) if is_usual() => {
                 (source.access, source.has_worked) = (Access::Rejected(why.clone()), false);
             }
             _ => {}

@@ -10,7 +10,7 @@ use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::copies::doubts::{Choice, Claim, Doubts};
 use crate::controller::{View, levels};
 use crate::image::{Broker, FoundPartition, Image, Partition};
-use crate::keys::{DEMOTED, SICK_BROKERS};
+use crate::keys::DEMOTED;
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::features::MetadataVersion;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
@@ -62,7 +62,7 @@ impl<'a> Rules<'a> {
             elr_enabled: levels::elr_enabled(image),
             image,
             demoted: BrokerList(own::stored(image, DEMOTED)),
-            sick: BrokerList(own::stored(image, SICK_BROKERS)),
+            sick: own::sick_brokers(image),
             doubts: None,
         }
     }

@@ -49,7 +49,7 @@ pub(super) fn is_bootstrap(image: &Image) -> bool {
 
 /// Whether the change is a failover from a listed broker, or its trial.
 fn moves_sick_leader(image: &Image, change: &PartitionChangeRecord) -> bool {
-    let sick = own::BrokerList(own::stored(image, SICK_BROKERS));
+    let sick = own::sick_brokers(image);
     let old = partition_of(image, key_of(change)).filter(|_| change.leader >= 0);
     old.is_some_and(|old| sick.contains(old.leader()) || sick.contains(change.leader))
 }

@@ -10,7 +10,7 @@ use super::moves::{LinkTest, Moves};
 use super::probation::{Probation, lag_ms, pause_ms};
 use super::verdict::{Pattern, limit};
 use super::watch::Watch;
-use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::configs::own;
 use crate::controller::copies::Comparisons;
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, ScanPosition};
@@ -43,10 +43,6 @@ impl Action {
     }
 }
 
-fn listed(image: &Image) -> BrokerList<'_> {
-    BrokerList(own::stored(image, SICK_BROKERS))
-}
-
 #[derive(Debug)]
 pub struct Sickness {
     watch: Watch,
@@ -75,7 +71,7 @@ impl Sickness {
             queries: Vec::new(),
             diagnoses: Vec::new(),
             next_round: Instant(0),
-            is_awake: listed(image).0.is_some(),
+            is_awake: own::sick_brokers(image).0.is_some(),
             probations: BTreeMap::new(),
             relapses: BTreeMap::new(),
             link_tests: BTreeMap::new(),
@@ -132,7 +128,7 @@ impl Sickness {
             broker,
             is_still && Action::current(view) == Action::Failover,
         );
-        let all = listed(view.image);
+        let all = own::sick_brokers(view.image);
         let has_facts = || is_still || logins.listener(view, broker).is_some();
         self.is_awake = self.is_awake
             || all.0.is_some()
@@ -199,7 +195,7 @@ impl Sickness {
         logins: &Comparisons,
     ) -> (Vec<VersionedRecord>, bool) {
         let action = Action::current(view);
-        let ids = listed(view.image).ids().map(NodeId);
+        let ids = own::sick_brokers(view.image).ids().map(NodeId);
         let before = BTreeSet::from_iter(ids);
         let stays = |id: &NodeId| action == Action::Failover && view.image.broker(*id).is_some();
         let count = self.probations.len();

@@ -151,12 +151,11 @@ impl Probation {
             .partitions_with_isr_member_around(broker.id, ScanPosition::default());
         let fits = |(.., it): &FoundPartition<'_>| {
             moves.is_well(it.leader())
-                && it.leader() != id
                 && !it.reassigning()
                 && moves.rules.may_lead(*it, id)
                 && it.isr().iter().all(|it| moves.applies(*it))
         };
-        // A preferred election would end the trial on a partition with another first replica.
+        // After a passed trial, a partition with this first replica need not move again.
         let rank = |it: &FoundPartition<'_>| {
             (
                 !moves.has_spare(*it),

@@ -5,10 +5,8 @@ use kafka_protocol::messages::BrokerId;
 use super::growth::Growth;
 use super::placement::{self, UsableBroker};
 use crate::controller::SoftState;
-use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::partitions::partition_change::Rules;
 use crate::image::{Broker, Image, TopicRef};
-use crate::keys::{DEMOTED, SICK_BROKERS};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
 use crate::types::{NodeId, Uuid};
 
@@ -41,10 +39,11 @@ impl NewPartition {
         } else {
             Vec::new()
         };
+        let well = self.isr.iter().find(|id| !rules.sick.contains(**id));
         let record = PartitionRecord {
             partition_id: index,
             topic_id,
-            leader: self.isr[0],
+            leader: *well.unwrap_or(&self.isr[0]),
             replicas: self.replicas,
             isr: self.isr,
             leader_epoch: 0,
@@ -100,10 +99,9 @@ pub(in crate::controller) fn place(
 }
 
 fn growth<'a>(image: &Image, topic: TopicRef<'a>, usable: &[UsableBroker<'a>]) -> Growth<'a> {
-    let avoided = [DEMOTED, SICK_BROKERS].map(|key| BrokerList(own::stored(image, key)));
+    let rules = Rules::of(image);
     let is_target = |id: &i32| {
-        image.broker(NodeId(*id)).is_some_and(Broker::is_active)
-            && !avoided.iter().any(|it| it.contains(*id))
+        rules.is_active(*id) && !rules.demoted.contains(*id) && !rules.sick.contains(*id)
     };
     // A reassignment lists its target first, and then the replicas that it removes.
     let existing = topic.partitions().map(|(_, it)| {

@@ -7,7 +7,7 @@
 //!   (until the first shuffle, after which a rack can keep its position).
 //!   The first replica is unfenced, and the first partitions have different ones.
 //! * A new partition has its active replicas in sync, the first of them as the leader, epochs of 0,
-//!   and the default directories.
+//!   and the default directories. A broker that is listed as sick leads only if all of them are.
 
 use std::collections::BTreeSet;
 
@@ -105,7 +105,11 @@ impl Wanted {
                 replicas: replicas.clone(),
                 adding: Vec::new(),
                 removing: Vec::new(),
-                leader: isr.first().copied().unwrap_or(i32::MIN),
+                leader: isr
+                    .iter()
+                    .copied()
+                    .min_by_key(|id| found.is_sick(*id))
+                    .unwrap_or(i32::MIN),
                 isr,
                 elr: Vec::new(),
                 last_known: Vec::new(),

@@ -9,8 +9,8 @@ use super::Watch;
 use crate::controller::tests::{World, partition};
 use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS, TOPIC};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord};
-use crate::types::log_end::{LogAnswer, LogEnd, Wanted};
-use crate::types::{Illness, Instant, PartitionId, Uuid};
+use crate::types::log_end::{LogAnswer, LogEnd, QueryFailure, Wanted};
+use crate::types::{Illness, Instant, NodeId, PartitionId, Uuid};
 
 const FAULTS: [(Fault, Illness, u64); 3] = [
     (Fault::Disk, Illness::Hung, 15),
@@ -192,6 +192,23 @@ fn silent_listener_is_replaced_unless_it_is_configured() {
         let own = all.filter(|it| it.broker.0 == 1 && matches!(it.wanted, Wanted::Ends(_)));
         assert_eq!(Vec::from_iter(own.map(|it| it.port)), expected);
     }
+}
+
+#[test]
+fn rejection_at_another_listener_keeps_the_login() {
+    let [(_, mut it), ..] = Cluster::all("report");
+    it.world.rule(|view, soft| {
+        let broker = view.image.broker(NodeId(1)).unwrap();
+        let all =
+            Watch::new(9_000, 20).round(view.image, view.now.instant, |it| it.endpoints.first());
+        let usual = all.into_iter().find(|it| it.broker == broker.id).unwrap();
+        for is_other in [true, false] {
+            let (mut query, ends) = (usual.clone(), Err(QueryFailure::Rejected(String::new())));
+            query.port += u16::from(is_other);
+            soft.comparisons.answered(view, &LogAnswer { query, ends });
+            assert_eq!(soft.comparisons.listener(view, broker).is_some(), is_other);
+        }
+    });
 }
 
 #[test]
