@@ -86,6 +86,10 @@ pub(super) struct Evidence {
 /// What a controller knows beside the image, as the laws derive it from its decisions.
 #[derive(Default)]
 pub(super) struct Soft {
+    /// Since when each leader may not drop all its followers.
+    pub kept_isrs: BTreeMap<i32, u64>,
+    /// For each fenced broker that is listed as sick: the last offset at its first heartbeat.
+    pub sick_offsets: BTreeMap<i32, i64>,
     /// The time of the last heartbeat, by broker and epoch.
     pub contacts: BTreeMap<(i32, i64), u64>,
     /// The offset that each broker has reported since the last change of its registration.

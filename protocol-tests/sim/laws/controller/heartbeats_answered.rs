@@ -2,7 +2,7 @@
 //!
 //! * A fenced broker is unfenced if it wants that, has reached its registration, and reports no new
 //!   failed directory. It is then elected wherever it can end a time without a leader. A broker
-//!   that is listed as sick may have to reach the end of the log.
+//!   that is listed as sick may have to reach the end that the log had at its first heartbeat.
 //! * A broker that wants to be fenced leaves all ISRs, and is fenced.
 //! * A broker that wants to shut down may do so at once if it leads nothing. Otherwise it leaves
 //!   all ISRs, and may stop when all active brokers have reported that change. It is fenced then.
@@ -121,6 +121,20 @@ fn plan(image: &Image, id: i32, step: Step, failed: &[Uuid]) -> Plan {
     plan
 }
 
+fn is_behind_as_sick(
+    it: &Decision<'_>,
+    soft: &mut Soft,
+    request: &BrokerHeartbeatRequest,
+    is_fenced: bool,
+) -> bool {
+    let id = request.broker_id;
+    if !is_fenced || !may_act(it.before, it.settings) || !listed(it.before).contains(&id) {
+        soft.sick_offsets.remove(&id);
+        return false;
+    }
+    request.current_metadata_offset < *soft.sick_offsets.entry(id).or_insert(it.begin - 1)
+}
+
 pub(super) fn holds(
     it: &mut Decision<'_>,
     soft: &mut Soft,
@@ -137,10 +151,7 @@ pub(super) fn holds(
     };
     let mut failed = old.directories.clone();
     failed.retain(|it| request.offline_log_dirs.contains(it));
-    let is_held = reply.is_fenced
-        && request.current_metadata_offset < it.begin - 1
-        && may_act(it.before, it.settings)
-        && listed(it.before).contains(&id);
+    let is_held = is_behind_as_sick(it, soft, request, reply.is_fenced);
     let is_ready = is_caught_up && failed.is_empty() && !is_held;
     let step = step(it, soft, (old, is_ready), (request, reply));
     refused(it, soft, request);

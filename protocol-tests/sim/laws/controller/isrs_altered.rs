@@ -1,7 +1,8 @@
 //! AlterPartition (KIP-497, KIP-704, KIP-841, KIP-903). Brokers act on the error code, so each
 //! partition must get the first that applies. Otherwise it gets the requested ISR and recovery
 //! state, and the reply has the result, or says that another leader was elected. With
-//! `kraftd.sick.broker.action=failover`, a request to drop all followers may be refused.
+//! `kraftd.sick.broker.action=failover`, a request to drop all followers may be refused for one
+//! session, if the leader is listed or could then take no writes.
 
 use kafka_protocol::messages::alter_partition_request::PartitionData;
 use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
@@ -9,7 +10,7 @@ use kraftd::types::ErrorCode as Code;
 
 use super::model::{self, Found, contains_all, has_duplicate};
 use super::partitions_changed::Plan;
-use super::{Decision, Verdict, first};
+use super::{Decision, Soft, Verdict, first};
 use crate::laws::only_sick_listed::may_act;
 
 /// Each member with the broker epoch that the leader knows; -1 skips its check.
@@ -55,8 +56,23 @@ fn error(
     ])
 }
 
+/// After one session of refusals, the leader's next check of its followers must succeed.
+fn may_keep_followers(it: &Decision<'_>, soft: &mut Soft, found: &Found<'_>) -> bool {
+    let (leader, now) = (found.old.leader, it.now.instant.0);
+    let lag = it.settings.static_configs.get("replica.lag.time.max.ms");
+    let check_ms = lag.and_then(|it| it.parse().ok()).unwrap_or(30_000_u64) / 2;
+    let since = soft.kept_isrs.entry(leader).or_insert(now);
+    if now - *since > it.settings.session_timeout_ms + check_ms {
+        *since = now;
+    }
+    may_act(it.before, it.settings)
+        && (found.min_isr() > 1 || found.is_sick(leader))
+        && now - *since <= it.settings.session_timeout_ms
+}
+
 pub(super) fn holds(
     it: &mut Decision<'_>,
+    soft: &mut Soft,
     version: i16,
     request: &AlterPartitionRequest,
     reply: &AlterPartitionResponse,
@@ -78,9 +94,10 @@ pub(super) fn holds(
                 Some(found) => error(found, request.broker_id.0, wanted, &members).or_else(|| {
                     let code = Code::OperationNotAttempted;
                     let drops_all = members.len() == 1 && found.old.isr.len() > 1;
-                    let may_refuse = drops_all && may_act(it.before, it.settings);
-                    (may_refuse && result.error_code == code.code())
-                        .then_some((code, "ISR without followers refused"))
+                    (drops_all
+                        && result.error_code == code.code()
+                        && may_keep_followers(it, soft, found))
+                    .then_some((code, "ISR without followers refused"))
                 }),
             };
             let Some(found) = found.as_ref().filter(|_| due.is_none()) else {

@@ -245,7 +245,7 @@ fn check_request(
             heartbeats_answered::holds(it, soft, request, reply);
         }
         (Request::AlterPartition(request), Some(Reply::AlterPartition(reply))) => {
-            isrs_altered::holds(it, version, request, reply);
+            isrs_altered::holds(it, soft, version, request, reply);
         }
         (Request::AssignReplicasToDirs(request), Some(Reply::AssignReplicasToDirs(reply))) => {
             soft.moved.insert(request.broker_id.0);
