@@ -197,7 +197,10 @@ fn broker(id: i32, directory: Uuid) -> RegisterBrokerRecord {
         broker_epoch: epoch_of(id),
         end_points: vec![BrokerEndpoint {
             name: "PLAINTEXT".into(),
-            host: "127.0.0.1".into(),
+            host: match *PORT {
+                0 => format!("127.0.{}.{}", id / 256, id % 256),
+                _ => "127.0.0.1".into(),
+            },
             port: *PORT,
             ..BrokerEndpoint::default()
         }],

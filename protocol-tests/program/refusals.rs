@@ -1,4 +1,4 @@
-//! `kraftd status` shows whom a controller has refused.
+//! `kraftd status` shows what only a controller knows: whom it has refused, and its certificates.
 
 use std::io::{Read as _, Write as _};
 
@@ -7,9 +7,12 @@ use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use serde_json::Value;
 
 use crate::harness::controller::{AUTHORIZER, Kraftd};
+use crate::harness::node::{CLUSTER, Node};
+use crate::harness::ports::free_port;
 use crate::harness::process::{WAIT_MAX, poll};
 use crate::harness::program::output;
 use crate::harness::requests::{call, fetch, heartbeat, registration};
+use crate::tidy::root;
 
 fn status(kraftd: &Kraftd) -> Value {
     let address = format!("--bootstrap-controller=localhost:{}", kraftd.node.port);
@@ -79,6 +82,26 @@ fn strangers_and_denied_clients_are_only_advice() {
             "{part}: {found}"
         );
     }
+}
+
+#[test]
+fn expired_certificate_of_another_listener_is_critical() {
+    let node = Node::new();
+    node.configure(&format!(
+        "listeners=P://localhost:{},S://localhost:{}\ncontroller.listener.names=P,S\n\
+         listener.security.protocol.map=P:PLAINTEXT,S:SSL\n\
+         ssl.keystore.type=PEM\nssl.keystore.location={}",
+        node.port,
+        free_port(),
+        root().join("fixtures/tls/expired.pem").display()
+    ));
+    node.format(CLUSTER, &["--standalone"]).assert(0, "");
+    let kraftd = Kraftd::start_until(node, "active controller in epoch");
+    let found = poll(WAIT_MAX, || {
+        Some(status(&kraftd)).filter(|it| it["verdict"] == "critical")
+    });
+    let text = "Controller 1 reports: The certificate of listener S has expired.";
+    assert!(found.unwrap().to_string().contains(text));
 }
 
 /// `REFUSALS=1000000` is the long form.

@@ -332,9 +332,9 @@ pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
 /// A sentence of the command line: what is between backticks is code.
 pub(super) fn prose(sentence: &str) -> Markup {
     html! {
-        @if sentence.matches('`').count() == 2 {
+        @if sentence.matches('`').count().is_multiple_of(2) {
             @for (at, part) in sentence.split('`').enumerate() {
-                @if at == 1 { code { (part) } } @else { (part) }
+                @if at % 2 == 1 { code { (part) } } @else { (part) }
             }
         } @else { (sentence) }
     }
