@@ -477,6 +477,7 @@ mod tests {
         ];
         for (at, (leader, leader_recovery_state, eligible, last)) in (0..).zip(steps) {
             let change = PartitionChangeRecord {
+                partition_id: 0,
                 leader,
                 leader_recovery_state,
                 isr: Some(Vec::from_iter((leader >= 0).then_some(leader))),

@@ -18,7 +18,7 @@ const MASKS: [(&str, &str); 9] = [
     (r"(?m)^\S+_bucket\{.*\n", ""),
     (
         concat!(
-            r"(?m)^(process_\S+|\w+(ms|bytes|ratio|size|startedcount|",
+            r"(?m)^(process_\S+|kraftd_connections|\w+(ms|bytes|ratio|size|startedcount|",
             r"_(seconds|total|sum|count|rate|avg|max))",
             r"(\{.*\})?) \S+$"
         ),
