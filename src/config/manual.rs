@@ -16,7 +16,7 @@ You can set every key in the controller's file. The *scope* of a key says how el
 * *Listener*: for one listener, as `listener.name.NAME.KEY`, with the name in lower case.
 * *Mechanism*: for one SASL mechanism, as `listener.name.NAME.MECHANISM.KEY`.
 * *Dynamic*: [at runtime](#changes-at-runtime), with `kafka-configs.sh`.
-* *File*: in no other way.";
+* *File*: only as the plain key, without a prefix; a change needs a restart.";
 
 const BROKERS: &str = "\
 ### Defaults of topic configurations
