@@ -18,7 +18,7 @@ const ACLS: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.S
                     super.users=User:ANONYMOUS";
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const FILE: &str = "min.insync.replicas=2\nlog.retention.hours=1\nlog.roll.hours=1\n\
-                    num.partitions=3\nmax.request.partition.size.limit=2";
+                    num.partitions=3\nmax.request.partition.size.limit=2\nmax.connections=900";
 const SECOND: i32 = BROKER + 1;
 const DEFAULTS: &str = "--alter --entity-type brokers --entity-default";
 
@@ -122,7 +122,8 @@ impl Site {
     }
 
     fn mend_the_settings(&mut self) {
-        let values = "min.insync.replicas=1,log.retention.ms=7200000,log.roll.ms=3600000";
+        let values = "min.insync.replicas=1,log.retention.ms=7200000,log.roll.ms=3600000,\
+                      listener.name.s.max.connections=50";
         self.tool("configs", &format!("{DEFAULTS} --add-config {values}"));
         let parts = [
             "log.retention.hours=1 in",

@@ -11,6 +11,7 @@ use super::survey::Scope;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::own;
 use crate::controller::configs::releases::{has_kafka_3, why_unreadable};
+use crate::controller::partitions::stop::UNCLEAN;
 use crate::image::{ConfigResource, Image};
 use crate::keys::{self, BROKER, Mode};
 use crate::types::format::{examples, list};
@@ -31,7 +32,7 @@ pub const OF_CONTROLLER: [&str; 9] = [
     "create.topic.policy.class.name",
     "delete.topic.enable",
     "leader.imbalance.check.interval.seconds",
-    "unclean.leader.election.enable",
+    UNCLEAN,
 ];
 /// A broker reads these keys for the topics that it creates automatically.
 const OF_NEW_TOPICS: [&str; 2] = ["default.replication.factor", "num.partitions"];
@@ -108,7 +109,7 @@ pub fn in_vain(subject: &Subject<'_>, values: &[FileValue], is_whole: bool) -> V
                     line(effective)
                 }
             );
-            let (advice, action) = cure(winner, written, is_calm);
+            let (advice, action) = cure(winner, written, effective, is_calm);
             Finding {
                 brokers,
                 remedies: Vec::from_iter(action.map(Into::into)),
@@ -119,12 +120,23 @@ pub fn in_vain(subject: &Subject<'_>, values: &[FileValue], is_whole: bool) -> V
 }
 
 /// A change of the minimum can stop writes, and clears the eligible leaders, unless `is_calm`.
-fn cure(winner: Winner, (key, value): &Line, is_calm: bool) -> (&'static str, Option<Action>) {
+fn cure(
+    winner: Winner,
+    (key, value): &Line,
+    effective: &Line,
+    is_calm: bool,
+) -> (&'static str, Option<Action>) {
+    let is_lower = value.parse::<u32>().ok() < effective.1.parse().ok();
     let advice = match winner {
+        _ if key == MIN_ISR && is_lower => {
+            "Correct the file. With the lower minimum, fewer replicas would have each acks=all \
+             message."
+        }
         Winner::Cluster if key == MIN_ISR && is_calm => {
             let all = ConfigResource::all_brokers();
             let advice = "If the file is right, change the default. The change applies at once to \
-                          all topics without a value of their own:";
+                          all topics without a value of their own. Unless such a topic has more \
+                          replicas than the new minimum, it rejects acks=all during each restart:";
             return (
                 advice,
                 Some(Action::SetConfig(all, key.clone(), value.clone())),
@@ -134,7 +146,12 @@ fn cure(winner: Winner, (key, value): &Line, is_calm: bool) -> (&'static str, Op
             "If the file is right, change the default with kafka-configs.sh, but only while the \
              replicas of all topics are in sync."
         }
-        Winner::Broker | Winner::Cluster => {
+        Winner::Broker => {
+            "Correct the file. If the file is right, remove the dynamic value with \
+             kafka-configs.sh --delete-config. Check first that the cluster has no dynamic default \
+             for the key, which would count next: a shorter retention deletes messages."
+        }
+        Winner::Cluster => {
             "Correct the file. If the file is right, remove the dynamic value with \
              kafka-configs.sh --delete-config; a shorter retention then deletes messages."
         }
@@ -145,8 +162,13 @@ fn cure(winner: Winner, (key, value): &Line, is_calm: bool) -> (&'static str, Op
         Winner::Controller if key.ends_with(".class.name") => {
             "Only a Java controller loads this class, if its own file names the class."
         }
+        Winner::Controller if key == UNCLEAN && value.eq_ignore_ascii_case("true") => {
+            "Remove the line. In the controllers' files, it would let all topics lose \
+             acknowledged messages."
+        }
         Winner::Controller => {
-            "Put the line into the controllers' files, and restart them one at a time."
+            "Remove the line. If you want its value for the whole cluster, put the line into the \
+             controllers' files, and restart them one at a time."
         }
     };
     (advice, None)
@@ -227,4 +249,49 @@ fn tool_blocked(image: &Image) -> Option<Finding> {
         remedies,
         ..Finding::advice(Check::ConfigsToolBlocked, text, &advice)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_does_not_lead_to_a_weaker_setting() {
+        for (winner, key, values, part, has_command) in [
+            (Winner::Cluster, MIN_ISR, ["2", "1"], "each restart", true),
+            (
+                Winner::Cluster,
+                MIN_ISR,
+                ["1", "2"],
+                "Correct the file",
+                false,
+            ),
+            (
+                Winner::Controller,
+                UNCLEAN,
+                ["TRUE", "false"],
+                "lose",
+                false,
+            ),
+            (
+                Winner::Controller,
+                UNCLEAN,
+                ["false", "true"],
+                "put the line",
+                false,
+            ),
+            (
+                Winner::Broker,
+                "log.retention.ms",
+                ["1", "2"],
+                "count next",
+                false,
+            ),
+        ] {
+            let [written, effective] = values.map(|it| (key.to_owned(), it.to_owned()));
+            let (advice, action) = cure(winner, &written, &effective, true);
+            assert!(advice.contains(part), "{advice}");
+            assert_eq!(action.is_some(), has_command, "{advice}");
+        }
+    }
 }

@@ -150,6 +150,12 @@ impl Brokers {
                     layers.first()?,
                     layers.iter().find(|it| it.place == Place::File)?,
                 );
+                // The line for the whole broker still counts beside a value for one listener.
+                let [is_narrow, is_line_narrow] =
+                    [first, file].map(|it| it.key.starts_with("listener.name."));
+                if is_narrow && !is_line_narrow {
+                    return None;
+                }
                 Some(FileValue {
                     broker: id.0,
                     winner: match first.place {
