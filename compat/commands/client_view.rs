@@ -221,7 +221,7 @@ impl Site {
         );
         self.as_reader("status --topic orders", 2, &["orders-2 rejects acks=all"]);
         self.quorum.kill(1);
-        self.as_reader("status", 2, &[&fenced, "gets no answer"]);
+        self.as_reader("status", 2, &[&fenced, "Critical: the broker at"]);
         self.expect(&self.open, "status", 2, &[&fenced, "no active controller"]);
         self.as_reader(
             "plan --topic orders --replication-factor 1",

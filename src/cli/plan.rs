@@ -66,6 +66,7 @@ struct Basis {
     image: Image,
     quorum: QuorumView,
     min_isr: Option<usize>,
+    hides_reassignments: bool,
     /// What the source cannot show.
     warnings: Vec<String>,
 }
@@ -79,6 +80,7 @@ fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
         Ok(past) => {
             return Ok(Basis {
                 warnings: Vec::from_iter(args.source.staleness(&past)),
+                hides_reassignments: false,
                 image: past.image,
                 quorum: quorum::outline(remote)?.facts,
                 min_isr: args.source.min_isr(args.min_isr),
@@ -100,6 +102,7 @@ fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
             .to_owned(),
     );
     Ok(Basis {
+        hides_reassignments: view.hides_reassignments(),
         image: view.image,
         quorum: view.outline.unwrap_or_default().facts,
         min_isr: args.min_isr.map(usize::from),
@@ -126,6 +129,11 @@ pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
         min_isr: basis.min_isr,
     };
     let mut plan = Plan::new(&basis.image, request)?;
+    if basis.hides_reassignments {
+        plan.moves
+            .iter()
+            .try_for_each(|it| it.check_at_rest(&basis.image))?;
+    }
     plan.warnings.extend(basis.warnings);
     publish(args, &plan)
 }

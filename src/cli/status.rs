@@ -225,7 +225,8 @@ fn of_brokers(
          clients do not see counts as fenced."
             .to_owned(),
     );
-    outline.findings.splice(..0, view.isolation());
+    let isolation = view.isolation(outline.leader_address.is_some());
+    outline.findings.splice(..0, isolation);
     let forwarded = view
         .outline
         .take()

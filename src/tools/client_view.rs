@@ -79,6 +79,10 @@ impl ClientView {
         })
     }
 
+    pub(crate) const fn hides_reassignments(&self) -> bool {
+        self.refusal.is_some()
+    }
+
     /// Where the view comes from.
     pub(crate) fn source(&self) -> String {
         format!(
@@ -113,19 +117,30 @@ impl ClientView {
                 count(self.topics_without_settings, "topic")
             )
         });
-        [moves, quorum, settings].into_iter().flatten().collect()
+        let target = self.hides_reassignments().then(|| {
+            "A replica that is not in sync may be the target of a reassignment.".to_owned()
+        });
+        [moves, target, quorum, settings]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
-    /// A problem if the broker could pass neither request on to a controller.
-    pub(crate) fn isolation(&self) -> Option<Finding> {
+    /// A problem if the broker could pass neither request on to a controller. Unless the command
+    /// itself `has_leader`, the whole quorum may be down.
+    pub(crate) fn isolation(&self, has_leader: bool) -> Option<Finding> {
         let is_silence = |it| it != ErrorCode::ClusterAuthorizationFailed;
         let text = format!(
             "The broker at {} gets no answer from an active controller.",
             self.address
         );
         let advice = "Check that most controllers run, and that the broker reaches them.";
+        let severity = match has_leader {
+            true => Severity::Degraded,
+            false => Severity::Critical,
+        };
         (self.outline.is_none() && self.refusal.is_some_and(is_silence))
-            .then(|| Finding::new(Check::Unreachable, Severity::Degraded, text, advice))
+            .then(|| Finding::new(Check::Unreachable, severity, text, advice))
     }
 
     /// Whether a finding about the image holds for the cluster, whatever the image lacks.
@@ -212,6 +227,18 @@ impl Reader {
                         topic_id: it.topic_id,
                         ..Default::default()
                     })?;
+                }
+                // A fenced broker stays in an ISR only as its last member.
+                if let Some(id) = it
+                    .isr
+                    .iter()
+                    .find(|id| it.isr.len() > 1 && !is_listed(**id))
+                {
+                    return Err(format!(
+                        "broker {id} runs, but the clients of this listener do not see it. Try \
+                         again with a listener that all brokers have"
+                    )
+                    .into());
                 }
                 // A reassignment may have ended between the two responses.
                 let lists = moves.remove(&(name, it.partition_id));

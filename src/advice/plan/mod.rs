@@ -50,6 +50,27 @@ pub struct Move<'a> {
 }
 
 impl Move<'_> {
+    /// For a source that hides reassignments, where old and new replicas look like one list.
+    ///
+    /// # Errors
+    /// A sentence if a running replica is not in sync, like the target of a reassignment.
+    pub fn check_at_rest(&self, image: &Image) -> Result<(), String> {
+        let (topic, index, it) = self.partition;
+        let runs = |id: i32| image.broker(NodeId(id)).is_some_and(Broker::is_active);
+        match it
+            .replicas()
+            .iter()
+            .any(|id| runs(*id) && !it.isr().contains(id))
+        {
+            true => Err(format!(
+                "A reassignment may be moving {}. Wait until its replicas are in sync, or try \
+                 again with DESCRIBE on the cluster while a controller leads.",
+                PartitionName::of(topic, index)
+            )),
+            false => Ok(()),
+        }
+    }
+
     /// The number of new replicas.
     pub fn copies(&self) -> usize {
         let old = self.partition.2.replicas();

@@ -446,3 +446,23 @@ fn drain_of_two_replicas_compares_racks_with_the_original_list() {
     let after = loads(&executed(&cluster.image, &drain), 3);
     assert_eq!(Vec::from_iter(after.into_values()), [0, 1, 2, 0, 1]);
 }
+
+#[test]
+fn running_replica_out_of_sync_may_be_a_hidden_reassignment() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    let is_at_rest = |it: &Cluster| {
+        let (partition, replicas) = (it.image.partitions().next().unwrap(), Default::default());
+        crate::advice::plan::Move {
+            partition,
+            replicas,
+        }
+        .check_at_rest(&it.image)
+        .is_ok()
+    };
+    assert!(is_at_rest(&cluster));
+    cluster.isr("t", &[1, 2]);
+    assert!(!is_at_rest(&cluster));
+    cluster.change_broker(3, 1, 0);
+    assert!(is_at_rest(&cluster));
+}
