@@ -272,7 +272,8 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
     } else if let Some(id) = unclean {
         remedies.push(Action::ElectUnclean(name, id).into());
     } else if replicas.clone().all(is_given_up) {
-        remedies.extend(others(subject, partition).map(|ids| Action::Abandon(name, ids).into()));
+        let ids = others(subject, partition, name.index.unsigned_abs() as usize);
+        remedies.extend(ids.map(|ids| Action::Abandon(name, ids).into()));
     }
     remedies
 }
@@ -286,12 +287,15 @@ fn has_flushed(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool
     }
 }
 
-/// As many running brokers as the partition has replicas: the emptiest, in different racks first.
-fn others(subject: &Subject<'_>, partition: Partition<'_>) -> Option<Vec<i32>> {
+/// As many running brokers as the partition has replicas, in different racks first. The partitions
+/// of a topic take turns, from the emptiest broker on.
+fn others(subject: &Subject<'_>, partition: Partition<'_>, index: usize) -> Option<Vec<i32>> {
     let brokers = subject.image().brokers().values();
     let mut usable = Vec::from_iter(brokers.filter(|it| it.is_active() && it.has_uncordoned_dir()));
     usable.retain(|it| !partition.replicas().contains(&it.id.0));
     usable.sort_by_key(|it| subject.counts.brokers.get(&it.id.0).map(Load::replicas));
+    let turn = index.checked_rem(usable.len())?;
+    usable.rotate_left(turn);
     let mut racks = BTreeSet::new();
     let (first, rest): (Vec<_>, Vec<_>) = usable.into_iter().partition(|it| racks.insert(&it.rack));
     let ids = first.into_iter().chain(rest).map(|it| it.id.0);

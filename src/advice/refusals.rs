@@ -52,7 +52,7 @@ fn finding(it: &Refusal, controllers: &BTreeSet<NodeId>, now: Timestamp) -> Find
     );
     let (client, (noun, advice)) = (client(&it.attempt), words(*stage));
     let reason = reason.trim_end_matches('.');
-    let found = if it.excluded_node().is_some() {
+    let found = if it.goes_on && it.excluded_node().is_some() {
         let check = match stage {
             Stage::Fetch => Check::FetchRefused,
             _ => Check::RegistrationRefused,

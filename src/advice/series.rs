@@ -8,13 +8,15 @@ use crate::image::replayer::{Admission, OnFault, Replayer, Visitor};
 use crate::image::{Image, Partition, TopicRef, configs};
 use crate::records::Record;
 use crate::records::batch::Batch;
-use crate::types::{NodeId, Offset, PartitionId, Timestamp};
+use crate::types::{Epoch, NodeId, Offset, PartitionId, Timestamp};
 
 const POINTS_MAX: usize = 4_096;
 /// Outages that have ended.
 const OUTAGES_MAX: usize = 4_096;
 /// The clocks of two leaders may differ so much. After a larger step back, the series begins anew.
 const SKEW_MS: i64 = 300_000;
+/// A longer pause before a new epoch is more than a usual election.
+const SILENCE_MS: i64 = 10_000;
 /// So long a time without trouble separates two incidents.
 const CALM_MS: i64 = 900_000;
 /// Trouble that has not changed for so long is not part of the next incident.
@@ -102,6 +104,9 @@ pub struct Series {
     pub merged: Option<(Timestamp, i64)>,
     /// Outages that ended up to this time may be missing.
     pub forgotten: Option<Timestamp>,
+    /// The newest times without records that ended with an election.
+    pub silences: VecDeque<Period>,
+    epoch: Option<Epoch>,
     points: Vec<Point>,
     ended: VecDeque<(NodeId, Period)>,
     down: BTreeMap<NodeId, Timestamp>,
@@ -124,6 +129,20 @@ impl Series {
         });
         period.until = period.until.max(time);
         period.until
+    }
+
+    fn set_epoch(&mut self, epoch: Epoch, until: Timestamp) {
+        let pause = self.period.map(|it| Period {
+            from: it.until,
+            until,
+        });
+        if self.epoch.replace(epoch).is_some_and(|it| it != epoch) {
+            self.silences
+                .extend(pause.filter(|it| it.ms() > SILENCE_MS));
+        }
+        if self.silences.len() > OUTAGES_MAX {
+            self.silences.pop_front();
+        }
     }
 
     fn set_down(&mut self, id: NodeId, is_down: bool, until: Timestamp) {
@@ -342,6 +361,7 @@ impl Recorder {
     pub fn add_batch(&mut self, batch: &Batch) {
         // The verdict reports skipped records.
         let _ = self.replayer.batch(batch, &mut self.tally);
+        self.series.set_epoch(batch.epoch(), batch.max_timestamp());
         self.sample(batch.max_timestamp());
     }
 

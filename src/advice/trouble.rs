@@ -212,7 +212,9 @@ fn blame_throttle(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
 fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
     let (image, node) = (subject.image(), NodeId(id));
     if subject.quorum.refused.contains(&node) || subject.quorum.has_note(node, NoteKind::Refused) {
-        return Some(" The controller refuses its process; another finding says why.".to_owned());
+        return Some(
+            " The controller has refused its process; another finding says why.".to_owned(),
+        );
     }
     let mut voters = subject.quorum.voters.iter();
     let age_ms = voters

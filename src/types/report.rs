@@ -71,11 +71,11 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// The node that still tries to join. Such a client has logged in and has CLUSTER_ACTION, so it
+    /// The node that has tried to join. Such a client has logged in and has CLUSTER_ACTION, so it
     /// is no stranger.
     #[must_use]
     pub fn excluded_node(&self) -> Option<NodeId> {
-        let counts = self.goes_on && !self.is_rest && self.attempt.stage >= Stage::Fetch;
+        let counts = !self.is_rest && self.attempt.stage >= Stage::Fetch;
         self.attempt.node.filter(|_| counts)
     }
 }

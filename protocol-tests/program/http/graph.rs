@@ -131,6 +131,17 @@ fn full_series_keeps_its_peaks_and_a_clock_that_steps_back_restarts_it() {
 }
 
 #[test]
+fn only_a_long_pause_before_an_election_is_a_silence() {
+    let mut recorder = Recorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
+    for (at, (epoch, ms)) in (0..).zip([(1, 1), (1, 20_000), (2, 23_000), (3, 60_000)]) {
+        let mut batch = BatchBuilder::data(Offset(at), Epoch(epoch), Timestamp(ms));
+        batch.push(None, Some(&broker(false).at(0).encode().unwrap()));
+        recorder.add_batch(&batch.build());
+    }
+    assert_eq!(recorder.series.silences, [period(23_000, 60_000)]);
+}
+
+#[test]
 fn copied_directory_shows_an_incident_that_has_ended() {
     let (kraftd, live) = start("metadata.log.max.record.bytes.between.snapshots=1000");
     let heartbeat = add_broker(&kraftd, "a");

@@ -20,12 +20,7 @@ impl<'a> Shared<'a> {
         let mut found = Vec::<Self>::new();
         for remedy in remedies {
             let entry = match &remedy.action {
-                Action::Abandon(name, ids) => {
-                    // Otherwise one broker would lead them all.
-                    let mut turned = ids.clone();
-                    turned.rotate_left(name.index.unsigned_abs() as usize % ids.len().max(1));
-                    (name, turned)
-                }
+                Action::Abandon(name, ids) => (name, ids.clone()),
                 Action::ElectUnclean(name, _) if remedy.may_lose != MayLose::All => {
                     (name, Vec::new())
                 }

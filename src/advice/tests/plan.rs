@@ -453,7 +453,7 @@ fn running_replica_out_of_sync_may_be_a_hidden_reassignment() {
     cluster.topic("t", &[&[1, 2, 3]]);
     let is_at_rest = |it: &Cluster| {
         let (partition, replicas) = (it.image.partitions().next().unwrap(), Default::default());
-        crate::advice::plan::Move {
+        Move {
             partition,
             replicas,
         }

@@ -328,7 +328,7 @@ fn drain_is_printed_only_if_it_moves_a_replica() {
 #[test]
 fn shared_command_touches_only_the_partitions_that_it_names() {
     let shared = |lists: &[&[i32]]| {
-        let mut cluster = Cluster::new("--");
+        let mut cluster = Cluster::new("---");
         cluster.topic("t", lists);
         for index in (0..).take(lists.len()) {
             cluster.change("t", |it| {
@@ -346,4 +346,5 @@ fn shared_command_touches_only_the_partitions_that_it_names() {
     let mixed = shared(&[&[2], &[2], &[2, 1], &[2, 1]]);
     let counts = ["replicas", ".sh ", "kraftd elect"].map(|it| mixed.matches(it).count());
     assert_eq!(counts, [2, 3, 0], "{mixed}");
+    assert!(mixed.contains("[1]") && mixed.contains("[3]"), "{mixed}");
 }

@@ -27,7 +27,7 @@ const BEST_COPY: &str = "a kraftd controller compares the replicas before a doub
     it elects later, and perhaps another one. In a log of Java's controllers, compare \
     unclean.leader.election.enable in the files instead";
 
-/// The kinds of decisions that a rehearsal can compare. A restart of a broker has the first two.
+/// The kinds of decisions that a rehearsal can compare.
 const KINDS: [&str; 13] = [
     "broker fencing",
     "broker unfencing",
@@ -110,6 +110,9 @@ pub struct Report {
     /// The times of the first and the last batch.
     pub times: Option<(Timestamp, Timestamp)>,
     by_kind: [u64; KINDS.len()],
+    /// The brokers whose stop has changed partitions, and whether one of them has returned.
+    stopped: BTreeSet<i32>,
+    has_restart: bool,
     /// The partitions of this batch with [`OLD_ELR`]. Their next record has the same fault.
     with_old_elr: BTreeSet<Key>,
 }
@@ -259,10 +262,9 @@ impl Report {
         KINDS.into_iter().zip(self.by_kind)
     }
 
-    /// Whether the log lacks what matters most: a broker that leaves, one that joins, and changes
-    /// of partitions.
-    pub fn is_partial(&self) -> bool {
-        self.counts.changes == 0 || self.by_kind[..2].contains(&0)
+    /// Whether the log lacks what matters most: the restart of a broker with partitions.
+    pub const fn is_partial(&self) -> bool {
+        !self.has_restart
     }
 
     pub(super) fn saw(&mut self, time: Timestamp) {
@@ -285,6 +287,7 @@ impl Report {
     pub(super) fn decided(&mut self, cause: &Cause) {
         self.counts.decisions += 1;
         self.by_kind[kind(*cause)] += 1;
+        self.has_restart |= matches!(cause, Cause::Unfence(id) if self.stopped.contains(id));
         if *cause == Cause::CreateTopic {
             self.skip(RANDOM);
         }
@@ -300,6 +303,9 @@ impl Report {
         own: Result<Option<&VersionedRecord>, &String>,
     ) {
         let (written, counts) = (log.and_then(change_of), &mut self.counts);
+        if let (Cause::Fence(id) | Cause::ShutDown(id), Some(_)) = (cause, written) {
+            self.stopped.insert(*id);
+        }
         counts.changes += u64::from(written.is_some());
         counts.unclean += u64::from(written.is_some_and(|it| is_unclean(image, it)));
         if own == Ok(log) {

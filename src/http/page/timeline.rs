@@ -140,7 +140,18 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
         until: wanted.from,
         ..whole
     };
+    let silences = Vec::from_iter(
+        series
+            .silences
+            .iter()
+            .filter(|it| it.overlap(wanted).is_some()),
+    );
     html! {
+        @if let Some(it) = silences.iter().max_by_key(|it| it.ms()) {
+            "Trouble from " (clock(it.from, now)) " to " (clock(it.until, now))
+            " is unknown: no controller wrote the log. "
+            @if silences.len() > 1 { "The log has more such pauses. " }
+        }
         @if whole.overlap(wanted).is_none() { "The log does not have the chosen period. " }
         @if wanted.from <= whole.from {
             "Nothing is known before " (clock(whole.from, now)) ". "

@@ -85,7 +85,7 @@ impl fmt::Display for Loss {
 pub struct RecoveryOptions {
     /// Give up the controllers that do not answer.
     pub accept_lost_vote: bool,
-    /// The same, also if a majority of the voters is silent or has lost records.
+    /// The same, also if a majority of the voters has lost records. A majority must answer.
     pub accept_lost_log: bool,
     /// The same, but only if the longest log has this last epoch and end. The quorum continues in a
     /// later epoch, so the value does not fit a later loss.

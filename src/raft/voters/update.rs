@@ -18,7 +18,7 @@ use crate::raft::step::Step;
 use crate::types::{ErrorCode, Instant, NodeId, Ticket};
 
 impl AsLeader<'_> {
-    /// Responds before the commit, but after the check of a new endpoint (`moves.rs`).
+    /// Responds before the commit, but after the check of a new endpoint (`endpoint_check.rs`).
     pub(in crate::raft) fn update_voter(
         &mut self,
         ticket: Ticket,
