@@ -207,7 +207,9 @@ fn compare(logs: &BTreeMap<i32, Vec<Batch>>, committed: i64) -> usize {
     let mut logs = logs.iter().map(|(id, log)| (id, part(log)));
     let (first, expected) = logs.next().expect("a log");
     let end = expected.last().map(|batch| batch.last + 1);
-    assert_eq!(end, Some(committed), "controller {first} has all of it");
+    // With a tiny retention, a snapshot just before the stop can replace all committed batches.
+    let due = (start < committed).then_some(committed);
+    assert_eq!(end, due, "controller {first} has all from {start} on");
     for (id, found) in logs {
         for (expected, found) in expected.iter().zip(&found) {
             assert_eq!(expected, found, "- controller {first}, + controller {id}");
