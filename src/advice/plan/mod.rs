@@ -54,7 +54,7 @@ impl Move<'_> {
     ///
     /// # Errors
     /// A sentence if a running replica is not in sync, like the target of a reassignment.
-    pub fn check_at_rest(&self, image: &Image) -> Result<(), String> {
+    pub fn check_at_rest(&self, image: &Image) -> Result<(), Failure> {
         let (topic, index, it) = self.partition;
         let runs = |id: i32| image.broker(NodeId(id)).is_some_and(Broker::is_active);
         match it
@@ -66,7 +66,8 @@ impl Move<'_> {
                 "A reassignment may be moving {}. Wait until its replicas are in sync, or try \
                  again with DESCRIBE on the cluster while a controller leads.",
                 PartitionName::of(topic, index)
-            )),
+            )
+            .into()),
             false => Ok(()),
         }
     }
