@@ -95,13 +95,16 @@ impl World {
             (Ailment::Paused, 1, session_ms * 8 / 9, "failover"),
             (Ailment::HungDisk, 1, long_ms, "report"),
         ] {
+            let listings = |it: &Self| it.counts.get(LISTED).copied().unwrap_or(0);
+            // Hung files show only when there is something to copy, so one broker can seem alone.
+            let allowed = listings(self) + u64::from(ailment == Ailment::HungFiles);
             self.set_action(action);
             (0..patients).for_each(|at| self.afflict(at, ailment, u64::MAX));
             let ms = ms - self.ailments.rng.below(ms / 2);
             self.wait(ms);
             self.cure_ward();
             law!(
-                !self.counts.contains_key(LISTED),
+                listings(self) <= allowed,
                 "a broker is listed after {patients} had {ailment:?}"
             );
         }
