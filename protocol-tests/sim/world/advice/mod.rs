@@ -107,8 +107,11 @@ impl World {
 
     /// Runs the commands of an action.
     fn command(&mut self, action: &Action) {
-        for request in crate::clients::remedies::requests(action, self.laws.images.newest()) {
-            if let Some(answer) = self.send_and_wait(request) {
+        let before = self.laws.images.newest().clone();
+        for request in crate::clients::remedies::requests(action, &before) {
+            if let Some(answer) = self.send_and_wait(request)
+                && before.brokers() == self.laws.images.newest().brokers()
+            {
                 advice_followed::accepted(action, &answer);
             }
         }
