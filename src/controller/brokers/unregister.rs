@@ -33,10 +33,18 @@ pub(in crate::controller) fn broker(
     let left = Unregistering {
         id,
         epoch: broker.epoch,
-        phase: Phase::Count(records.len()),
+        phase: Phase::Count(count_only(view, &mut records)),
         position,
     };
     Ok(Decision::unfinished(Vec::new(), done(), left))
+}
+
+/// Drops the records, and returns their number.
+fn count_only(view: &View<'_>, records: &mut Vec<VersionedRecord>) -> usize {
+    if let Some(doubts) = view.doubts {
+        doubts.discard();
+    }
+    std::mem::take(records).len()
 }
 
 impl Unregistering {
@@ -61,8 +69,7 @@ pub(in crate::controller) fn step(
     let (position, next_phase) = match left.phase {
         Phase::Count(count) => {
             let position = leaders::leave_all(view, id, left.position, &mut records);
-            let count = count + records.len();
-            records.clear();
+            let count = count + count_only(view, &mut records);
             // The removal of the registration is one more record.
             if count >= RECORDS_PER_OPERATION_MAX {
                 return Err(too_large());

@@ -120,6 +120,11 @@ impl Doubts<'_> {
         true
     }
 
+    /// The rule drops its records, so their elections must not begin to wait.
+    pub(in crate::controller) fn discard(&self) {
+        self.deferred.borrow_mut().clear();
+    }
+
     /// Whether the last deferred election is that of this partition. A client then waits for it.
     pub(in crate::controller) fn request(&self, key: Key, deadline: Instant) -> bool {
         let mut deferred = self.deferred.borrow_mut();

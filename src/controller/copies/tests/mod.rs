@@ -1,8 +1,10 @@
 //! Queries, refusals and requested elections. `protocol-tests/twins` compares outcomes with Java's.
 
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
-use kafka_protocol::messages::{ElectLeadersRequest, TopicName};
+use kafka_protocol::messages::{ElectLeadersRequest, TopicName, UnregisterBrokerRequest};
 
+use super::gate::gated;
+use crate::controller::brokers::unregister;
 use crate::controller::partitions::stop::UNCLEAN;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
@@ -10,7 +12,7 @@ use crate::keys::{BROKER, BROKER_CLIENT_LISTENER, COMPARE_MS};
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{Record, RemoveTopicRecord};
 use crate::types::log_end::{LogAnswer, LogEnd, LogQuery, NoLogEnd, QueryFailure};
-use crate::types::{BrokerEpoch, NoteKind, Ticket, Uuid};
+use crate::types::{BrokerEpoch, Instant, NoteKind, Ticket, Uuid};
 
 type Brokers = fn(LogQuery) -> Option<LogAnswer>;
 
@@ -284,4 +286,23 @@ fn changed_configuration_applies_to_a_running_wait() {
         (0..20).for_each(|_| drop(world.advance(answering)));
         assert_eq!((world.led_by(leader), world.note_kinds().len()), (5, 0));
     }
+}
+
+#[test]
+fn removal_of_a_broker_begins_no_wait_while_it_counts() {
+    let mut world = offline();
+    world.topic(
+        "u",
+        Uuid::from_u128(0x71),
+        vec![partition(&[1, 2], &[1], 1); 5],
+    );
+    world.config(BROKER, "", UNCLEAN, "true");
+    let request = UnregisterBrokerRequest::default().with_broker_id(1.into());
+    world.rule(|view, soft| {
+        let rule = gated(view, soft, Result::is_ok, |view, soft| {
+            unregister::broker(view, soft, &request)
+        });
+        assert!(rule.is_ok());
+        assert_eq!(soft.comparisons.due(), Instant::NEVER);
+    });
 }
