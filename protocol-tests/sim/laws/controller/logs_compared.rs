@@ -337,9 +337,10 @@ pub(super) fn is_in_time(image: &Image, settings: &Settings, doubts: &mut Doubts
         if wait.is_due {
             wait.begin(now);
         }
+        // A change in the middle of a check counts only at the next check.
+        let limit_ms = wait_ms(image, settings).max(CHECK_MS * u64::from(wait.is_disturbed));
         law!(
-            wait.since
-                .is_none_or(|it| now <= it + wait_ms(image, settings))
+            wait.since.is_none_or(|it| now <= it + limit_ms)
                 && wait.requested_end.is_none_or(|it| now <= it + CHECK_MS),
             "not late: at {now}, {key:?} still has {wait:?}"
         );
