@@ -1,5 +1,7 @@
 //! Kerberos logins of kraftd and the JVM at each other, with a real KDC that `run.sh` starts.
 
+#![allow(clippy::unwrap_used, reason = "a test's helpers unwrap as tests do")]
+
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
