@@ -54,7 +54,9 @@ fn error(it: &Decision<'_>, soft: &Soft, request: &Registration) -> Option<Verdi
     let other = model::broker(image, id).filter(|old| old.incarnation != request.incarnation_id);
     let contact = other.and_then(|old| soft.contacts.get(&(id, old.epoch.0)));
     let session_ms = it.settings.session_timeout_ms;
-    let is_alive = contact.is_some_and(|at| it.now.instant.0 - at <= session_ms);
+    let has_left = model::level(image) < model::KAFKA_4_LEVEL
+        && other.is_some_and(|old| old.fenced && old.epoch.0 == request.previous_broker_epoch);
+    let is_alive = !has_left && contact.is_some_and(|at| it.now.instant.0 - at <= session_ms);
     let has_dirs = model::level(image) >= model::DIRECTORY_LEVEL;
     let is_reserved = |dir: &Uuid| dir.as_u128() < 100;
     let are_invalid = dirs.is_empty() || dirs.iter().any(is_reserved) || has_duplicate(dirs);

@@ -15,6 +15,7 @@ pub(super) const MIN_ISR: &str = "min.insync.replicas";
 /// directories, and directories can be cordoned.
 pub(super) const QUIET_SHRINK_LEVEL: i16 = 12;
 pub(super) const DIRECTORY_LEVEL: i16 = 17;
+pub(super) const KAFKA_4_LEVEL: i16 = 22;
 pub(super) const CORDON_LEVEL: i16 = 30;
 
 pub(super) fn level(image: &Image) -> i16 {
