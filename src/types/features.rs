@@ -262,6 +262,12 @@ impl MetadataVersion {
         self.at_least(V3_7_IV2)
     }
 
+    /// A controller of Kafka 3.9 can run at this level.
+    #[must_use]
+    pub const fn is_of_kafka_3(self) -> bool {
+        !self.at_least(V4_0_IV0)
+    }
+
     /// Partition records contain eligible leader replicas, and the feature may be enabled
     /// (KIP-966).
     #[must_use]

@@ -151,7 +151,11 @@ fn check_identity(
         let (now, session_ms) = (view.now.instant, view.settings.session_timeout_ms);
         let brokers = &soft.brokers;
         let has_session = brokers.has_session(existing.id, existing.epoch, now, session_ms);
-        if has_session && existing.incarnation != request.incarnation_id {
+        // Java 3.9 does not wait for the session of a fenced broker, and Java 4 does. A broker
+        // stores its epoch only when it has closed its logs.
+        let has_stopped = existing.fenced && existing.epoch.0 == request.previous_broker_epoch;
+        let is_free = has_stopped && metadata_version(view.image).is_of_kafka_3();
+        if has_session && !is_free && existing.incarnation != request.incarnation_id {
             return Err(duplicate());
         }
     }

@@ -90,6 +90,30 @@ fn new_incarnation_must_wait_for_session_end() {
 }
 
 #[test]
+fn clean_restart_does_not_wait_at_levels_of_kafka_3() {
+    for (level, stops, is_clean, is_accepted) in [
+        (21, true, true, true),
+        (21, true, false, false),
+        (21, false, true, false),
+        (22, true, true, false),
+    ] {
+        let mut world = World::at_level(level);
+        world.register(1, 0xa, -1).unwrap();
+        world.beats(&[1]);
+        world.beat(1, |it| it.want_shut_down = stops).unwrap();
+        world.pass_until(4_000);
+        let answer = world.register(1, 0xb, if is_clean { world.epoch(1) } else { -1 });
+        if is_accepted {
+            answer.unwrap();
+            world.beats(&[1]);
+            assert!(world.pass_until(12_000).is_empty(), "the old session ends");
+        } else {
+            assert_eq!(code(answer), ErrorCode::DuplicateBrokerRegistration);
+        }
+    }
+}
+
+#[test]
 fn sessions_restart_with_a_new_controller() {
     let mut world = World::with_brokers(&[1]);
     world.now_ms = 100_000;
