@@ -181,7 +181,7 @@ fn place(
     additional: usize,
     factor: usize,
 ) -> Result<Vec<NewPartition>, String> {
-    let placed = new_partitions::place(view.image, soft, Some(topic), additional, factor)?;
+    let placed = new_partitions::place(view, soft, Some(topic), additional, factor)?;
     placed
         .ok_or_else(|| format!("Unable to replicate the partition {factor} time(s): {ALL_FENCED}"))
 }

@@ -297,7 +297,7 @@ fn automatic(
         count.try_into().unwrap_or(0),
         factor.try_into().unwrap_or(0),
     );
-    let placed = new_partitions::place(view.image, soft, None, count, replicas).map_err(failed)?;
+    let placed = new_partitions::place(view, soft, None, count, replicas).map_err(failed)?;
     placed.ok_or_else(|| failed(ALL_FENCED.to_owned()))
 }
 

@@ -4,8 +4,8 @@ use kafka_protocol::messages::BrokerId;
 
 use super::growth::Growth;
 use super::placement::{self, UsableBroker};
-use crate::controller::SoftState;
 use crate::controller::partitions::partition_change::Rules;
+use crate::controller::{SoftState, View};
 use crate::image::{Broker, Image, TopicRef};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
 use crate::types::{NodeId, Uuid};
@@ -71,12 +71,13 @@ pub(super) const ALL_FENCED: &str = "All brokers are currently fenced or in cont
 /// # Errors
 /// The message for `INVALID_REPLICATION_FACTOR`.
 pub(in crate::controller) fn place(
-    image: &Image,
+    view: &View<'_>,
     soft: &mut SoftState,
     topic: Option<TopicRef<'_>>,
     partitions: usize,
     replicas: usize,
 ) -> Result<Option<Vec<NewPartition>>, String> {
+    let image = view.image;
     let usable: Vec<UsableBroker<'_>> = image
         .brokers()
         .values()
@@ -92,14 +93,13 @@ pub(in crate::controller) fn place(
         .collect();
     let mut placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
     if let Some(topic) = topic {
-        growth(image, topic, &usable).fit(&mut placed);
+        growth(Rules::new(view), topic, &usable).fit(&mut placed);
     }
     let placed = placed.into_iter();
     Ok(placed.map(|it| NewPartition::new(image, it)).collect())
 }
 
-fn growth<'a>(image: &Image, topic: TopicRef<'a>, usable: &[UsableBroker<'a>]) -> Growth<'a> {
-    let rules = Rules::of(image);
+fn growth<'a>(rules: Rules<'_>, topic: TopicRef<'a>, usable: &[UsableBroker<'a>]) -> Growth<'a> {
     let is_target = |id: &i32| {
         rules.is_active(*id) && !rules.demoted.contains(*id) && !rules.sick.contains(*id)
     };

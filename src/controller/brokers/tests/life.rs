@@ -384,7 +384,7 @@ fn broker_with_negative_id_gets_no_replicas() {
     let mut world = World::with_brokers(&[1, -1]);
     let image = world.image.clone();
     for _ in 0..20 {
-        let placed = place(&image, &mut world.soft, None, 4, 1).unwrap().unwrap();
+        let placed = world.rule(|view, soft| place(view, soft, None, 4, 1).unwrap().unwrap());
         assert!(placed.iter().all(|it| it.replicas == [1]), "{placed:?}");
     }
     let rejected = check_assignment(&image, &[1, -1], None).unwrap_err();

@@ -317,3 +317,28 @@ fn added_partitions_go_to_the_brokers_that_lead_none() {
         assert!((1..=6).all(|id| world.led_by(id) == round));
     }
 }
+
+#[test]
+fn broker_that_the_file_demotes_attracts_no_added_partitions() {
+    let line = (crate::keys::DEMOTED, "6");
+    let [in_file, in_log, not_demoted] = [Some(true), Some(false), None].map(|is_in_file| {
+        let mut world = World::with_brokers(&[1, 2, 3, 4, 5, 6]);
+        match is_in_file {
+            Some(true) => (world.settings.static_configs).extend([(line.0.into(), line.1.into())]),
+            Some(false) => world.config(4, "", line.0, line.1),
+            None => {}
+        }
+        for round in 1..=20 {
+            let new = topic(&format!("t{round}"), 3, 1);
+            let grown = km::create_partitions_request::CreatePartitionsTopic::default();
+            let grown = grown.with_name(new.name.clone()).with_assignments(None);
+            world.take(7, create(vec![new])).unwrap();
+            let request =
+                km::CreatePartitionsRequest::default().with_topics(vec![grown.with_count(6)]);
+            world.take(3, Request::CreatePartitions(request)).unwrap();
+        }
+        world.led_by(6)
+    });
+    assert_eq!(in_file, in_log);
+    assert!(in_file < not_demoted, "{in_file} {not_demoted}");
+}
