@@ -39,6 +39,7 @@ pub(super) struct Forecast {
     pub(super) states: IndexSet<State, FixedState>,
     /// On the nodes, running or not.
     pub(super) replicas: usize,
+    /// Leaders on the nodes that get a successor.
     pub(super) leaders: usize,
     /// Partitions that accept writes afterwards only if their unknown minimum is low enough.
     pub(super) assumed: usize,
@@ -89,8 +90,8 @@ impl Forecast {
         let Some(effect) = stop.effect(found) else {
             return;
         };
-        self.leaders += usize::from((stop.stops)(partition.leader()));
         let after = effect.after;
+        self.leaders += usize::from((stop.stops)(partition.leader()) && after.leader >= 0);
         match (effect.outcome, effect.missing) {
             (outcome, _) if effect.is_cure => {
                 let runs = |id: &i32| !(stop.stops)(*id) && stop.rules.may_lead(partition, *id);

@@ -110,6 +110,14 @@ fn outcome_depends_on_replicas_isr_and_minimum() {
 }
 
 #[test]
+fn leader_without_a_successor_does_not_change() {
+    let mut cluster = cluster("abc");
+    cluster.topic("t", &[&[1]]);
+    let yes = cluster.json(accepting(&[1]));
+    assert_eq!(yes["text"][0], "The cluster can let node 1 stop.");
+}
+
+#[test]
 fn sentences_name_the_partitions_and_the_broker_to_wait_for() {
     let mut cluster = cluster("abc");
     cluster.topic("t", &[&[1, 2, 3], &[3, 2, 1]]);

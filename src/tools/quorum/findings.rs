@@ -208,9 +208,11 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
     let silence = member.silent_ms.map(span);
     let silence = silence.map(|it| format!(" A controller has had no contact with it for {it}."));
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
-    let advice = "Start it, or repair the network, its host name or the login. If the disks of a \
-                  majority are lost, see `kraftd help recover`.";
-    Some(finding(Check::Unreachable, what, advice))
+    let mut advice = "Start it, or repair the network, its host name or the login.".to_owned();
+    if quorum.leader().is_none() {
+        advice += " If the disks of a majority are lost, see `kraftd help recover`.";
+    }
+    Some(finding(Check::Unreachable, what, &advice))
 }
 
 /// A voter responds at its address in the voter set, but advertises another one.
