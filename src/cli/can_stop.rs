@@ -37,7 +37,7 @@ const POLL: Duration = Duration::from_millis(80);
 const PROOF_MS_MAX: u64 = 10_000;
 
 /// Arguments of `can-stop`.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(group(ArgGroup::new("nodes").required(true).args(["node", "rack", "waves"])))]
 pub(super) struct CanStopArgs {
     #[command(flatten)]
@@ -92,7 +92,7 @@ struct Look {
 pub(super) fn run(args: &CanStopArgs) -> Result<ExitCode, Failure> {
     match args.waves {
         true => print_waves(args),
-        false => print_answer(args),
+        false => print_answer(args.clone()),
     }
 }
 
@@ -239,14 +239,20 @@ fn sleep(time: Duration) {
     std::thread::sleep(time);
 }
 
-fn print_answer(args: &CanStopArgs) -> Result<ExitCode, Failure> {
+fn print_answer(mut args: CanStopArgs) -> Result<ExitCode, Failure> {
     let (start, mut printed) = (now(), Vec::new());
     let limit = args
         .wait
         .map_or(Duration::ZERO, |it| it.unwrap_or(Duration::MAX));
     let answer = loop {
         let attempt = now();
-        let answer = answer(args)?;
+        let answer = answer(&args)?;
+        // The broker of --bootstrap-server may be the one that the command has waited for.
+        let has_waited = !printed.is_empty();
+        if answer.is_final && has_waited && args.source.fetch.remote.forget_broker_failure() {
+            printed.clear();
+            continue;
+        }
         let left = limit.saturating_sub(start.elapsed());
         if answer.reply == Reply::Yes || answer.is_final || left.is_zero() {
             break answer;

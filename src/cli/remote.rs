@@ -110,6 +110,9 @@ impl RemoteArgs {
         match found {
             Err(it) if is_tolerable(it) => Ok(None),
             // The exit code of `Unreachable` stands for controllers.
+            Err(it) if it.kind == FailureKind::Unreachable => {
+                Err(format!("{it}. If no broker runs, use --bootstrap-controller").into())
+            }
             Err(it) => Err(it.text.clone().into()),
             Ok(it) => Ok(Some(it)),
         }
@@ -129,6 +132,11 @@ impl RemoteArgs {
     /// Why [`Self::brokers`] has got no response.
     pub(super) fn broker_failure(&self) -> Option<&Failure> {
         self.brokers.get()?.as_ref().err()
+    }
+
+    /// Lets [`Self::brokers`] try again. Returns false if it has not failed.
+    pub(super) fn forget_broker_failure(&mut self) -> bool {
+        self.broker_failure().is_some() && self.brokers.take().is_some()
     }
 
     /// The substitute for the metadata log, if a broker has responded. Prints why there is none.
@@ -259,7 +267,7 @@ fn current_copy() -> MutexGuard<'static, Option<PathBuf>> {
 }
 
 /// Files or a running cluster.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(super) struct SourceArgs {
     /// A log directory of a controller, a broker or an observer, or a backup.
     #[arg(value_name = "SOURCE", required_unless_present = "address")]

@@ -12,7 +12,7 @@ use super::REASSIGN;
 use super::cluster::{Cluster, Row};
 use super::guard;
 use super::status::eventually;
-use crate::harness::{Kind, is_full};
+use crate::harness::{Kind, Server, is_full, kraftd};
 
 /// Name, number of replicas, and `min.insync.replicas`.
 const TOPICS: [(&str, usize, usize); 5] = [
@@ -57,6 +57,26 @@ fn stops_end_as_forecast_and_plans_execute() {
             guard::hold_and_release(&mut scene.cluster, scene.brokers[1], scene.brokers[0]);
         }
     }
+}
+
+/// The session is so long that the broker would give up if it had to wait for it.
+#[test]
+fn wait_outlasts_a_quick_restart_of_the_bootstrap_broker() {
+    let mut cluster = Cluster::new(Kind::Kraftd, &[2, 3]);
+    // Without the controller's queries, the command has to look for sick brokers itself.
+    cluster.add_to_all("broker.session.timeout.ms=600000\nkraftd.election.compare.ms=0");
+    cluster.launch(&["--release-version", "3.9"]);
+    cluster.create("t", "3,2", &["min.insync.replicas=1"]);
+    cluster.stop_broker(2);
+    let mut command = kraftd();
+    command
+        .args(["can-stop", "--wait", "--node=3"])
+        .args(["--bootstrap-server", &cluster.address_of(2)])
+        .args(["--bootstrap-controller", &cluster.controller_address()]);
+    let mut waiting = Server::start("can-stop", &mut command);
+    waiting.until_says("Wait for broker 2");
+    cluster.start_broker(2);
+    assert_eq!(waiting.until_ends().code(), Some(0));
 }
 
 struct Scene {

@@ -47,6 +47,12 @@ fn dead_address() {
     let option = format!(" --bootstrap-server {HOST}:{dead}");
     let refused = format!("--bootstrap-server {refused}");
     row(&option, &[], "", [1, 1], [&refused; 2]);
+    check(
+        &format!("status{option}"),
+        &[],
+        "",
+        (1, "use --bootstrap-controller"),
+    );
     for (words, expected) in [
         ("status", (3, "controller 1 leads")),
         ("state", (0, "metadataVersion")),
