@@ -94,7 +94,7 @@ impl Machine {
 
     /// Fails unless a sync of the process has passed through the library.
     #[track_caller]
-    pub(crate) fn expect_in_control(&self) {
+    fn expect_in_control(&self) {
         let mut count = [0; 8];
         self.file.read_exact_at(&mut count, SYNCS).expect("a file");
         assert!(
@@ -104,6 +104,9 @@ impl Machine {
     }
 
     fn set(&self, at: u64, value: i64) {
+        if value != 0 {
+            self.expect_in_control();
+        }
         let written = self.file.write_all_at(&value.to_ne_bytes(), at);
         written.expect("a writable file");
     }

@@ -334,9 +334,6 @@ impl Quorum {
         }
         self.start_all(&[]);
         self.until_caught_up();
-        for id in self.ids() {
-            self.machine(id).expect_in_control();
-        }
     }
 
     pub(crate) fn machine(&self, id: i32) -> &Machine {

@@ -96,7 +96,6 @@ impl Site {
         BROKERS.into_iter().for_each(|id| site.add_broker(id));
         for broker in site.brokers.values_mut() {
             broker.server.until_says("Kafka Server started");
-            broker.machine.expect_in_control();
         }
         site.job(
             "create-assigned",
