@@ -22,7 +22,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     found.into_iter().flatten()
 }
 
-/// Keys that only the active controller reads, except for [`OF_NEW_TOPICS`].
+/// Keys that only the active controller reads, except for `OF_NEW_TOPICS`.
 pub const OF_CONTROLLER: [&str; 9] = [
     OF_NEW_TOPICS[0],
     OF_NEW_TOPICS[1],
