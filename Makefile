@@ -291,7 +291,7 @@ package: cargo python ## static binary, Debian package and container image in ta
 .PHONY: bench
 bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins http answers", "crash", "outages" or "elections", SCALE=partitions)
 ifeq ($(WHAT),crash)
-	KILLS=$(KILLS) SCENES="$(SCENES)" cargo test --test compat -- --nocapture crashes::bench
+	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") KILLS=$(KILLS) SCENES="$(SCENES)" cargo test --test compat -- --nocapture crashes::bench
 else ifeq ($(WHAT),outages)
 	@$(MAKE) --no-print-directory preload
 	$(if $(KRAFTD),,cargo build --release --bin kraftd)
