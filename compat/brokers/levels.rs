@@ -161,7 +161,22 @@ fn responses_and_records_match_java_at_every_level() {
 #[test]
 fn expired_brokers_return_like_with_java() {
     // Without and with eligible leader replicas in records, and with the feature enabled.
-    compare(SESSIONS, rows(&[7, 33], &[22, 25]));
+    compare(SESSIONS, rows(&[33], &[22, 25]));
+}
+
+/// kraftd follows Java 3.9 here, and the recording is of Java 4.4.
+#[test]
+fn expired_brokers_return_like_with_java_except_for_quick_restarts_before_4_0() {
+    let differences = differences(SESSIONS, 7, &mut Driver::start()).join("\n");
+    let [case, java, kraftd] = differences.lines().collect::<Vec<_>>()[..] else {
+        panic!("{differences}");
+    };
+    assert_eq!(
+        case,
+        "a new incarnation while the session of the old one lives"
+    );
+    assert!(java.contains(r#""errorCode":101,"#), "{java}");
+    assert!(kraftd.contains(r#""errorCode":0,"#), "{kraftd}");
 }
 
 #[test]

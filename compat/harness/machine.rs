@@ -104,7 +104,8 @@ impl Machine {
     }
 
     fn set(&self, at: u64, value: i64) {
-        if value != 0 {
+        // A process can read its clock before its first sync.
+        if value != 0 && at != CLOCK_SECONDS {
             self.expect_in_control();
         }
         let written = self.file.write_all_at(&value.to_ne_bytes(), at);
