@@ -186,7 +186,7 @@ step "What is wrong, and since when?"
 until_true "Broker 12 is fenced" "${pids[1]}" mentions Critical status
 show 2 status
 
-step "A power cut: broker 11, the last leader, loses the end of payments. The best copy wins"
+step "A power cut: broker 11, the last leader, loses the end of payments. kraftd rescues it"
 kill -9 -- "-${pids[11]}"
 wait "${pids[11]}" 2> /dev/null || true
 truncate -s '<20000' "$dir"/11/payments-*/*.log

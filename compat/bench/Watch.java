@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.kafka.common.message.ApiVersionsResponseData;
+import org.apache.kafka.common.message.DescribeConfigsResponseData;
 import org.apache.kafka.common.message.FetchRequestData;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.ListOffsetsRequestData;
@@ -111,6 +112,8 @@ final class Watch {
                 ApiMessage body = switch (request.apiKey()) {
                     case LIST_OFFSETS -> ends(new ListOffsetsRequestData(rest, version));
                     case FETCH -> noRecords(new FetchRequestData(rest, version));
+                    case DESCRIBE_CONFIGS -> new DescribeConfigsResponseData()
+                        .setResults(List.of(new DescribeConfigsResponseData.DescribeConfigsResult()));
                     default -> versions();
                 };
                 var header = request.toResponseHeader();
@@ -127,7 +130,7 @@ final class Watch {
 
     private static ApiMessage versions() {
         var response = new ApiVersionsResponseData();
-        for (ApiKeys api : List.of(ApiKeys.FETCH, ApiKeys.LIST_OFFSETS)) {
+        for (ApiKeys api : List.of(ApiKeys.FETCH, ApiKeys.LIST_OFFSETS, ApiKeys.DESCRIBE_CONFIGS)) {
             response.apiKeys().add(new ApiVersionsResponseData.ApiVersion()
                 .setApiKey(api.id).setMaxVersion(api.latestVersion()));
         }

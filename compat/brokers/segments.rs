@@ -56,3 +56,15 @@ pub(crate) fn cut(folder: &Path, end: i64) {
     file.and_then(|it| it.set_len(length))
         .expect("a writable file");
 }
+
+/// The same within the last batch, which can be in an earlier segment.
+pub(crate) fn cut_last_batch(folder: &Path) {
+    let (_, segment) = list(folder).pop().expect("a segment");
+    match batches(&segment).pop() {
+        Some(last) => cut(folder, last.end - 1),
+        None => {
+            fs::remove_file(segment).expect("a writable folder");
+            cut_last_batch(folder);
+        }
+    }
+}

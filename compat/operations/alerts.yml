@@ -128,3 +128,14 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="KraftCertificateExpires",severity="warning"}', value: 2}
+
+  - name: a rescue is no unclean election
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_rescued_partitions_total{job="kafka"}', values: '0x10 3x10'}
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{job="kafka"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="KraftPartitionRescued",severity="info"}', value: 1}

@@ -15,6 +15,8 @@ const STEPS: &[Step] = &[
     Start(ALL), Create("cut", ALL, TWO), Create("tails", ALL, TWO), Write,
     Create("diverged", &[C, A, B], TWO), Write,
     Crash(C), Fenced(C), AddTail(C, "diverged", 200), WriteTo("diverged"),
+    // Brokers store their high watermarks every 5 s, and only those prove a commit.
+    Seconds(7),
     // One by one, so that both controllers have the same last leader.
     Crash(B), Fenced(B), Crash(A),
     CutTail(A, "cut", 50),
@@ -53,4 +55,32 @@ fn best_copy_wins_with_elr() {
 #[test]
 fn best_copy_wins_without_elr() {
     check_table(OLDEST, 4);
+}
+
+#[test]
+#[rustfmt::skip]
+fn power_cut_waits_for_brokers_that_load_their_logs() {
+    let [java, own] = play(1, NEWEST, &[
+        Start(ALL), Create("cut", ALL, TWO), Write, Write,
+        Crash(C), Fenced(C), Crash(B), Fenced(B), Crash(A), CutTail(A, "cut", 50),
+        StartLoading(&[B, C]), Start(&[A]), Seconds(60), FinishLoading(&[B, C]), Count("cut"),
+    ]);
+    assert_eq!([java.kept["cut"], own.kept["cut"]], [50, 100]);
+}
+
+/// The former leader has the longer logs, but one lacks its start and one has missed a purge.
+#[test]
+#[rustfmt::skip]
+fn longer_log_without_a_proof_does_not_lead() {
+    for release in [NEWEST, OLDEST] {
+        let [java, own] = play(1, release, &[
+            Start(&[A, B]), Create("trimmed", &[A, B], &["segment.ms=1000"]),
+            Create("purged", &[A, B], &[]), Write, Seconds(2), Write,
+            Crash(A), Fenced(A), AddTail(A, "trimmed", 1), AddTail(A, "purged", 1),
+            Trim(A, "trimmed"), InSync, Purge("purged"), Stop(B), ForgetStop(B),
+            Start(&[A]), Start(&[B]), Count("trimmed"), Count("purged"),
+        ]);
+        assert_eq!([own.kept["trimmed"], own.kept["purged"]], [100, 0]);
+        assert_eq!(java.kept, own.kept);
+    }
 }

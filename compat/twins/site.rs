@@ -1,10 +1,14 @@
 //! The processes of one twin, and what its brokers report.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::io::Write as _;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition as Partition;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+use rustix::fs::Mode;
 
 use super::job::Job;
 use super::terms::{ALL, Fate, NEWEST, Outcome, SESSION, TIMEOUT};
@@ -28,6 +32,7 @@ pub(super) struct Site {
     pub(super) job: Option<Job>,
     driver: Driver,
     running: BTreeMap<i32, Server>,
+    loading: BTreeMap<i32, Server>,
     /// Brokers that have ended or are silent.
     retired: Vec<Server>,
     ports: BTreeMap<i32, u16>,
@@ -49,6 +54,7 @@ impl Site {
             job: None,
             driver: Driver::start_on(NEWEST, ""),
             running: BTreeMap::new(),
+            loading: BTreeMap::new(),
             retired: Vec::new(),
             ports: ALL.iter().map(|id| (*id, free_port())).collect(),
             outcome: Outcome::default(),
@@ -71,6 +77,39 @@ impl Site {
                 .insert(id, self.quorum.spawn_broker(id, self.release));
         }
         for (_, broker) in self.running.iter_mut().filter(|it| ids.contains(it.0)) {
+            broker.until_says("Kafka Server started");
+        }
+    }
+
+    /// A broker reads this file when it begins to load its logs, and a pipe makes that read wait.
+    fn recovery_points(&self, id: i32) -> PathBuf {
+        self.quorum
+            .broker_dir(id)
+            .join("recovery-point-offset-checkpoint")
+    }
+
+    pub(super) fn start_loading(&mut self, ids: &[i32]) {
+        for &id in ids {
+            let pipe = self.recovery_points(id);
+            fs::remove_file(&pipe).expect("it has run before");
+            rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, Mode::RWXU).expect("a writable disk");
+            self.loading
+                .insert(id, self.quorum.spawn_broker(id, self.release));
+        }
+        for broker in self.loading.values_mut() {
+            broker.until_says("Loading logs from log dirs");
+        }
+    }
+
+    pub(super) fn finish_loading(&mut self, ids: &[i32]) {
+        for id in ids {
+            let path = self.recovery_points(*id);
+            let mut pipe = fs::File::options().write(true).open(&path).expect("a pipe");
+            fs::remove_file(&path).expect("a writable disk");
+            pipe.write_all(b"0\n0\n").expect("the broker reads");
+        }
+        self.running.append(&mut self.loading);
+        for (_, broker) in self.running.iter_mut().filter(|(id, _)| ids.contains(id)) {
             broker.until_says("Kafka Server started");
         }
     }

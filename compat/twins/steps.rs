@@ -7,6 +7,7 @@ use std::time::Duration;
 use kraftd::records::batch::BatchBuilder;
 use kraftd::types::{Epoch, Offset, Timestamp};
 use rustix::process::Signal;
+use serde_json::json;
 
 use super::job::{Job, PARTITIONS, TOPICS};
 use super::site::{Site, minor};
@@ -21,6 +22,9 @@ type Brokers = &'static [i32];
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
     Start(Brokers),
+    /// The brokers register and send heartbeats, but hang in the recovery of their logs.
+    StartLoading(Brokers),
+    FinishLoading(Brokers),
     /// A controlled shutdown.
     Stop(i32),
     Crash(i32),
@@ -33,6 +37,12 @@ pub(super) enum Step {
     Remove(i32, &'static str),
     /// Only so many messages of the topic had reached the disk.
     CutTail(i32, &'static str, i64),
+    /// The operator deletes all segments but the last one.
+    Trim(i32, &'static str),
+    /// DeleteRecords for all messages of the topic.
+    Purge(&'static str),
+    /// The stop was a crash, after the broker had stored its checkpoints.
+    ForgetStop(i32),
     /// The leader had so many further messages, which no follower has fetched.
     AddTail(i32, &'static str, usize),
     /// The time between two events of the scene.
@@ -79,6 +89,13 @@ impl Step {
         let folder = |id, topic| disk(id).join(format!("{topic}-0"));
         match self {
             Self::Start(ids) => site.start_brokers(ids),
+            Self::StartLoading(ids) => site.start_loading(ids),
+            Self::FinishLoading(ids) => site.finish_loading(ids),
+            Self::Trim(id, topic) => trim(&folder(id, topic)),
+            Self::Purge(topic) => purge(site, topic),
+            Self::ForgetStop(id) => {
+                fs::remove_file(disk(id).join(".kafka_cleanshutdown")).expect("a clean stop")
+            }
             Self::Stop(id) => drop(site.retire(id).stop()),
             Self::Crash(id) => site.retire(id).kill(),
             Self::Silence(id) => site.retire(id).signal(Signal::STOP),
@@ -173,6 +190,30 @@ fn add_tail(folder: &Path, count: usize) {
     let mut bytes = fs::read(&segment).expect("a segment");
     bytes.extend(batch.build().into_bytes());
     fs::write(segment, bytes).expect("a writable file");
+}
+
+fn trim(folder: &Path) {
+    let all = segments::list(folder);
+    assert!(all.len() > 1, "{all:?}");
+    for (_, segment) in &all[..all.len() - 1] {
+        fs::remove_file(segment).expect("a writable folder");
+    }
+}
+
+fn purge(site: &mut Site, topic: &str) {
+    let (file, partition) = (
+        site.quorum.path("purge.json"),
+        json!({"topic": topic, "partition": 0, "offset": -1}),
+    );
+    fs::write(
+        &file,
+        json!({"version": 1, "partitions": [partition]}).to_string(),
+    )
+    .expect("writable");
+    site.tool(
+        "DeleteRecordsCommand",
+        &format!("--offset-json-file {}", file.display()),
+    );
 }
 
 fn elect(site: &mut Site, partitions: &str) {

@@ -134,7 +134,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A partition of {{ $labels.job }} elected a leader that was not in sync'
-          description: Acknowledged messages may be lost. The log and the status page name the partition.
+          description: Acknowledged messages may be lost. The log and the status page name the partition, and show whether it was rescued.
+
+      - alert: KraftPartitionRescued
+        expr: max by (job) (increase(kraftd_rescued_partitions_total[1h])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: 'kraftd kept messages of {{ $labels.job }} that an election of Kafka would have erased'
+          description: A broker had a shorter or outdated log. The status page shows both log ends.
 
       - alert: KraftCertificateExpires
         # Less than 14 days and less than a fifth of its lifetime are left.

@@ -17,6 +17,7 @@ mod recover;
 mod refusals;
 mod rehearse;
 mod remote;
+mod rescue;
 mod service;
 mod startup;
 mod startup_errors;

@@ -12,6 +12,8 @@ pub(crate) enum Edge {
     SlowSurvivor,
     Comparison(Comparison),
     Ward(Ward),
+    LoadingBrokers,
+    Proofs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,10 +47,11 @@ pub(crate) enum Comparison {
     LateStarter,
     NewDisks,
     LateAcknowledgement,
+    Unproven,
 }
 
 impl Edge {
-    pub(crate) const ALL: [Self; 16] = [
+    pub(crate) const ALL: [Self; 19] = [
         Self::RepeatedRegistration,
         Self::DoubtedSnapshot,
         Self::FarHungLeader,
@@ -65,6 +68,9 @@ impl Edge {
         Self::Ward(Ward::Unreachable),
         Self::Ward(Ward::FalseAlarms),
         Self::Ward(Ward::Mixed),
+        Self::LoadingBrokers,
+        Self::Proofs,
+        Self::Comparison(Comparison::Unproven),
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -80,8 +86,13 @@ impl Edge {
                 Comparison::OutdatedAnswer => "a restart makes an answer outdated",
                 Comparison::LateStarter => "a broker that starts during a wait is not the choice",
                 Comparison::NewDisks => "a copied disk leads, and an empty one does not",
-                Comparison::LateAcknowledgement => "a newer write beats a later acknowledgement",
+                Comparison::LateAcknowledgement => {
+                    "a newer write does not beat a later acknowledgement"
+                }
+                Comparison::Unproven => "a longer log without a proof does not lead",
             },
+            Self::LoadingBrokers => "a power cut waits for brokers that load their logs",
+            Self::Proofs => "the proofs hold for random histories of a partition",
             Self::Ward(scene) => match scene {
                 Ward::HungDisk => "a broker with a hung disk is fenced until it is well",
                 Ward::HungFiles => "a broker with hung data files is fenced until it is well",
@@ -99,6 +110,7 @@ impl Edge {
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)
+                | Self::LoadingBrokers
         )
     }
 }

@@ -50,6 +50,7 @@ mod laws;
 mod log;
 mod mishaps;
 mod process;
+mod proofs;
 mod scenarios;
 mod shared;
 mod studies;

@@ -6,3 +6,5 @@ pub(crate) mod memory;
 pub(crate) mod requests;
 #[path = "../raft/trace.rs"]
 pub(crate) mod trace;
+#[path = "../harness/true_log.rs"]
+pub(crate) mod true_log;

@@ -11,26 +11,36 @@ use kraftd::controller::brokers::crashes::Sign;
 use kraftd::controller::{Reply, Request};
 use kraftd::image::{Image, Partition};
 use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::log_end::{LogEnd, LogEnds, LogQuery, QueryFailure};
 use kraftd::types::{NodeId, PortState, Uuid};
 
 use crate::controller::Controller;
+use crate::logs::{Messages, Replica, older};
 use crate::scene::Action;
 
 pub(crate) const TOPIC: Uuid = Uuid::from_u128(0x70);
 /// After an error for the whole request, a Java broker repeats its assignments within 10 s.
 const BACKOFF_TICKS: u32 = 5;
 
-/// A bit for each message.
-pub(crate) type Messages = u32;
-/// For each partition, the leader epoch of each message.
-pub(crate) type Epochs = [[i32; Messages::BITS as usize]; 3];
+/// A slow start takes so many heartbeats.
+const LOADING_TICKS: u32 = 8;
+
+/// How a broker treats the controller's queries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Quirk {
+    #[default]
+    None,
+    Mute,
+    OtherAddress,
+    Throttling,
+}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Process {
     /// It is not registered yet.
     #[default]
     Starting,
+    /// It sends heartbeats, and wants to stay fenced.
+    Loading,
     Running,
     Stopping,
     Down,
@@ -43,8 +53,7 @@ pub(crate) struct Broker {
     pub process: Process,
     pub epoch: i64,
     /// For each partition.
-    pub logs: [Messages; 3],
-    pub flushed: [Messages; 3],
+    pub replicas: [Replica; 3],
     /// The operator waits for the end of a clean stop before the next action.
     pub planned: VecDeque<Action>,
     /// The controller has refused so many single assignments; a Java broker logs each.
@@ -55,8 +64,11 @@ pub(crate) struct Broker {
     pub is_report_forgotten: bool,
     /// It applies no metadata after this offset.
     pub frozen_at: Option<i64>,
-    expired: [Messages; 3],
-    is_mute: bool,
+    /// What its retention has deleted.
+    pub expired: [Messages; 3],
+    pub quirk: Quirk,
+    /// The heartbeats until it has loaded its logs.
+    loading: u32,
     backoff: u32,
     has_stopped_cleanly: bool,
     lives: u64,
@@ -81,31 +93,13 @@ impl Broker {
 
     pub(crate) const fn port(&self) -> PortState {
         match self.process {
-            Process::Starting | Process::Down => PortState::Refuses,
+            Process::Starting | Process::Loading | Process::Down => PortState::Refuses,
             _ => PortState::Accepts,
         }
     }
 
-    /// `None` if the broker accepts the query and never answers.
-    pub(crate) fn log_ends(&self, query: &LogQuery, epochs: &Epochs) -> Option<LogEnds> {
-        if self.port() == PortState::Refuses {
-            return Some(Err(QueryFailure::Failed(String::new())));
-        }
-        let ends = query
-            .partitions
-            .iter()
-            .map(|it| it.index.0 as usize)
-            .map(|at| {
-                let (log, expired) = (self.logs[at], self.expired[at]);
-                Ok(LogEnd {
-                    start: (log & expired).count_ones().into(),
-                    end: log.count_ones().into(),
-                    last_epoch: (log & !expired)
-                        .checked_ilog2()
-                        .map(|last| epochs[at][last as usize]),
-                })
-            });
-        (self.serves() && !self.is_mute).then(|| Ok(ends.collect()))
+    pub(crate) fn has_open_port(&self) -> bool {
+        self.port() == PortState::Accepts
     }
 
     pub(crate) fn follow_plan(&mut self, controller: &mut Controller<'_>) {
@@ -130,18 +124,33 @@ impl Broker {
 
     fn start(&mut self, how: Action, image: &Image) -> Process {
         self.lives += 1;
+        for replica in &mut self.replicas {
+            if !self.has_stopped_cleanly {
+                replica.committed &= replica.checkpoint;
+            }
+            match how {
+                Action::StartWithoutTail => replica.log &= replica.flushed,
+                Action::StartOnEmptyDisk => *replica = Replica::default(),
+                Action::StartAfterRetention => replica.deleted = replica.log,
+                Action::StartTrimmed => replica.deleted |= older(replica.log),
+                Action::StartWithoutEpochs => replica.unseen = replica.log,
+                _ => {}
+            }
+            replica.flushed = replica.log;
+        }
+        self.loading = 0;
         match how {
-            Action::StartWithoutTail => (0..3).for_each(|at| self.logs[at] &= self.flushed[at]),
             Action::StartOnEmptyDisk => {
-                (self.logs, self.has_stopped_cleanly) = Default::default();
-                self.disks += 1;
+                (self.disks, self.has_stopped_cleanly) = (self.disks + 1, false)
             }
             Action::StartOnCopiedDisk => self.disks += 1,
-            Action::StartAfterRetention => self.expired = self.logs,
-            Action::StartMute => self.is_mute = true,
+            Action::StartAfterRetention => self.expired = self.replicas.map(|replica| replica.log),
+            Action::StartMute => self.quirk = Quirk::Mute,
+            Action::StartAtOtherAddress => self.quirk = Quirk::OtherAddress,
+            Action::StartThrottling => self.quirk = Quirk::Throttling,
+            Action::StartSlowly => self.loading = LOADING_TICKS,
             _ => {}
         }
-        self.flushed = self.logs;
         let is_other = |directory| directory != self.directory();
         let moved = image
             .partitions()
@@ -156,10 +165,16 @@ impl Broker {
         if self.process == Process::Starting {
             self.register(controller);
         }
-        if self.serves() || self.process == Process::Starting {
+        if !matches!(self.process, Process::Down | Process::Silent) {
             self.assign(controller);
         }
-        if self.serves() {
+        if self.process == Process::Loading {
+            self.loading = self.loading.saturating_sub(1);
+            if self.loading == 0 {
+                self.process = Process::Running;
+            }
+        }
+        if self.serves() || self.process == Process::Loading {
             self.heartbeat(controller);
         }
     }
@@ -190,7 +205,7 @@ impl Broker {
         else {
             return;
         };
-        (self.process, self.epoch) = (Process::Running, reply.broker_epoch);
+        (self.process, self.epoch) = (Process::Loading, reply.broker_epoch);
         self.has_stopped_cleanly = false;
         controller.run_due();
     }
@@ -256,13 +271,16 @@ impl Broker {
             broker_id: self.id,
             broker_epoch: self.epoch,
             current_metadata_offset: self.frozen_at.unwrap_or(controller.end - 1),
+            want_fence: self.process == Process::Loading,
             want_shut_down: self.process == Process::Stopping,
             ..BrokerHeartbeatRequest::default()
         });
         match controller.call(2, request) {
             Ok(Reply::BrokerHeartbeat(reply)) if reply.should_shut_down => {
                 (self.process, self.has_stopped_cleanly) = (Process::Down, true);
-                self.flushed = self.logs;
+                self.replicas
+                    .iter_mut()
+                    .for_each(|replica| replica.flushed = replica.log);
             }
             reply => drop(reply.expect("a registered broker")),
         }

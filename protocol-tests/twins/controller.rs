@@ -13,6 +13,8 @@ use kraftd::records::{Record, VersionedRecord};
 use kraftd::types::log_end::{LogAnswer, LogEnds, LogQuery};
 use kraftd::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, Timestamp};
 
+use crate::overrulings::Elections;
+
 /// With these lines, `make diff-java` shows that kraftd decides as Java's controller does.
 pub(crate) const AS_JAVA: [(&str, &str); 4] = [
     (COMPARE_MS, "0"),
@@ -33,6 +35,7 @@ pub(crate) struct Controller<'a> {
     pub end: i64,
     pub soft: SoftState,
     pub settings: &'a Settings,
+    pub elections: Elections,
     now: Now,
 }
 
@@ -48,6 +51,7 @@ impl<'a> Controller<'a> {
             end,
             soft,
             settings,
+            elections: Elections::default(),
             now,
         }
     }
@@ -87,6 +91,7 @@ impl<'a> Controller<'a> {
     }
 
     pub(crate) fn append(&mut self, record: &Record) {
+        self.elections.see(&self.image, record);
         let replayed = self.image.replay(record, Offset(self.end));
         replayed.expect("a valid record");
         self.end += 1;

@@ -1,13 +1,19 @@
-//! Compares the outcomes of a scene, and finds the listed exception for a worse one.
+//! Compares the outcomes of a scene. A worse one needs a cause: a rule of kraftd without which the
+//! harm disappears, in the situation that `docs/differences.md` lists for that rule.
 
 use kraftd::controller::Settings;
+use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, TRUSTED_DISKS};
 
 use crate::controller::{AS_JAVA, settings};
+use crate::logs::Messages;
 use crate::play::{Fate, Stage};
 use crate::scene::{Action, Step};
 
 /// An outage that is longer by more heartbeat intervals is noticeable.
 const TOLERATED_TICKS: usize = 1;
+
+/// The keys that turn kraftd's rules off.
+const RULES: [&str; 3] = [TRUSTED_DISKS, CRASH_DETECTION, COMPARE_MS];
 
 /// The worst comes last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,7 +22,11 @@ pub(crate) enum Harm {
     LaterLeader,
     StoppedBroker,
     NoLeader,
+    RevivedMessages,
+    /// Only producers with `acks=1` had an acknowledgement.
+    LostAppends,
     LostMessages,
+    UnprovenOverruling,
 }
 
 /// A row of the table of exceptions in `docs/differences.md`.
@@ -24,27 +34,37 @@ pub(crate) enum Harm {
 pub(crate) enum Exception {
     HeldDisk,
     EarlierFencing,
-    Comparison,
-    InterruptedComparison,
-    EarlierLoss,
+    Wait,
+    FailureDuringWait,
+    FailureAfterRescue,
+    OutdatedChoice,
+    MissedPurge,
 }
 
 impl Exception {
-    pub(crate) const ALL: [Self; 5] = [
-        Self::EarlierLoss,
-        Self::Comparison,
-        Self::InterruptedComparison,
+    pub(crate) const ALL: [Self; 7] = [
         Self::HeldDisk,
         Self::EarlierFencing,
+        Self::Wait,
+        Self::FailureDuringWait,
+        Self::FailureAfterRescue,
+        Self::OutdatedChoice,
+        Self::MissedPurge,
     ];
 
     pub(crate) const fn row(self) -> &'static str {
         match self {
             Self::HeldDisk => "| a replica that could lead returns on a new disk",
             Self::EarlierFencing => "| a second failure follows a crash",
-            Self::Comparison => "| an election is doubtful, and a replica does not answer",
-            Self::InterruptedComparison => "| another broker fails during that wait",
-            Self::EarlierLoss => "| an earlier election has already dropped messages",
+            Self::Wait => {
+                "| an election is doubtful, and a broker that seems to run does not answer"
+            }
+            Self::FailureDuringWait => {
+                "| a broker or the active controller fails during one of these waits"
+            }
+            Self::FailureAfterRescue => "| the leader of a rescue fails",
+            Self::OutdatedChoice => "| in an unclean election, Kafka's choice is outdated",
+            Self::MissedPurge => "| DeleteRecords has reached neither Kafka's choice nor",
         }
     }
 }
@@ -59,38 +79,29 @@ pub(crate) enum Verdict {
 }
 
 impl Fate {
-    /// The messages that both have acknowledged, and that only `other` has kept.
-    const fn lost(&self, other: &Self) -> u32 {
-        self.acknowledged & other.acknowledged & other.kept & !self.kept
+    /// Those of `messages` that only `other` has kept, although it need not have deleted them.
+    const fn lacks(&self, other: &Self, messages: Messages) -> Messages {
+        messages & other.kept & !self.kept & !(self.expired | self.purged)
+    }
+
+    /// The messages that both have acknowledged in some way, and that only `other` has kept.
+    const fn lost(&self, other: &Self) -> Messages {
+        let both = (self.acknowledged & other.acknowledged) | (self.appended & other.appended);
+        self.lacks(other, both)
     }
 
     fn harm(&self, other: &Self) -> Option<Harm> {
-        if self.lost(other) != 0 {
+        if self.lacks(other, self.acknowledged & other.acknowledged) != 0 {
             Some(Harm::LostMessages)
+        } else if self.lost(other) != 0 {
+            Some(Harm::LostAppends)
         } else if other.has_leader && !self.has_leader {
             Some(Harm::NoLeader)
+        } else if self.has_leader && self.purged & other.purged & self.kept & !other.kept != 0 {
+            Some(Harm::RevivedMessages)
         } else {
             (other.has_leader && self.outage > other.outage + TOLERATED_TICKS)
                 .then_some(Harm::LaterLeader)
-        }
-    }
-
-    /// The exception that explains the harm without another play.
-    fn exception(&self, java: &Self) -> Option<Exception> {
-        let without_waits = Self {
-            outage: self.outage - self.compared,
-            ..*self
-        };
-        if self.is_due_to_hold(java) {
-            Some(Exception::HeldDisk)
-        } else if without_waits.harm(java).is_none() {
-            Some(Exception::Comparison)
-        } else if self.lost(java) != 0 && self.lost(java) & !java.dropped == 0 {
-            Some(Exception::EarlierLoss)
-        } else {
-            let has_other_leader = self.was_compared && self.leaders != java.leaders;
-            let has_failed_later = has_other_leader && self.harm(java) == Some(Harm::LaterLeader);
-            (self.is_interrupted || has_failed_later).then_some(Exception::InterruptedComparison)
         }
     }
 
@@ -101,18 +112,58 @@ impl Fate {
                 .on_hold
                 .is_some_and(|on_hold| self.lost(java) & !on_hold == 0)
     }
+
+    /// The listed situation in which the comparison has done the harm.
+    fn situation(&self, java: &Self) -> Option<Exception> {
+        let without_waits = Self {
+            outage: self.outage - self.compared,
+            ..*self
+        };
+        let lost = self.lost(java);
+        if without_waits.harm(java).is_none() {
+            Some(Exception::Wait)
+        } else if self.rescuer.is_some() && lost != 0 && lost & !(java.dropped | self.trimmed) == 0
+        {
+            Some(Exception::OutdatedChoice)
+        } else if self.rescuer.is_some() && self.harm(java) == Some(Harm::RevivedMessages) {
+            Some(Exception::MissedPurge)
+        } else if self.is_interrupted {
+            Some(Exception::FailureDuringWait)
+        } else {
+            self.has_rescuer_failed
+                .then_some(Exception::FailureAfterRescue)
+        }
+    }
 }
 
 pub(crate) struct Judge {
     pub kraftd: Settings,
     pub java: Settings,
+    /// The index has a bit for each of [`RULES`] that is off.
+    partial: Vec<Settings>,
+}
+
+/// One partition of a scene.
+struct Case<'a> {
+    stage: &'a Stage,
+    steps: &'a [Step],
+    at: usize,
+    java: &'a Fate,
 }
 
 impl Judge {
     pub(crate) fn new() -> Self {
+        let without = |off: usize| {
+            let is_off =
+                |key: &str| (0..RULES.len()).any(|at| off >> at & 1 == 1 && RULES[at] == key);
+            settings(&Vec::from_iter(
+                AS_JAVA.into_iter().filter(|(key, _)| is_off(key)),
+            ))
+        };
         Self {
             kraftd: settings(&[]),
             java: settings(&AS_JAVA),
+            partial: Vec::from_iter((0..1 << RULES.len()).map(without)),
         }
     }
 
@@ -124,12 +175,17 @@ impl Judge {
         );
         let pairs = ours.partitions.iter().zip(&java.partitions).enumerate();
         let of_partitions = pairs.map(|(at, (ours, java))| match ours.harm(java) {
+            _ if ours.unproven > 0 => Verdict::Worse(Harm::UnprovenOverruling),
             None => java.harm(ours).map_or(Verdict::Equal, Verdict::Better),
             Some(harm) => {
-                let sooner = || self.is_due_to_timing(stage, steps, at, ours);
-                let exception = ours.exception(java);
-                let exception = exception.or_else(|| sooner().then_some(Exception::EarlierFencing));
-                exception.map_or(Verdict::Worse(harm), |it| Verdict::Excepted(harm, it))
+                let case = Case {
+                    stage,
+                    steps,
+                    at,
+                    java,
+                };
+                let cause = self.cause(&case, 0, ours);
+                cause.map_or(Verdict::Worse(harm), |cause| Verdict::Excepted(harm, cause))
             }
         });
         let of_brokers = [
@@ -142,17 +198,58 @@ impl Judge {
             .fold(Verdict::Equal, Verdict::max)
     }
 
+    /// `ours` is the fate with the rules that are not `off`. If two rules do a harm each, the first
+    /// one must be in its situation, and the second one must explain the rest.
+    fn cause(&self, case: &Case<'_>, off: usize, ours: &Fate) -> Option<Exception> {
+        let mut changes = Vec::new();
+        for (bit, rule) in RULES
+            .into_iter()
+            .enumerate()
+            .filter(|(bit, _)| off >> bit & 1 == 0)
+        {
+            let off = off | 1 << bit;
+            let without = case.stage.play(&self.partial[off], case.steps).partitions[case.at];
+            let situation = || match rule {
+                TRUSTED_DISKS => ours
+                    .is_due_to_hold(case.java)
+                    .then_some(Exception::HeldDisk),
+                CRASH_DETECTION => self
+                    .is_due_to_timing(case, ours)
+                    .then_some(Exception::EarlierFencing),
+                _ => ours
+                    .situation(case.java)
+                    .or_else(|| ours.situation(&without)),
+            };
+            let Some(exception) = (without != *ours).then(situation).flatten() else {
+                continue;
+            };
+            match without.harm(case.java) {
+                None => return Some(exception),
+                Some(_) => changes.push((off, without)),
+            }
+        }
+        changes
+            .iter()
+            .find_map(|(off, without)| self.cause(case, *off, without))
+    }
+
     /// Whether Java does no better if it fences in the same order as before, but without waiting:
     /// at some of the crashes, or of the failovers.
-    fn is_due_to_timing(&self, stage: &Stage, steps: &[Step], at: usize, ours: &Fate) -> bool {
+    fn is_due_to_timing(
+        &self,
+        Case {
+            stage, steps, at, ..
+        }: &Case<'_>,
+        ours: &Fate,
+    ) -> bool {
         let can_notice = |at: &usize| matches!(steps[*at].action, Action::Crash | Action::Failover);
         let chances: u32 = (0..steps.len()).filter(can_notice).map(|at| 1 << at).sum();
         let has_crash = steps.iter().any(|it| it.action == Action::Crash);
         (1..=chances)
             .filter(|it| has_crash && it & !chances == 0)
             .any(|noticed| {
-                let sooner = stage.play_sooner(&self.java, steps, noticed).partitions[at];
-                ours.harm(&sooner).is_none() || ours.exception(&sooner).is_some()
+                let sooner = stage.play_sooner(&self.java, steps, noticed).partitions[*at];
+                ours.harm(&sooner).is_none()
             })
     }
 }

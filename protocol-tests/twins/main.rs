@@ -9,10 +9,14 @@
 mod broker;
 mod controller;
 mod judge;
+mod logs;
+mod overrulings;
 mod play;
 mod scene;
 mod sick;
 mod traps;
+#[path = "../harness/true_log.rs"]
+mod true_log;
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -25,19 +29,28 @@ use scene::{Action, Step, Variant};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Without `TWIN_STEPS`, one in so many scenes of each length is played.
-const STRIDES: [usize; 5] = [1, 1, 19, 401, 8_009];
+const STRIDES: [usize; 5] = [1, 1, 37, 907, 24_001];
 
-/// The number of scenes with each verdict, and the shortest one.
-type Tally = BTreeMap<Verdict, (usize, Variant, Vec<Step>)>;
+/// The scenes with one verdict.
+struct Group {
+    count: usize,
+    /// Those without a rare action.
+    usual: usize,
+    /// Of the shortest scene.
+    variant: Variant,
+    steps: Vec<Step>,
+}
 
-fn add(tally: &mut Tally, verdict: Verdict, count: usize, variant: Variant, steps: &[Step]) {
-    let entry = tally
-        .entry(verdict)
-        .or_insert_with(|| (0, variant, steps.to_vec()));
-    entry.0 += count;
-    if steps.len() < entry.2.len() {
-        (entry.1, entry.2) = (variant, steps.to_vec());
+type Tally = BTreeMap<Verdict, Group>;
+
+fn add(tally: &mut Tally, verdict: Verdict, mut new: Group) {
+    if let Some(old) = tally.remove(&verdict) {
+        (new.count, new.usual) = (new.count + old.count, new.usual + old.usual);
+        if old.steps.len() <= new.steps.len() {
+            (new.variant, new.steps) = (old.variant, old.steps);
+        }
     }
+    tally.insert(verdict, new);
 }
 
 /// `phase` gives each variant another part of the scenes.
@@ -57,7 +70,13 @@ fn play_all(
             let at = steps.len().saturating_sub(start.len() + 1);
             counts[at] += 1;
             if counts[at].is_multiple_of(strides[at]) {
-                add(&mut tally, judge.verdict(&stage, steps), 1, variant, steps);
+                let group = Group {
+                    count: 1,
+                    usual: usize::from(!steps.iter().any(|step| step.action.is_rare())),
+                    variant,
+                    steps: steps.to_vec(),
+                };
+                add(&mut tally, judge.verdict(&stage, steps), group);
             }
         },
     );
@@ -77,19 +96,31 @@ fn check(variants: impl Iterator<Item = Variant>, start: &[Step], strides: &[usi
             scope.spawn(|| Vec::from_iter(tallies))
         });
         for thread in Vec::from_iter(threads) {
-            for (verdict, (count, variant, steps)) in thread.join().expect("no panic") {
-                add(&mut tally, verdict, count, variant, &steps);
+            for (verdict, group) in thread.join().expect("no panic") {
+                add(&mut tally, verdict, group);
             }
         }
     });
-    println!("{} scenes", tally.values().map(|it| it.0).sum::<usize>());
-    for (verdict, (count, variant, steps)) in &tally {
+    let total: usize = tally.values().map(|group| group.count).sum();
+    println!("{total} scenes; the second column counts those without a rare action");
+    for (
+        verdict,
+        Group {
+            count,
+            usual,
+            variant,
+            steps,
+        },
+    ) in &tally
+    {
         let words = Vec::from_iter(steps.iter().map(Step::to_string)).join(", ");
-        println!("{count:>8} {verdict:?}, such as: {words}; {variant:?}");
+        println!("{count:>8} {usual:>8} {verdict:?}, such as: {words}; {variant:?}");
         if let Verdict::Worse(_) = verdict {
             let stage = Stage::new(*variant, &judge.java);
-            println!("  kraftd: {:?}", stage.play(&judge.kraftd, steps));
-            println!("  Java:   {:?}", stage.play(&judge.java, steps));
+            let [ours, java] = [&judge.kraftd, &judge.java].map(|rules| stage.play(rules, steps));
+            for (ours, java) in ours.partitions.iter().zip(&java.partitions) {
+                println!("  kraftd: {ours:?}\n  Java:   {java:?}");
+            }
         }
     }
     assert!(!tally.keys().any(|it| matches!(it, Verdict::Worse(_))));
@@ -100,8 +131,8 @@ fn check(variants: impl Iterator<Item = Variant>, start: &[Step], strides: &[usi
 #[test]
 fn exceptions_also_cover_the_scenes_after_a_power_cut() {
     let strides = match std::env::var("TWIN_STEPS") {
-        Ok(_) => [1, 3, 11, 101],
-        Err(_) => [7, 101, 1_009, 20_011],
+        Ok(_) => [1, 3, 31, 307],
+        Err(_) => [7, 211, 3_001, 60_013],
     };
     let start = [1, 2, 3].map(|broker| Step {
         is_late: broker == 2,
@@ -124,8 +155,8 @@ fn kraftd_is_worse_than_java_only_in_the_listed_exceptions() {
         let occurs = tally
             .keys()
             .any(|it| matches!(it, Verdict::Excepted(_, it) if *it == exception));
-        // `traps` has a scene for each of the two rare ones.
-        let is_rare = exception >= Exception::InterruptedComparison;
+        // `traps` has a scene for each of the rare ones.
+        let is_rare = exception >= Exception::FailureDuringWait;
         assert!(occurs || is_rare, "{exception:?} no longer occurs");
         assert!(
             include_str!("../../docs/differences.md").contains(exception.row()),

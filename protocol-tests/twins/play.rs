@@ -4,10 +4,12 @@ use kraftd::controller::Settings;
 use kraftd::image::{Image, Partition, configs};
 use kraftd::records::{ConfigRecord, FeatureLevelRecord, PartitionRecord, Record, TopicRecord};
 use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
+use kraftd::types::proof::Proof;
 use kraftd::types::{NodeId, Uuid};
 
-use crate::broker::{Broker, Epochs, Messages, Process, TOPIC};
+use crate::broker::{Broker, Process, TOPIC};
 use crate::controller::Controller;
+use crate::logs::{self, History, Messages, Replica, older};
 use crate::scene::{Action, Step, Variant};
 
 /// So many heartbeat intervals are longer than a session.
@@ -23,9 +25,14 @@ const FIRST_MESSAGES: (Messages, Messages) = (0b01, 0b11);
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Fate {
     pub acknowledged: Messages,
+    /// Those that only a leader has acknowledged, as with `acks=1`.
+    pub appended: Messages,
+    /// Retention may delete these, and DeleteRecords has deleted those.
+    pub expired: Messages,
+    pub purged: Messages,
     /// Those of the leader; without a leader, those on any disk.
     pub kept: Messages,
-    /// Acknowledged messages that some leader has lacked.
+    /// Messages that some leader has lacked after their write.
     pub dropped: Messages,
     pub has_leader: bool,
     /// The heartbeat intervals without a leader that runs.
@@ -37,9 +44,15 @@ pub(crate) struct Fate {
     pub is_held_in_vain: bool,
     /// The heartbeat intervals in which a comparison may have waited.
     pub compared: usize,
-    pub was_compared: bool,
-    /// A broker has failed during a comparison, or before the other replicas had followed.
+    /// A node has failed while an election waited, or before the replicas had made up for that.
     pub is_interrupted: bool,
+    /// The leader of the last rescue, and whether such a leader has failed afterwards.
+    pub rescuer: Option<i32>,
+    pub has_rescuer_failed: bool,
+    /// The messages that the leader of an unclean rescue had deleted.
+    pub trimmed: Messages,
+    /// Elections of another replica than Kafka's choice without a proof.
+    pub unproven: usize,
     /// Each term of a leader that has run, the last one in the lowest digit.
     pub leaders: u64,
 }
@@ -112,8 +125,13 @@ impl Stage {
                 partition_epoch: 0,
                 ..Default::default()
             }));
-            let broker = &mut brokers[index as usize];
-            (broker.flushed, broker.logs) = ([FIRST_MESSAGES.0; 3], [FIRST_MESSAGES.1; 3]);
+            let (flushed, log) = FIRST_MESSAGES;
+            brokers[index as usize].replicas = [Replica {
+                log,
+                flushed,
+                committed: flushed,
+                ..Replica::default()
+            }; 3];
         }
         Self {
             variant,
@@ -146,18 +164,23 @@ impl Stage {
             fates: Default::default(),
             disks: Default::default(),
             unled: [0; 3],
-            epochs: Epochs::default(),
+            histories: Default::default(),
+            delayed: [false; 3],
             queried: [None; 3],
             ticks: 0,
         };
         play.tick();
         play.write(FIRST_MESSAGES.1, 0);
         for (at, step) in steps.iter().enumerate() {
-            if matches!(step.action, Action::Stop | Action::Crash | Action::Silence) {
-                play.note_failure();
+            if matches!(
+                step.action,
+                Action::Stop | Action::Crash | Action::Silence | Action::Failover
+            ) {
+                play.note_failure(step.broker);
             }
             match step.action {
                 Action::Failover => play.fail_over(),
+                Action::Purge | Action::Compact => play.clean(step.action),
                 action => play.brokers[step.broker as usize - 1]
                     .planned
                     .push_back(action),
@@ -198,7 +221,9 @@ struct Play<'a> {
     disks: [[Uuid; 3]; 3],
     /// For each partition, the heartbeat intervals since a leader ran.
     unled: [usize; 3],
-    epochs: Epochs,
+    histories: [History; 3],
+    /// A comparison has left the partition without a leader, and its replicas are not in sync yet.
+    delayed: [bool; 3],
     /// The interval of the last query about each partition, until a leader has filled the others.
     queried: [Option<usize>; 3],
     ticks: usize,
@@ -231,6 +256,12 @@ impl Play<'_> {
             self.brokers
                 .iter_mut()
                 .for_each(|it| act(it, &mut self.controller));
+            for (at, history) in self.histories.iter_mut().enumerate() {
+                history.expired = self
+                    .brokers
+                    .iter()
+                    .fold(0, |all, one| all | one.expired[at]);
+            }
             let half_ms = self.controller.settings.heartbeat_interval_ms / 2;
             let (brokers, image) = (&self.brokers, self.controller.image.clone());
             let port = |id| brokers[id as usize - 1].port();
@@ -241,8 +272,9 @@ impl Play<'_> {
                         self.queried[it.index.0 as usize] = Some(self.ticks);
                     }
                 }
-                brokers[query.broker.0 as usize - 1].log_ends(query, &self.epochs)
+                logs::answer(brokers, &self.histories, query)
             });
+            self.judge_elections();
         }
         self.ticks += 1;
         let image = self.controller.image.clone();
@@ -252,16 +284,55 @@ impl Play<'_> {
         }
     }
 
-    fn note_failure(&mut self) {
-        for at in 0..3 {
-            let is_recovering = self.queried[at].is_some() && self.fates[at].has_leader;
-            self.fates[at].is_interrupted |= self.is_comparing(at) || is_recovering;
+    fn note_failure(&mut self, broker: i32) {
+        for (fate, is_delayed) in self.fates.iter_mut().zip(self.delayed) {
+            fate.is_interrupted |= is_delayed;
+            fate.has_rescuer_failed |= fate.rescuer == Some(broker);
+        }
+    }
+
+    fn judge_elections(&mut self) {
+        for election in std::mem::take(&mut self.controller.elections.new) {
+            let at = election.index;
+            let replica = |id: i32| self.brokers[id as usize - 1].replicas[at];
+            let log = |id| replica(id).truth(&self.histories[at]);
+            let fate = &mut self.fates[at];
+            fate.unproven += usize::from(!election.is_lawful(self.variant.allows_unclean, log));
+            let proof = election.rescue.map(|rescue| rescue.proof);
+            if proof.is_some() {
+                fate.rescuer = Some(election.leader);
+            }
+            if proof == Some(Proof::Outdated) {
+                fate.trimmed |= replica(election.leader).deleted;
+            }
+        }
+    }
+
+    /// Each running leader deletes or compacts its committed messages.
+    fn clean(&mut self, action: Action) {
+        for (_, index, partition) in self.controller.image.partitions() {
+            let Some(leader) = self.leader(partition).map(|leader| leader.id as usize - 1) else {
+                continue;
+            };
+            let at = index.0 as usize;
+            let replica = &mut self.brokers[leader].replicas[at];
+            let committed = replica.log & replica.committed;
+            if action == Action::Purge {
+                replica.deleted |= committed;
+                self.fates[at].purged |= committed;
+            } else {
+                self.histories[at].cleaned |= older(committed);
+            }
         }
     }
 
     /// Whether a comparison can still wait.
     fn is_comparing(&self, at: usize) -> bool {
-        self.queried[at].is_some_and(|tick| self.ticks <= tick + COMPARE_TICKS)
+        let loads = self
+            .brokers
+            .iter()
+            .any(|broker| broker.process == Process::Loading);
+        self.queried[at].is_some_and(|tick| loads || self.ticks <= tick + COMPARE_TICKS)
     }
 
     fn tick_changes_nothing(&mut self) -> bool {
@@ -278,12 +349,12 @@ impl Play<'_> {
         let Some(leader) = self.leader(partition) else {
             return;
         };
-        let log = leader.logs[index as usize];
+        let (at, source) = (index as usize, leader.replicas[index as usize]);
         let mut isr = partition.isr().to_vec();
         for id in partition.replicas() {
             let follower = &mut self.brokers[*id as usize - 1];
             if follower.process == Process::Running && !partition.recovering() {
-                follower.logs[index as usize] = log;
+                follower.replicas[at].follow(&source, &self.histories[at]);
                 isr.extend((!partition.isr().contains(id)).then_some(id));
             }
         }
@@ -302,8 +373,9 @@ impl Play<'_> {
         let replicas = || partition.replicas().iter().map(|id| self.broker(*id));
         fate.has_leader = leader.is_some();
         fate.outage += usize::from(leader.is_none());
-        fate.was_compared |= self.queried[at].is_some();
-        fate.compared += usize::from(partition.leader() < 0 && self.is_comparing(at));
+        let waits = partition.leader() < 0 && self.is_comparing(at);
+        fate.compared += usize::from(waits);
+        fate.expired = self.histories[at].expired;
         if let Some(new) = leader
             .map(|it| it.id as u64)
             .filter(|id| *id != fate.leaders % 10 || self.unled[at] > 0)
@@ -311,10 +383,12 @@ impl Play<'_> {
             fate.leaders = 10 * fate.leaders + new;
         }
         fate.kept = leader.map_or_else(
-            || replicas().fold(0, |all, it| all | it.logs[at]),
-            |it| it.logs[at],
+            || replicas().fold(0, |all, it| all | it.replicas[at].kept()),
+            |it| it.replicas[at].kept(),
         );
-        fate.dropped |= leader.map_or(0, |it| fate.acknowledged & !it.logs[at]);
+        fate.dropped |= leader.map_or(0, |it| {
+            (fate.acknowledged | fate.appended) & !it.replicas[at].log
+        });
         let unled = if fate.has_leader {
             0
         } else {
@@ -331,12 +405,13 @@ impl Play<'_> {
                 let is_candidate = candidates.iter().any(|ids| ids.contains(&it.id));
                 if is_candidate && partition.directory_of(it.id) != Some(it.directory()) {
                     fate.is_held_in_vain |= !has_reason && !it.is_report_forgotten;
-                    fate.on_hold = Some(fate.on_hold.unwrap_or(0) | it.logs[at]);
+                    fate.on_hold = Some(fate.on_hold.unwrap_or(0) | it.replicas[at].log);
                 }
             }
         }
         (self.fates[at], self.unled[at]) = (fate, unled);
-        self.queried[at].take_if(|_| fate.has_leader && !partition.recovering());
+        self.queried[at].take_if(|_| fate.has_leader);
+        self.delayed[at] = waits || (self.delayed[at] && fate.has_leader && partition.recovering());
     }
 
     /// Writes `messages` with `acks=all`. If that fails, the leader alone gets a longer `tail`.
@@ -348,14 +423,20 @@ impl Play<'_> {
             let Some(leader) = self.leader(partition).map(|it| it.id as usize - 1) else {
                 continue;
             };
-            self.epochs[at][messages.trailing_zeros() as usize..].fill(partition.leader_epoch());
-            if have_it {
-                isr.iter()
-                    .for_each(|id| self.brokers[*id as usize - 1].logs[at] |= messages);
-                self.fates[at].acknowledged |= messages;
-            } else {
-                self.brokers[leader].logs[at] |= tail;
+            let epochs = &mut self.histories[at].epochs;
+            epochs[messages.trailing_zeros() as usize..].fill(partition.leader_epoch());
+            if !have_it {
+                self.brokers[leader].replicas[at].log |= tail;
+                self.fates[at].appended |= tail;
+                continue;
             }
+            for id in isr {
+                let replica = &mut self.brokers[*id as usize - 1].replicas[at];
+                replica.log |= messages;
+                // The checkpoint lags by one write.
+                (replica.checkpoint, replica.committed) = (replica.committed, replica.log);
+            }
+            self.fates[at].acknowledged |= messages;
         }
     }
 }

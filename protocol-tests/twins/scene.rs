@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Action {
     Stop,
     Crash,
@@ -14,27 +14,62 @@ pub(crate) enum Action {
     StartOnEmptyDisk,
     /// With all files, in a directory with a new id.
     StartOnCopiedDisk,
-    /// Retention has deleted all messages, and so the last epoch. Only `traps` has this action.
-    StartAfterRetention,
-    /// The broker works, but answers no query. Only `traps` has this action.
-    StartMute,
     /// Of the controller.
     Failover,
+    // A scene has at most one of the following actions.
+    /// Retention has deleted all messages, and so the last epoch.
+    StartAfterRetention,
+    /// The operator has deleted all segments but the last one.
+    StartTrimmed,
+    /// The file with the leader epochs is lost.
+    StartWithoutEpochs,
+    /// The broker works, but answers no query.
+    StartMute,
+    /// For the controller, the address of the broker leads to the next one.
+    StartAtOtherAddress,
+    /// The broker throttles each query with several questions.
+    StartThrottling,
+    /// The broker registers, and loads its logs for longer than a session.
+    StartSlowly,
+    /// DeleteRecords for all committed messages.
+    Purge,
+    /// The leaders compact their logs.
+    Compact,
 }
+
+const RARE_STARTS: [Action; 7] = {
+    use Action::*;
+    [
+        StartAfterRetention,
+        StartTrimmed,
+        StartWithoutEpochs,
+        StartMute,
+        StartAtOtherAddress,
+        StartThrottling,
+        StartSlowly,
+    ]
+};
 
 impl Action {
     const fn replaces_disk(self) -> bool {
         matches!(self, Self::StartOnEmptyDisk | Self::StartOnCopiedDisk)
     }
 
-    /// What can happen to a broker after this action.
-    const fn successors(self) -> &'static [Self] {
+    pub(crate) fn is_rare(self) -> bool {
+        self > Self::Failover
+    }
+
+    /// What can happen to a broker after this action: the usual actions, and the rare ones.
+    const fn successors(self) -> [&'static [Self]; 2] {
         use Action::*;
         match self {
-            Stop => &[Start, StartOnEmptyDisk, StartOnCopiedDisk],
-            Crash => &[Start, StartWithoutTail, StartOnEmptyDisk, StartOnCopiedDisk],
-            Silence => &[],
-            _ => &[Stop, Crash, Silence],
+            Stop => [&[Start, StartOnEmptyDisk, StartOnCopiedDisk], &RARE_STARTS],
+            Crash => [
+                &[Start, StartWithoutTail, StartOnEmptyDisk, StartOnCopiedDisk],
+                &RARE_STARTS,
+            ],
+            Silence => [&[], &[]],
+            _ => [&[Stop, Crash, Silence], &[]],
         }
     }
 }
@@ -44,7 +79,7 @@ pub(crate) struct Step {
     /// More than a session has passed since the previous step; otherwise one heartbeat interval.
     pub is_late: bool,
     pub action: Action,
-    /// From 1; 0 for a failover.
+    /// From 1; 0 for an action without a broker.
     pub broker: i32,
 }
 
@@ -72,9 +107,10 @@ impl Variant {
     /// Visits each scene that continues `steps` and has at most `max` steps. Each broker is the
     /// first replica of one partition, so brokers are numbered in the order of their first step.
     pub(crate) fn scenes(self, steps: &mut Vec<Step>, max: usize, visit: &mut impl FnMut(&[Step])) {
+        let has_rare = steps.iter().any(|step| step.action.is_rare());
+        let has_new_disk = steps.iter().any(|step| step.action.replaces_disk());
         // Directory ids matter only for a new disk.
-        let matters = self.has_directory_ids || steps.iter().any(|it| it.action.replaces_disk());
-        if matters && !steps.is_empty() {
+        if (self.has_directory_ids || has_new_disk) && !steps.is_empty() {
             visit(steps);
         }
         if steps.len() == max {
@@ -83,11 +119,16 @@ impl Variant {
         let highest = steps.iter().map(|it| it.broker).max().unwrap_or(0);
         for broker in 0..=self.replicas.min(highest + 1) {
             let last = steps.iter().rfind(|it| it.broker == broker);
-            let actions = match broker {
-                0 => &[Action::Failover],
+            let [usual, rare] = match broker {
+                0 => [&[Action::Failover][..], &[Action::Purge, Action::Compact]],
                 _ => last.map_or(Action::Start, |it| it.action).successors(),
             };
-            for &action in actions {
+            // A rare action meets neither a second one nor a new disk.
+            let usual = usual
+                .iter()
+                .filter(|next| !(has_rare && next.replaces_disk()));
+            let allows_rare = self.has_directory_ids && !has_rare && !has_new_disk;
+            for &action in usual.chain(rare.iter().filter(|_| allows_rare)) {
                 for is_late in [false, true].into_iter().take(steps.len() + 1) {
                     steps.push(Step {
                         is_late,

@@ -24,11 +24,20 @@ fn fates(
     allows_unclean: bool,
     actions: &[(Action, i32)],
 ) -> [(Fate, Fate, Verdict); 2] {
+    fates_with(replicas, 1, allows_unclean, actions)
+}
+
+fn fates_with(
+    replicas: i32,
+    min_isr: usize,
+    allows_unclean: bool,
+    actions: &[(Action, i32)],
+) -> [(Fate, Fate, Verdict); 2] {
     let (judge, steps) = (Judge::new(), steps(actions));
     [false, true].map(|has_elr| {
         let variant = Variant {
             replicas,
-            min_isr: 1,
+            min_isr,
             has_elr,
             allows_unclean,
             has_directory_ids: true,
@@ -45,9 +54,20 @@ fn fates(
 
 #[test]
 fn intact_replica_wins_over_a_cut_tail_also_after_a_failover() {
-    let start = [(Stop, 2), LATER, (Crash, 1), LATER, (StartWithoutTail, 1)];
-    for end in [&[(Start, 2)][..], &[(Failover, 0), (Start, 2)]] {
-        for (ours, java, _) in fates(2, false, &[&start, end].concat()) {
+    let start = [(Crash, 2), LATER, (Crash, 1), LATER];
+    let power_cut = [
+        (StartSlowly, 2),
+        (StartWithoutTail, 1),
+        LATER,
+        (Failover, 0),
+    ];
+    for (min_isr, end) in [
+        (1, &[(Start, 2), (StartWithoutTail, 1)][..]),
+        (1, &[(StartThrottling, 2), (StartWithoutTail, 1)]),
+        (2, &power_cut[..2]),
+        (2, &power_cut),
+    ] {
+        for (ours, java, _) in fates_with(2, min_isr, false, &[&start, end].concat()) {
             assert_eq!(
                 (ours.leaders, ours.kept & 0b11, java.kept & 0b11),
                 (12, 0b11, 0b01)
@@ -103,11 +123,44 @@ fn broker_that_starts_during_the_wait_does_not_become_the_choice() {
     for (ours, java, _) in fates(3, true, &scene) {
         assert_eq!((ours.leaders, java.leaders), (1232, 1232));
     }
-    for (ours, ..) in fates(3, true, &[&scene[..], &[(Failover, 0)]].concat()) {
-        assert_eq!(
-            ours.leaders, 1232,
-            "a new controller prefers a replica that has answered"
-        );
+}
+
+#[test]
+fn dead_broker_delays_no_election() {
+    let scene = [
+        (Stop, 3),
+        (Stop, 2),
+        LATER,
+        (Crash, 1),
+        LATER,
+        (Start, 2),
+        (Start, 1),
+        LATER,
+        (Failover, 0),
+    ];
+    for (ours, java, _) in fates(3, false, &scene) {
+        assert_eq!((ours.compared, ours.leaders), (0, java.leaders));
+    }
+}
+
+#[test]
+fn log_of_another_broker_or_without_its_start_is_no_evidence() {
+    for other in [StartAtOtherAddress, StartTrimmed, StartWithoutEpochs] {
+        let scene = [
+            (Stop, 2),
+            LATER,
+            (Crash, 1),
+            LATER,
+            (other, 2),
+            (StartWithoutTail, 1),
+        ];
+        for (ours, java, _) in fates(2, false, &scene) {
+            assert_eq!(
+                (ours.leaders, ours.kept),
+                (java.leaders, java.kept),
+                "{other:?}"
+            );
+        }
     }
 }
 
@@ -140,23 +193,21 @@ fn copied_disk_leads_without_a_key_and_an_empty_one_does_not() {
 #[test]
 fn second_failure_during_the_wait_is_a_listed_exception() {
     let scene = [
-        (Silence, 3),
-        LATER,
         (Stop, 2),
         LATER,
         (Crash, 1),
         LATER,
-        (Start, 2),
+        (StartMute, 2),
         (Start, 1),
         (Silence, 1),
     ];
-    let verdict = Verdict::Excepted(Harm::NoLeader, Exception::InterruptedComparison);
-    assert_eq!(fates(3, false, &scene)[0].2, verdict);
+    let verdict = Verdict::Excepted(Harm::NoLeader, Exception::FailureDuringWait);
+    assert_eq!(fates(2, false, &scene)[0].2, verdict);
 }
 
 /// The empty broker 2 has led and taken a message. Either history now loses the other's messages.
 #[test]
-fn earlier_blind_election_is_a_listed_exception() {
+fn two_committed_histories_leave_the_choice_to_kafka() {
     let scene = [
         (Stop, 1),
         (Stop, 2),
@@ -165,6 +216,33 @@ fn earlier_blind_election_is_a_listed_exception() {
         LATER,
         (Stop, 2),
     ];
-    let verdict = Verdict::Excepted(Harm::LostMessages, Exception::EarlierLoss);
-    assert_eq!(fates(2, true, &scene)[0].2, verdict);
+    for (ours, java, _) in fates(2, true, &scene) {
+        assert_eq!((ours.kept, ours.rescuer), (java.kept, None));
+    }
+}
+
+/// Broker 2 has messages of `acks=1`, and is ready before the eligible broker 1.
+#[test]
+fn eligible_replica_that_returns_during_the_wait_needs_a_proof() {
+    let scene = [(Stop, 1), (Crash, 2), LATER, (StartSlowly, 1)];
+    for (ours, java, _) in fates_with(2, 2, true, &scene) {
+        assert_eq!((ours.kept, ours.leaders), (java.kept, java.leaders));
+    }
+}
+
+/// The hold on broker 2 ends when no replica has its old disk. Broker 1 then has all messages.
+#[test]
+fn empty_disk_waits_for_a_copied_one() {
+    let scene = [
+        (Crash, 1),
+        (Crash, 2),
+        (StartOnEmptyDisk, 2),
+        LATER,
+        (StartOnCopiedDisk, 1),
+    ];
+    let [_, (ours, _, verdict)] = fates_with(2, 2, false, &scene);
+    assert!(
+        ours.kept & 0b11 == 0b11 && !matches!(verdict, Verdict::Worse(_)),
+        "{ours:?}"
+    );
 }

@@ -116,6 +116,7 @@ checks! {
         BrokerCordoned "broker-cordoned"
         MigrationUnfinished "migration-unfinished"
         RecentUncleanElection "recent-unclean-election"
+        RecentRescue "recent-rescue"
         InternalTopicDeleted "internal-topic-deleted"
         UpgradeAvailable "upgrade-available"
         UpgradeBlocked "upgrade-blocked"

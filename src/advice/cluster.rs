@@ -1,15 +1,14 @@
 //! Advice on the nodes: racks, balance, flapping, voters and recent events.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::check::Check;
 use super::counts::Load;
+use super::elections::{self, LOSS_MS};
 use super::finding::Finding;
 use super::layout::INTERNAL;
 use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
-use super::survey::Scope;
 use super::timeline::Since;
 use crate::controller::configs::own;
 use crate::image::{Broker, ZkMigration};
@@ -23,8 +22,6 @@ const SKEW_PERCENT: usize = 10;
 /// So many exits from the ISR within this time are flapping.
 const FLAPS_MIN: usize = 3;
 const FLAPS_MS: u64 = 3_600_000;
-/// For how long a past loss of messages is reported.
-const LOSS_MS: u64 = 24 * 3_600_000;
 
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let replicas = (
@@ -48,7 +45,8 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         guard_off(subject),
         cordoned(subject),
         migration(subject),
-        unclean_elections(subject),
+        elections::unclean(subject),
+        elections::rescued(subject),
     ];
     let found = found.into_iter().flatten().chain(flapping(subject));
     let found = found
@@ -234,36 +232,6 @@ fn migration(subject: &Subject<'_>) -> Option<Finding> {
     let text = format!("The migration from ZooKeeper {state}.");
     let advice = "Finish it with Java controllers of Kafka 3.9.";
     Some(Finding::advice(Check::MigrationUnfinished, text, advice))
-}
-
-/// The partitions work again, so nothing else shows the loss.
-fn unclean_elections(subject: &Subject<'_>) -> Option<Finding> {
-    let all = subject.timeline.unclean.iter();
-    let recent = all.filter(|(_, it)| age_ms(it.0, subject.as_of) < LOSS_MS);
-    let named = recent.filter_map(|(id, it)| Some((subject.image().topic_by_id(*id)?, it)));
-    let named =
-        named.filter(|it| !matches!(subject.scope, Scope::Topic(only) if only != it.0.name()));
-    let mut found = Vec::from_iter(named);
-    found.sort_unstable_by_key(|(topic, it)| (Reverse(it.0), topic.name()));
-    let &(topic, &(time, index)) = found.first()?;
-    let text = format!(
-        "{} had an unclean election, which can lose acknowledged messages; the last was that of \
-         {}-{index} at {}.",
-        count(found.len(), "topic"),
-        topic.name(),
-        clock(time, subject.now)
-    );
-    let advice = format!(
-        "`kraftd history --topic {}` lists them. The return of a crashed last replica counts as \
-         one. Tell the owners of the topics.",
-        topic.name()
-    );
-    let topics = found.iter().take(subject.listed_max());
-    Some(Finding {
-        since: Some(Since::exactly(time)),
-        topics: topics.map(|it| it.0.shared_name()).collect(),
-        ..Finding::advice(Check::RecentUncleanElection, text, &advice)
-    })
 }
 
 /// Brokers create such a topic again, empty, so nothing else shows the loss.

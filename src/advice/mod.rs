@@ -11,6 +11,7 @@ mod cluster;
 mod condition;
 mod counts;
 pub mod elect;
+mod elections;
 pub mod explain;
 mod finding;
 pub mod health;

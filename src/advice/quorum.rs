@@ -177,8 +177,14 @@ impl QuorumView {
 
     /// Whether the leader does not sample the brokers: it runs Java, or lacks access.
     pub fn needs_outside_watch(&self, image: &Image) -> bool {
-        use NoteKind::{NoListener, QueryDenied, QueryFailed, QueryRejected};
-        let obstacles = [NoListener, QueryRejected, QueryDenied, QueryFailed];
+        use NoteKind::{NoListener, QueryDenied, QueryFailed, QueryRejected, Unidentified};
+        let obstacles = [
+            NoListener,
+            QueryRejected,
+            QueryDenied,
+            Unidentified,
+            QueryFailed,
+        ];
         (self.is_led_by_java()
             || self.setting(image, COMPARE_MS) == Some("0")
             || self.notes.iter().any(|it| obstacles.contains(&it.kind)))

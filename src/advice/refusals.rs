@@ -50,7 +50,7 @@ fn finding(it: &Refusal, controllers: &BTreeSet<NodeId>, now: Timestamp) -> Find
         form(total, "Controller", "Controllers"),
         list(controllers)
     );
-    let (client, (noun, advice)) = (client(&it.attempt), words(*stage));
+    let (client, (noun, advice)) = (client(&it.attempt), words(&it.attempt));
     let reason = reason.trim_end_matches('.');
     let found = if it.goes_on && it.excluded_node().is_some() {
         let check = match stage {
@@ -91,16 +91,19 @@ fn client(it: &Attempt) -> String {
         .node
         .map(|id| format!("node {id} at "))
         .unwrap_or_default();
-    let has_login = !it.principal.is_empty() && it.principal != Principal::default().to_string();
-    match has_login || it.stage == Stage::Authorization {
+    match has_login(it) || it.stage == Stage::Authorization {
         true => format!("{node}{} as '{}'", it.address, it.principal),
         false => format!("{node}{}", it.address),
     }
 }
 
+fn has_login(attempt: &Attempt) -> bool {
+    !attempt.principal.is_empty() && attempt.principal != Principal::default().to_string()
+}
+
 /// What the controller has refused, and the advice. The advice has no text of the client.
-const fn words(stage: Stage) -> (&'static str, &'static str) {
-    match stage {
+fn words(attempt: &Attempt) -> (&'static str, &'static str) {
+    match attempt.stage {
         Stage::Connection => (
             "connection",
             "If the client is your node, compare its listener.security.protocol.map and its ssl.* \
@@ -110,6 +113,12 @@ const fn words(stage: Stage) -> (&'static str, &'static str) {
             "login",
             "If the client is your node, check its listener.security.protocol.map, its \
              sasl.mechanism.controller.protocol, and its sasl.jaas.config for that listener.",
+        ),
+        Stage::Authorization if !has_login(attempt) => (
+            "request",
+            "If the client is yours, give it a client certificate or a SASL login, and add an ACL \
+             for that principal. Brokers and controllers need CLUSTER_ACTION, or an entry in the \
+             controllers' super.users. A right for clients without a login applies to everyone.",
         ),
         Stage::Authorization => (
             "request",

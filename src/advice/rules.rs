@@ -253,57 +253,84 @@ fn ignored(subject: &Subject<'_>) -> Option<Finding> {
         .then(|| Finding::advice(Check::IgnoredByJava, text, advice))
 }
 
+/// Why the controller cannot query a broker, and the cure. `detail` is the sentence of the note.
+fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
+    // A right for clients without a login would be a right for everyone.
+    let allow = |rights| {
+        format!(
+            "Give the controllers a login of their own in {BROKER_CLIENT_CONFIG}, and allow that \
+             user {rights}"
+        )
+    };
+    match kind {
+        NoteKind::NoListener if detail.is_empty() => (
+            "no PLAINTEXT listener".to_owned(),
+            format!("Set {BROKER_CLIENT_LISTENER} and {BROKER_CLIENT_CONFIG} on the controllers"),
+        ),
+        NoteKind::NoListener => (
+            format!("no listener {detail}"),
+            format!("Name a listener of all brokers in {BROKER_CLIENT_LISTENER}"),
+        ),
+        NoteKind::QueryRejected => (
+            format!("rejected the controller ({detail})"),
+            format!("Correct the login in the file of {BROKER_CLIENT_CONFIG}"),
+        ),
+        NoteKind::QueryDenied => (
+            format!("denied the controller access to the topic {detail}"),
+            allow("READ on all topics and DESCRIBE_CONFIGS on the cluster"),
+        ),
+        NoteKind::Unidentified => (
+            "denied the request with which a broker before Kafka 4.4 proves its id".to_owned(),
+            allow("DESCRIBE_CONFIGS on the cluster and READ on all topics"),
+        ),
+        NoteKind::QueryThrottled => (
+            "throttled the controller's queries during an election".to_owned(),
+            "Give the controller's user, or the client id `kraftd`, a higher quota in \
+             consumer_byte_rate and request_percentage"
+                .to_owned(),
+        ),
+        _ => (
+            format!("not answered the controller ({detail})"),
+            format!(
+                "Open that port, correct the broker's advertised.listeners, or name another \
+                 listener in {BROKER_CLIENT_LISTENER}"
+            ),
+        ),
+    }
+}
+
 /// One finding for each kind of obstacle, with the details of its first broker.
 fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
-    use NoteKind::{NoListener, QueryDenied, QueryFailed, QueryRejected};
+    use NoteKind::*;
     let finding = |kind| {
-        let detail = &subject.notes(kind).next()?.sentence;
+        let (cause, cure) = obstacle(kind, &subject.notes(kind).next()?.sentence);
         subject
             .image()
             .partitions()
             .find(|it| it.2.replicas().len() > 1)?;
-        let (cause, cure) = match kind {
-            NoListener if detail.is_empty() => (
-                "no PLAINTEXT listener".to_owned(),
-                format!(
-                    "Set {BROKER_CLIENT_LISTENER} and {BROKER_CLIENT_CONFIG} on the controllers"
-                ),
-            ),
-            NoListener => (
-                format!("no listener {detail}"),
-                format!("Name a listener of all brokers in {BROKER_CLIENT_LISTENER}"),
-            ),
-            QueryRejected => (
-                format!("rejected the controller ({detail})"),
-                format!("Correct the login in the file of {BROKER_CLIENT_CONFIG}"),
-            ),
-            QueryDenied => (
-                format!("denied the controller access to the topic {detail}"),
-                format!(
-                    "Allow READ on all topics to the controller's user (User:ANONYMOUS without \
-                     {BROKER_CLIENT_CONFIG})"
-                ),
-            ),
-            _ => (
-                format!("not answered the controller ({detail})"),
-                format!("Open that port, or name another listener in {BROKER_CLIENT_LISTENER}"),
-            ),
-        };
         let brokers = Vec::from_iter(subject.notes(kind).map(|it| it.broker.0));
         let text = format!(
             "{} {cause}, so an election after a crash can erase the best replica.",
             brokers_have(&brokers)
         );
         let advice = format!(
-            "{cure}; see docs/leaders.md#access-to-the-brokers. A controller reads these keys and \
-             that file only at its start. {COMPARE_MS}=0 turns its queries off."
+            "{cure}; see docs/leaders.md#access-to-the-brokers. A controller reads the keys \
+             kraftd.broker.client.* and their file only at its start. {COMPARE_MS}=0 turns its \
+             queries off."
         );
         Some(Finding {
             brokers,
             ..Finding::advice(Check::ComparisonBlind, text, &advice)
         })
     };
-    let kinds = [NoListener, QueryRejected, QueryDenied, QueryFailed];
+    let kinds = [
+        NoListener,
+        QueryRejected,
+        QueryDenied,
+        Unidentified,
+        QueryThrottled,
+        QueryFailed,
+    ];
     kinds.into_iter().filter_map(finding).collect()
 }
 

@@ -12,6 +12,7 @@ use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
 use crate::image::configs;
 use crate::records::batch::Batch;
+use crate::records::rescue::Rescue;
 use crate::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
 use crate::types::format::clock;
 use crate::types::{Epoch, Offset, Timestamp, Uuid};
@@ -226,6 +227,10 @@ pub struct Timeline {
     acls: Recent<Uuid, Timestamp>,
     /// The last unclean election of each topic, with its partition.
     pub(super) unclean: BTreeMap<Uuid, (Timestamp, i32)>,
+    /// The last rescue of each topic. Its election is not in `unclean`.
+    pub(super) rescues: BTreeMap<Uuid, (Timestamp, Rescue)>,
+    /// The rescue that the previous record has announced.
+    announced: Option<Rescue>,
     pub(super) internal: InternalPast,
     /// The time of a change of a leader, while only changes of partitions have followed it.
     leader_moved: Option<Timestamp>,
@@ -273,11 +278,12 @@ impl Timeline {
     pub fn add(&mut self, record: &Record, offset: Offset, time: Timestamp) {
         self.advance(offset, offset.next(), time);
         let moved = self.leader_moved.take().filter(|it| *it == time);
+        let announced = std::mem::replace(&mut self.announced, Rescue::of(record));
         match record {
             Record::PartitionChange(it) => {
                 let has_moved = moved.is_some() || it.leader != NO_LEADER_CHANGE;
                 self.leader_moved = has_moved.then_some(time);
-                self.change_partition(it, time);
+                self.change_partition(it, time, announced);
             }
             Record::Partition(it) if it.isr.len() < it.replicas.len() => {
                 let past = self.partitions.entry((it.topic_id, it.partition_id), time);
@@ -349,11 +355,23 @@ impl Timeline {
         self.note(id, time, event);
     }
 
-    fn change_partition(&mut self, it: &PartitionChangeRecord, time: Timestamp) {
+    fn change_partition(
+        &mut self,
+        it: &PartitionChangeRecord,
+        time: Timestamp,
+        announced: Option<Rescue>,
+    ) {
         let key = (it.topic_id, it.partition_id);
         let is_known = self.is_whole() && self.partitions.horizon.is_none();
         let past = self.partitions.entry(key, time);
-        if past.follow_recovery(it) {
+        let is_unclean = past.follow_recovery(it);
+        let is_own = |rescue: &Rescue| rescue.announces(it.topic_id, it.partition_id, it.leader);
+        if let Some(rescue) = announced.filter(is_own) {
+            self.rescues.insert(it.topic_id, (time, rescue));
+            if self.rescues.len() > ENTRIES_MIN {
+                self.rescues.pop_first();
+            }
+        } else if is_unclean {
             self.unclean.insert(it.topic_id, (time, it.partition_id));
             if self.unclean.len() > ENTRIES_MIN {
                 self.unclean.pop_first();

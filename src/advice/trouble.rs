@@ -88,6 +88,8 @@ fn mention_election(
     }
 }
 
+const WAIT_ADVICE: &str = "The wait lasts up to 5 s, up to 5 minutes while a broker loads its \
+    logs, or as long as kraftd.election.compare.ms says.";
 const REFILLED: &str = "A leader fills such a replica. An offline partition needs the old disk or \
     `kraftd elect`: do not enable unclean elections, and see `kraftd status` without --topic.";
 
@@ -131,7 +133,7 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
             Check::ComparingReplicas,
             None,
             "An election waits for a comparison of the replicas".to_owned(),
-            format!("Wait for up to {}.", crate::keys::COMPARE_MS),
+            WAIT_ADVICE.to_owned(),
         ),
         Cause::NoCandidate => (
             Check::NoCandidate,

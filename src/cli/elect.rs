@@ -19,7 +19,7 @@ use crate::runtime::{Client, ClientOptions};
 use crate::server::peer::{Changes, Connection};
 use crate::tools::elect::answers::{self, Listener};
 use crate::tools::elect::saved::{self, Saved};
-use crate::types::{ErrorCode, Failure, FailureKind, PartitionId};
+use crate::types::{ErrorCode, Failure, FailureKind, NodeId, PartitionId};
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -29,10 +29,12 @@ kraftd elect --json: one object
     partition, replicas  each replica with broker, canLead, text, and its startOffset, endOffset
                          and lastEpoch, or null
     choice, guess        the best replica that can lead; whether only the metadata suggests it
+    costs                what electing a leader does to the log of a broker: the offsets that are
+                         dropped, trimmed and revived, each as [first, end] or null, and a text
     unseen               the brokers whose old logs the election overwrites unseen
     outcome              planned, online, worse, changed, refused, or why there is no election:
-                         no-replica, unanswered, empty, held, last-leader, comparing, demoted,
-                         unregistered
+                         no-replica, unanswered, undecided, replaced, empty, held, last-leader,
+                         comparing, demoted, unregistered, cordoned
     problem, leader      what to do, and the new leader; or null
   restored               the number of replica lists that have their original order again
   changedByOthers        partitions whose lists were not restored for this reason
@@ -59,6 +61,9 @@ pub(super) struct ElectArgs {
     /// lacks.
     #[arg(long)]
     execute: bool,
+    /// Elect this broker where no replica has all messages of the others.
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
+    broker: Option<i32>,
     /// Also elect if a running replica has not answered.
     #[arg(long)]
     allow_unanswered: bool,
@@ -94,7 +99,7 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
     let mut cluster = Cluster {
         fetch: &args.fetch,
         leader: outline.leader_address,
-        saved: Saved::new(path, cluster_id),
+        saved: Saved::new(path, cluster_id.clone()),
     };
     let (earlier, mut restored) = (cluster.saved.read()?, Restored::default());
     let unfinished = |it: Failure| match args.file.exists() {
@@ -110,7 +115,7 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
     } else {
         restored.pending = earlier;
     }
-    let mut cases = compare(args, &past, &outline.facts)?;
+    let mut cases = compare(args, &past, &cluster_id, &outline.facts)?;
     if args.execute {
         elect::execute(&mut cluster, &past.image, &mut cases, &mut restored).map_err(unfinished)?;
     }
@@ -142,7 +147,12 @@ fn load(fetch: &FetchArgs, wants_history: bool) -> Result<Past, Failure> {
     }
 }
 
-fn compare(args: &ElectArgs, past: &Past, quorum: &QuorumView) -> Result<Vec<Case>, Failure> {
+fn compare(
+    args: &ElectArgs,
+    past: &Past,
+    cluster_id: &str,
+    quorum: &QuorumView,
+) -> Result<Vec<Case>, Failure> {
     let (image, remote, topic) = (&past.image, &args.fetch.remote, args.topic.as_deref());
     let mut counts = Counts::default();
     counts.update(image, Defaults::new(image, None));
@@ -157,6 +167,9 @@ fn compare(args: &ElectArgs, past: &Past, quorum: &QuorumView) -> Result<Vec<Cas
     };
     if let Some(sentence) = subject.why_invalid() {
         return Err(FailureKind::NotFound.with(sentence));
+    }
+    if let Some(id) = args.broker.filter(|id| image.broker(NodeId(*id)).is_none()) {
+        return Err(FailureKind::NotFound.with(format!("broker {id} is not registered")));
     }
     let mut offline = Vec::from_iter(image.partitions_without_leader());
     offline.retain(|it| topic.is_none_or(|name| name == it.0.name()));
@@ -174,13 +187,21 @@ fn compare(args: &ElectArgs, past: &Past, quorum: &QuorumView) -> Result<Vec<Cas
         .and_then(|it| Listener::with(image, &it.addresses));
     let listener = named.unwrap_or_else(|| Listener::first_for(&client.settings));
     let timeout = (!client.has_timeout).then_some(QUERY_TIMEOUT);
-    let query =
-        async |it: &Client| answers::collect(&it.settings, &listener, image, &offline).await;
+    let query = async |client: &Client| {
+        let brokers = answers::Brokers {
+            settings: &client.settings,
+            cluster_id,
+            listener: &listener,
+            image,
+        };
+        brokers.collect(&offline).await
+    };
     let answers = with_client(client, timeout, query)?;
     let options = Options {
         allows_unanswered: args.allow_unanswered,
         allows_empty: args.allow_empty,
         drops_unregistered: args.drop_unregistered,
+        broker: args.broker,
     };
     let cases = offline.into_iter().map(|it| {
         Case::new(&subject, it, options, |id| {

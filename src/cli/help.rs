@@ -122,6 +122,7 @@ kraftd observe --follow: a line for each change
     unknown              reason: why a record was skipped
     gap                  firstOffset and lastOffset of records that are not available, and
                          netChanges: the next lines of this offset are their combined effect
+  rescue                 only in an election that overrules Kafka's choice: the rescue record
   takenBack              with --source: true in the copy of a line whose record was never committed
 
 kraftd fsck --json: one object

@@ -55,7 +55,8 @@ pub(super) fn watch(
         return Ok(Watched::default());
     };
     network::with_client(remote.broker_client()?, None, async |client: &Client| {
-        let rounds = Rounds::new(client.settings.clone(), Some(name.to_owned()), PARTITIONS);
+        let (settings, cluster_id) = (client.settings.clone(), brokers.cluster_id.clone());
+        let rounds = Rounds::new(settings, cluster_id, Some(name.to_owned()), PARTITIONS);
         until_clear(rounds, image).await
     })
 }

@@ -97,7 +97,7 @@ impl Review<'_> {
                  listener {}: they are denied unless an ACL allows it",
                 quote(&first.name)
             );
-            let fix = "add User:ANONYMOUS, or use a listener with client certificates or SASL";
+            let fix = "use a listener with client certificates or SASL, and add those principals";
             self.warn(SUPER_USERS, &rule, fix);
         } else if !is_anonymous && !users.iter().any(is_named) {
             let rule = "names no authenticated user: brokers and controllers are denied unless an \

@@ -100,7 +100,7 @@ impl SoftState {
             handovers: brokers::handover::Handovers::new(image),
             guard: brokers::guard::Guard::default(),
             crashes: brokers::crashes::Crashes::default(),
-            comparisons: copies::Comparisons::new(image),
+            comparisons: copies::Comparisons::new(settings, image, now.instant),
             sickness: sickness::Sickness::new(settings, image),
             new_disks: partitions::new_disks::NewDisks::default(),
             demotion: partitions::demotion::Demotion::default(),
@@ -187,6 +187,9 @@ impl Decision {
 
 /// Limit of items in one request, and of records in one atomic decision.
 pub const RECORDS_PER_OPERATION_MAX: usize = 10_000;
+
+// The records of a step fit into one batch, so each rescue record stays beside its election.
+const _: () = assert!(2 * settings::SLICE <= RECORDS_PER_OPERATION_MAX);
 
 /// Limit of items in a request that processes each item, even if it needs no record. So many take
 /// some tens of milliseconds.

@@ -62,7 +62,7 @@ pub struct Settings {
     pub policies: policies::Policies,
     /// `kraftd.audit.records`.
     pub has_audit_records: bool,
-    /// `kraftd.election.compare.ms`, unless a dynamic value replaces it.
+    /// The wait of a doubtful election, unless `kraftd.election.compare.ms` has a dynamic value.
     pub compare_ms: u64,
     /// Limit of partition changes in one step. No key sets it; the simulation lowers it, so that a
     /// small cluster needs several steps, too.
@@ -70,6 +70,9 @@ pub struct Settings {
 }
 
 const PER_RUN: &str = "leader.imbalance.election.max.per.run";
+
+/// See [`Settings::compare_ms`].
+const COMPARE_MS: u64 = 5_000;
 
 /// See [`Settings::slice`]: a few milliseconds.
 pub(super) const SLICE: usize = 2_000;
@@ -124,7 +127,9 @@ impl Settings {
             authorizer: None,
             policies: policies::Policies::default(),
             has_audit_records: file.is_true("kraftd.audit.records"),
-            compare_ms: file.number(keys::COMPARE_MS),
+            compare_ms: file
+                .value(keys::COMPARE_MS)
+                .map_or(COMPARE_MS, |_| file.number(keys::COMPARE_MS)),
             slice: SLICE,
             static_configs,
         }

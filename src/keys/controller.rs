@@ -194,8 +194,8 @@ pub(super) const KEYS: &[Key] = &[
         .about("Fence a broker at once when its connections close and its port refuses"),
     key(TRUSTED_DISKS, List, "").rule(Rule::BrokerIdsOrAll).cluster_wide()
         .about("Brokers whose replicas may lead from a new log directory; `*`: all, as in Kafka"),
-    key(COMPARE_MS, Int, "5000").range(0, 86_400_000).cluster_wide()
-        .about("Longest wait of a doubtful election for the replicas' log ends; 0: no queries"),
+    unset(COMPARE_MS, Int).range(0, 86_400_000).cluster_wide()
+        .about("A doubtful election waits so long for each replica, even if down; 0: no queries"),
     unset(BROKER_CLIENT_CONFIG, String).not_empty()
         .about("A client's properties file, with which the controller logs in at brokers"),
     unset(BROKER_CLIENT_LISTENER, String).not_empty()

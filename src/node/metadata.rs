@@ -1,12 +1,11 @@
 //! The images of a node, and how far the log is committed.
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
 
+use super::elections::{Elected, Elections};
 use super::interface::{Effect, Published};
 use super::load::incomplete::log_skipped;
-use super::load::replayer::{Elected, NodeImage};
+use super::load::replayer::NodeImage;
 use super::status::Status;
 use super::status::counters::Counters;
 use crate::controller::{Settings, View};
@@ -34,7 +33,7 @@ pub(super) struct Metadata {
     /// The high watermark that the leader reported last.
     reported: Option<Offset>,
     /// The elections in `working` that are not published yet.
-    elected: VecDeque<Elected>,
+    elected: Elections,
 }
 
 impl Metadata {
@@ -57,7 +56,7 @@ impl Metadata {
             published,
             high_watermark: end,
             reported: None,
-            elected: VecDeque::new(),
+            elected: Elections::default(),
         }
     }
 
@@ -127,7 +126,7 @@ impl Metadata {
     /// Replays a record of this leader on the working image.
     pub(super) fn replay_own(&mut self, record: &Record, offset: Offset) -> Result<(), String> {
         self.elected
-            .extend(Elected::by(record, offset, self.working.image()));
+            .add(Elected::by(record, offset, self.working.image()));
         self.working.replay_record(record, offset)
     }
 
@@ -138,13 +137,13 @@ impl Metadata {
 
     /// Returns to `earlier`, an image without the decision that starts at `begin`.
     pub(super) fn undo(&mut self, begin: Offset, earlier: NodeImage) {
-        self.elected.retain(|it| it.offset < begin);
+        self.elected.discard_from(begin);
         self.working = earlier;
     }
 
     /// The leadership has ended.
     pub(super) fn discard_uncommitted(&mut self) {
-        self.elected.clear();
+        self.elected = Elections::default();
         self.working = self.committed.clone();
     }
 
@@ -163,7 +162,7 @@ impl Metadata {
                 return Ok(Stop::NotCommitted);
             }
             let elected = self.working.replay_batch(&batch)?;
-            self.elected.extend(elected);
+            self.elected.add(elected);
         }
     }
 
@@ -209,13 +208,10 @@ impl Metadata {
     ) -> Effect {
         let end = committed.end();
         tracing::debug!(target: super::LOAD, end = end.0, "Publishing the committed metadata");
-        while let Some(elected) = self.elected.pop_front_if(|it| it.offset < end) {
-            // Those that a node replays while it catches up are history: every restart would raise
-            // the alarm again.
-            if self.published.is_current {
-                elected.report(counters);
-            }
-        }
+        // Those that a node replays while it catches up are history: every restart would raise the
+        // alarm again.
+        self.elected
+            .commit(end, self.published.is_current.then_some(&mut *counters));
         let image = committed.image().settled().clone();
         let is_current = self.published.is_current || self.reaches_quorum(&image, end, raft);
         self.published = Published {

@@ -189,6 +189,8 @@ struct Draft {
     /// The topics whose replicas have changed.
     moved: BTreeSet<String>,
     throttles: Option<Throttles>,
+    /// The number of rescues, and the log ends of the first one.
+    rescues: Option<(usize, String)>,
 }
 
 impl Draft {
@@ -213,6 +215,7 @@ impl Draft {
             effects: [0; EFFECTS.len()],
             moved: BTreeSet::new(),
             throttles: Throttles::of(&event.change),
+            rescues: None,
         }
     }
 
@@ -240,7 +243,17 @@ impl Draft {
     fn add(&mut self, event: &Event, change: &PartitionChange) {
         let line = &mut self.line;
         (line.offset, line.time) = (line.offset.max(event.offset), event.time);
-        line.unclean += usize::from(change.is_unclean);
+        line.unclean += usize::from(change.is_plainly_unclean());
+        if let Some(rescue) = &change.rescue {
+            let first = || {
+                (
+                    0,
+                    format!("{}-{}: {}", change.topic, change.index, rescue.ends()),
+                )
+            };
+            let (total, _) = self.rescues.get_or_insert_with(first);
+            *total += 1;
+        }
         let effect = effect(change);
         self.effects[effect] += 1;
         if effect >= BEGAN || change.fields.contains(&PartitionField::Replicas) {
@@ -256,7 +269,12 @@ impl Draft {
         let counted = self.effects.iter().zip(EFFECTS).filter(|it| *it.0 > 0);
         let counted = counted.map(|(total, (noun, verb))| count(total, noun) + verb);
         let unclean = (line.unclean > 0).then(|| count(line.unclean, "unclean election"));
-        let (effects, sentence) = (list(counted.chain(unclean)), &mut line.sentence);
+        let rescues = self.rescues.map(|(total, first)| match total {
+            1 => format!("1 rescue ({first})"),
+            _ => format!("{} (such as {first})", count(total, "rescue")),
+        });
+        let effects = list(counted.chain(unclean).chain(rescues));
+        let sentence = &mut line.sentence;
         if let Some(throttles) = self.throttles.filter(|it| it.changes > 1) {
             (sentence.subject, sentence.rest) = (Subject::None, throttles.words());
         }

@@ -190,6 +190,7 @@ fn topic(change: &TopicChange<'_>) -> impl Iterator<Item = Change> {
             fields: both.map_or_else(Vec::new, |(a, b)| PartitionField::between(a, b)),
             is_unclean: both
                 .is_some_and(|(a, b)| a.is_unclean_election(b.leader(), b.recovering())),
+            rescue: None,
         })))
     });
     whole.into_iter().chain(partitions)

@@ -18,6 +18,7 @@ use crate::image::{Image, QuotaEntity, configs, quota_record};
 use crate::raft::ControlRecord;
 use crate::records::audit::Audit;
 use crate::records::batch::{Batch, RawRecord};
+use crate::records::rescue::Rescue;
 use crate::records::{ConfigRecord, Record};
 use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
@@ -180,6 +181,7 @@ impl Feed {
             show_secrets: self.show_secrets,
             group: None,
             audits: BTreeMap::new(),
+            rescues: BTreeMap::new(),
             events: Vec::new(),
         };
         // A bad record becomes an event.
@@ -216,6 +218,8 @@ struct Collector<'a> {
     show_secrets: bool,
     group: Option<Group>,
     audits: BTreeMap<Offset, Arc<Audit>>,
+    /// By the offset of their elections.
+    rescues: BTreeMap<Offset, Rescue>,
     events: Vec<Event>,
 }
 
@@ -229,6 +233,8 @@ impl Visitor for Collector<'_> {
             self.close_group(image);
             self.audits.insert(offset, Arc::new(audit));
         }
+        self.rescues
+            .extend(Rescue::of(record).map(|rescue| (offset.next(), rescue)));
         if !is_needed(self.topic, image, record) {
             return Admission::Ignore;
         }
@@ -285,6 +291,14 @@ impl Collector<'_> {
                 && event.offset.0 - offset.0 <= i64::from(audit.records)
             {
                 event.by = Some(Arc::clone(audit));
+            }
+            if let Change::Partition(change) = &mut event.change
+                && let Some(rescue) = self.rescues.remove(&event.offset)
+                && let Some(after) = &change.values.after
+                && rescue.announces(change.topic_id, change.index.0, after.leader)
+            {
+                change.is_unclean &= rescue.is_unclean;
+                change.rescue = Some(Box::new(rescue));
             }
         }
         self.events

@@ -200,6 +200,7 @@ mod tests {
             },
             fields: Vec::new(),
             is_unclean: false,
+            rescue: None,
         };
         let event = |offset| match offset {
             0 => event_at(0, Change::KraftVersion(1)),

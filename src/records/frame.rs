@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::audit::Audit;
 use super::fault::RecordFault;
 use super::metadata::Record;
+use super::rescue::Rescue;
 use super::text::text;
 use super::wire::{Reader, put_uvarint};
 use crate::types::Offset;
@@ -127,14 +128,15 @@ impl VersionedRecord {
     }
 
     /// The JSON form that `kafka-dump-log --cluster-metadata-decoder` prints as the payload. It
-    /// does not know the fields of an audit record, which are added.
+    /// does not know the fields of an audit or rescue record, which are added.
     #[must_use]
     pub fn json(&self) -> Value {
         let audit = Audit::of(&self.record).map(|it| it.json());
+        let own = audit.or_else(|| Rescue::of(&self.record).map(|rescue| rescue.json()));
         json!({
             "type": self.record.name(),
             "version": self.version,
-            "data": audit.unwrap_or_else(|| self.record.json(self.version)),
+            "data": own.unwrap_or_else(|| self.record.json(self.version)),
         })
     }
 

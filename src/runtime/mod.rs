@@ -191,7 +191,12 @@ impl Start<'_> {
             client.secured.keep_current(&client.config);
             client.settings
         });
-        let peers = peers::connect(peer_settings.clone(), brokers, sender.clone());
+        let peers = peers::connect(
+            peer_settings.clone(),
+            brokers,
+            &opened.cluster_id,
+            sender.clone(),
+        );
         let mut core = Core::new(
             node,
             (sender.clone(), messages),

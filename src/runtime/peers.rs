@@ -36,11 +36,14 @@ pub(super) fn settings(
 pub(super) fn connect(
     settings: PeerSettings,
     brokers: Option<PeerSettings>,
+    cluster_id: &str,
     core: Sender<Message>,
 ) -> Arc<Peers> {
     let notify = move |event| {
         // The core may have ended.
         let _ = core.send(Message::Event(event));
     };
-    Arc::new(Peers::new(settings, Handle::current(), notify).with_broker_client(brokers))
+    Arc::new(
+        Peers::new(settings, Handle::current(), notify).with_broker_client(brokers, cluster_id),
+    )
 }

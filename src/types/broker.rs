@@ -42,6 +42,10 @@ pub enum NoteKind {
     QueryFailed = 11,
     /// See [`Diagnosis::note`].
     Sick = 12,
+    /// The controller's login lacks the right with which the broker proves its id.
+    Unidentified = 13,
+    /// A quota of the controller's login has kept the broker's answer from an election.
+    QueryThrottled = 14,
 }
 
 impl NoteKind {
@@ -61,6 +65,8 @@ impl NoteKind {
             Self::QueryDenied,
             Self::QueryFailed,
             Self::Sick,
+            Self::Unidentified,
+            Self::QueryThrottled,
         ];
         all.into_iter().find(|it| *it as i8 == number)
     }

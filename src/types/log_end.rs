@@ -1,51 +1,123 @@
-//! Where the logs of replicas end, as their brokers report it, and which log is the best.
+//! What brokers report of the logs of their replicas, and the queries for that.
 
 use std::fmt;
 use std::sync::Arc;
 
 use uuid::Uuid;
 
+use super::cleanup::Cleanup;
 use super::ids::{BrokerEpoch, NodeId, PartitionId};
 use super::time::Instant;
 
 /// The extent of one replica's log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogEnd {
-    /// The first offset that retention has left.
+    /// The first offset that is not deleted.
     pub start: i64,
     /// The offset after the last record.
     pub end: i64,
+    /// The answers to the [`Questions`] of the query, if it had any.
+    pub details: Option<Box<Details>>,
+}
+
+/// What only a Fetch shows. A Fetch counts against the quotas of the login.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Details {
+    /// The leader epoch at the start of the log, if the broker knows it.
+    pub first_epoch: Option<i32>,
     /// The leader epoch of the last record. A log without records has none.
     pub last_epoch: Option<i32>,
+    /// The records below this offset are known as committed. After a crash, the value is some
+    /// seconds old.
+    pub watermark: i64,
+    /// Also true if the topic's `cleanup.policy` is unknown.
+    pub may_be_compacted: bool,
+    pub epoch_ends: Vec<EpochEnd>,
+    /// All messages below this offset are older than the retention time.
+    pub first_retained: Option<i64>,
+}
+
+/// The answer to [`Question::EpochEnd`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EpochEnd {
+    pub requested: i32,
+    /// The replica's highest epoch up to the requested one. A broker repeats any epoch below its
+    /// first one.
+    pub epoch: i32,
+    /// The first offset of the next epoch, as far as the replica knows.
+    pub end: i64,
+}
+
+/// One fact about a log that a proof needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Question {
+    Details,
+    /// Of an epoch below the last one.
+    EpochEnd(i32),
+    FirstRetained,
+}
+
+/// What a query reads of one log, beyond the usual [`Details`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Questions {
+    pub epochs: Vec<i32>,
+    pub wants_first_retained: bool,
+    /// The topic's own settings.
+    pub cleanup: Cleanup,
+}
+
+impl Questions {
+    pub fn add(&mut self, question: Question) {
+        match question {
+            Question::EpochEnd(epoch) if !self.epochs.contains(&epoch) => self.epochs.push(epoch),
+            Question::FirstRetained => self.wants_first_retained = true,
+            Question::EpochEnd(_) | Question::Details => {}
+        }
+    }
 }
 
 impl LogEnd {
-    /// The higher last epoch wins, and then the longer log: a former leader can have a long tail
-    /// that was never committed. A missing epoch is unknown, so only the length counts. A log never
-    /// wins with records that retention has deleted from the other one.
     #[must_use]
-    pub fn is_better_than(self, other: Self) -> bool {
-        let (own, others) = self.last_epoch.zip(other.last_epoch).unwrap_or_default();
-        self.end > other.start && (own, self.end) > (others, other.end)
+    pub const fn has_records(&self) -> bool {
+        self.start < self.end
     }
 
-    /// The replica with the best log. `first` wins a tie, and after it the earlier of `others`.
-    pub fn best<T>(first: (T, Self), others: impl IntoIterator<Item = (T, Self)>) -> (T, Self) {
-        // Without epochs the order is not transitive, so each candidate must beat `first` itself.
-        let least = first.1;
-        let better = others.into_iter().filter(|it| it.1.is_better_than(least));
-        better.fold(first, |best, it| match it.1.is_better_than(best.1) {
-            true => it,
-            false => best,
+    /// `None` without records or without details.
+    #[must_use]
+    pub fn last_epoch(&self) -> Option<i32> {
+        self.details.as_ref()?.last_epoch
+    }
+
+    /// The questions that this log answers. A new answer replaces the whole log, so the next query
+    /// repeats them.
+    pub fn answered(&self) -> impl Iterator<Item = Question> {
+        self.details.iter().flat_map(|details| {
+            let ends = details.epoch_ends.iter();
+            ends.map(|known| Question::EpochEnd(known.requested))
+                .chain(details.first_retained.map(|_| Question::FirstRetained))
+                .chain([Question::Details])
         })
+    }
+
+    /// Whether this log has a later last epoch, or the same one and more records. That is no proof
+    /// of anything, and only keeps a replica on a new disk from leading. Records that the other log
+    /// has deleted do not count.
+    #[must_use]
+    pub fn seems_newer_than(&self, other: &Self) -> bool {
+        let (own, others) = self
+            .last_epoch()
+            .zip(other.last_epoch())
+            .unwrap_or_default();
+        self.end > other.start && (own, self.end) > (others, other.end)
     }
 }
 
 impl fmt::Display for LogEnd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.last_epoch {
+        match self.last_epoch() {
             Some(epoch) => write!(f, "ends at offset {} in epoch {epoch}", self.end),
             None if self.end == 0 => write!(f, "is empty"),
+            None if self.has_records() => write!(f, "ends at offset {}", self.end),
             None => write!(f, "ends at offset {} without an epoch", self.end),
         }
     }
@@ -60,13 +132,15 @@ pub struct QueriedPartition {
     /// A broker answers only while it knows exactly this epoch. If the epoch has no leader, the log
     /// cannot grow before the next one.
     pub leader_epoch: i32,
+    /// Without questions, the answer has no [`Details`], and does not check the topic id.
+    pub questions: Option<Box<Questions>>,
 }
 
 /// What a query reads of each log. A sample carries the time at which it was sent, and its answer
 /// has only [`LogEnd::end`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wanted {
-    /// The start, the end and the last epoch.
+    /// The start, the end and the answers to the questions.
     Extents,
     Ends(Instant),
     /// The end of the committed messages, which only the leader reports.
@@ -94,6 +168,8 @@ pub enum NoLogEnd {
     Denied,
     /// The broker has no such replica online, or knows another leader epoch.
     Unavailable,
+    /// A quota of the login has emptied the response. A query with fewer questions may pass.
+    Throttled,
 }
 
 /// Why a broker has answered for no partition.
@@ -101,8 +177,53 @@ pub enum NoLogEnd {
 pub enum QueryFailure {
     /// The protocol, a certificate or the login was refused. Trying again does not help.
     Rejected(String),
-    /// No connection, no answer in time, or an invalid answer.
+    /// The login lacks the right with which a broker before Kafka 4.4 proves its id.
+    Unidentified,
+    /// No connection, no answer in time, an invalid answer, or that of another broker.
     Failed(String),
+}
+
+impl QueryFailure {
+    /// Whether only the operator can end the failure. Brokers log each such attempt.
+    #[must_use]
+    pub const fn is_refusal(&self) -> bool {
+        !matches!(self, Self::Failed(_))
+    }
+}
+
+impl fmt::Display for QueryFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Rejected(why) | Self::Failed(why) => why,
+            Self::Unidentified => {
+                "the user needs DESCRIBE_CONFIGS on the cluster, so that a broker before Kafka 4.4 \
+                 can prove its id"
+            }
+        })
+    }
+}
+
+/// What a connection has shown of the broker at its other end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Responder {
+    Broker(NodeId),
+    /// It has denied the expected id, without naming its own.
+    Other,
+    Unproven,
+}
+
+impl Responder {
+    /// # Errors
+    /// The answers on this connection are no evidence about `expected`.
+    pub fn check(self, expected: NodeId) -> Result<(), QueryFailure> {
+        let other = |name: &str| QueryFailure::Failed(format!("its address leads to {name}"));
+        match self {
+            Self::Broker(id) if id == expected => Ok(()),
+            Self::Broker(id) => Err(other(&format!("broker {id}"))),
+            Self::Other => Err(other("another broker")),
+            Self::Unproven => Err(QueryFailure::Unidentified),
+        }
+    }
 }
 
 /// One result for each partition of a query, in their order.
@@ -112,31 +233,4 @@ pub type LogEnds = Result<Vec<Result<LogEnd, NoLogEnd>>, QueryFailure>;
 pub struct LogAnswer {
     pub query: LogQuery,
     pub ends: LogEnds,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn epoch_counts_before_length() {
-        let log = |(start, end, last_epoch)| LogEnd {
-            start,
-            end,
-            last_epoch,
-        };
-        for (first, second, winner) in [
-            ((0, 500, Some(0)), (0, 1_000, Some(0)), 2),
-            ((0, 1_000, Some(3)), (400, 1_000, Some(3)), 1),
-            ((0, 2_100, Some(0)), (0, 1_000, Some(1)), 2),
-            ((0, 1_000, Some(1)), (0, 2_100, Some(0)), 1),
-            ((0, 0, None), (0, 1, Some(0)), 2),
-            ((1_000, 1_000, None), (0, 100, Some(0)), 1),
-            ((0, 100, Some(0)), (1_000, 1_000, None), 2),
-            ((100, 1_000, Some(1)), (0, 100, Some(2)), 1),
-        ] {
-            let best = LogEnd::best((1, log(first)), [(2, log(second))]);
-            assert_eq!(best.0, winner, "{first:?} {second:?}");
-        }
-    }
 }

@@ -1,6 +1,7 @@
 //! Types that every module uses: ids, times, error codes, feature levels.
 
 mod broker;
+pub mod cleanup;
 pub mod error_code;
 mod failure;
 pub mod features;
@@ -12,6 +13,7 @@ pub mod log_end;
 pub mod one_line;
 mod plural;
 pub mod principal;
+pub mod proof;
 pub mod report;
 pub mod rng;
 pub mod scram;

@@ -18,15 +18,10 @@ const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 /// The session epoch of a fetch that creates no session (KIP-227).
 const NO_SESSION: i32 = -1;
+/// The offset of ListOffsets if no message is as new as the requested time.
+const NO_OFFSET: i64 = -1;
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Edge {
-    Start,
-    End,
-    HighWatermark,
-}
-
-/// An edge of a log.
+/// An offset of a log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listed {
     pub(crate) offset: i64,
@@ -36,10 +31,18 @@ pub(crate) struct Listed {
 
 /// The replica's highest epoch up to the requested one, and the offset after its records.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct EpochEnd {
+pub(crate) struct Fetched {
     pub(crate) epoch: i32,
     pub(crate) end: i64,
     pub(crate) log_start: i64,
+    pub(crate) watermark: i64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Edge {
+    Start,
+    End,
+    HighWatermark,
 }
 
 pub(crate) fn list_offsets(batch: &[QueriedPartition], edge: Edge) -> m::ListOffsetsRequest {
@@ -48,27 +51,36 @@ pub(crate) fn list_offsets(batch: &[QueriedPartition], edge: Edge) -> m::ListOff
         Edge::End => (DEBUGGING_REPLICA, LATEST),
         Edge::HighWatermark => (CONSUMER, LATEST),
     };
-    let partition = |it: &QueriedPartition| {
+    let times = Vec::from_iter(batch.iter().map(|partition| (partition, timestamp)));
+    list_by_time(&times).with_replica_id(replica)
+}
+
+/// Asks for the first message of each partition that has at least this timestamp.
+pub(crate) fn list_by_time(times: &[(&QueriedPartition, i64)]) -> m::ListOffsetsRequest {
+    let partition = |(queried, timestamp): &(&QueriedPartition, i64)| {
         ListOffsetsPartition::default()
-            .with_partition_index(it.index.0)
-            .with_current_leader_epoch(it.leader_epoch)
-            .with_timestamp(timestamp)
+            .with_partition_index(queried.index.0)
+            .with_current_leader_epoch(queried.leader_epoch)
+            .with_timestamp(*timestamp)
     };
-    let topics = batch.chunk_by(|a, b| a.topic == b.topic).map(|all| {
+    let topics = times.chunk_by(|(one, _), (other, _)| one.topic == other.topic);
+    let topics = topics.map(|all| {
+        let (first, _) = all[0];
         ListOffsetsTopic::default()
-            .with_name(TopicName(StrBytes::from_string(all[0].topic.to_string())))
+            .with_name(TopicName(StrBytes::from_string(first.topic.to_string())))
             .with_partitions(all.iter().map(partition).collect())
     });
     m::ListOffsetsRequest::default()
-        .with_replica_id(replica)
+        .with_replica_id(DEBUGGING_REPLICA)
         .with_topics(topics.collect())
 }
 
-/// In the order of `batch`; a broker has its own order.
-pub(crate) fn listed(
-    batch: &[QueriedPartition],
+/// In the order of `batch`; a broker has its own order. `None` if no message is as new as the
+/// requested time.
+pub(crate) fn listed<'a>(
+    batch: impl ExactSizeIterator<Item = &'a QueriedPartition>,
     response: &m::ListOffsetsResponse,
-) -> Vec<Result<Listed, NoLogEnd>> {
+) -> Vec<Result<Option<Listed>, NoLogEnd>> {
     let mut found = HashMap::with_capacity(batch.len());
     for topic in &response.topics {
         let partitions = topic.partitions.iter();
@@ -78,14 +90,15 @@ pub(crate) fn listed(
         let it = found.get(&(&*partition.topic, partition.index.0));
         let it = it.ok_or(NoLogEnd::Unavailable)?;
         match ErrorCode::of(it.error_code) {
-            ErrorCode::None if it.offset >= 0 => Ok(Listed {
+            ErrorCode::None if it.offset >= 0 => Ok(Some(Listed {
                 offset: it.offset,
                 epoch: Some(it.leader_epoch).filter(|epoch| *epoch >= 0),
-            }),
+            })),
+            ErrorCode::None if it.offset == NO_OFFSET => Ok(None),
             code => Err(reason(code)),
         }
     };
-    batch.iter().map(read).collect()
+    batch.map(read).collect()
 }
 
 /// Fetches as a consumer that has read each epoch far beyond its end. The broker corrects that
@@ -114,7 +127,11 @@ pub(crate) fn fetch(epochs: &[(&QueriedPartition, i32)]) -> m::FetchRequest {
 pub(crate) fn epoch_ends(
     epochs: &[(&QueriedPartition, i32)],
     response: &m::FetchResponse,
-) -> Vec<Result<Option<EpochEnd>, NoLogEnd>> {
+) -> Vec<Result<Option<Fetched>, NoLogEnd>> {
+    let missing = match response.throttle_time_ms > 0 {
+        true => NoLogEnd::Throttled,
+        false => NoLogEnd::Unavailable,
+    };
     let mut found = HashMap::with_capacity(epochs.len());
     for topic in &response.responses {
         let partitions = topic.partitions.iter();
@@ -122,13 +139,14 @@ pub(crate) fn epoch_ends(
     }
     let read = |(partition, _): &(&QueriedPartition, i32)| {
         let it = found.get(&(partition.topic_id, partition.index.0));
-        let it = it.ok_or(NoLogEnd::Unavailable)?;
+        let it = it.ok_or(missing)?;
         let (epoch, end) = (it.diverging_epoch.epoch, it.diverging_epoch.end_offset);
         match ErrorCode::of(it.error_code) {
-            ErrorCode::None if epoch >= 0 && end >= 0 => Ok(Some(EpochEnd {
+            ErrorCode::None if epoch >= 0 && end >= 0 => Ok(Some(Fetched {
                 epoch,
                 end,
                 log_start: it.log_start_offset,
+                watermark: it.high_watermark,
             })),
             ErrorCode::OffsetOutOfRange => Ok(None),
             code => Err(reason(code)),

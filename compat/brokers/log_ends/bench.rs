@@ -1,7 +1,6 @@
 //! `make bench WHAT=elections`: all brokers crash, and the last leader returns last. The time runs
 //! from its unfencing until all elections are committed.
 
-use std::io::{Read as _, Write as _};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -9,42 +8,19 @@ use std::sync::atomic::Ordering::SeqCst;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 
-use super::client::{TIMEOUT, query, until_led};
+use super::client::{query, until_led};
+use super::metrics::{ACTIVE, OFFLINE, metric, number, until_metric};
 use super::mock::{CUT_EVERY, Mock, connect_patiently};
 use super::pair::{A, B, Pair};
 use crate::brokers::segments;
-use crate::harness::{Kind, Server, Setup, call, free_port, kraftd, now, release, until};
+use crate::harness::{Kind, Server, Setup, call, free_port, kraftd, now, release};
 
-const ACTIVE: &str = "kafka_controller_kafkacontroller_activebrokercount";
-const OFFLINE: &str = "kafka_controller_kafkacontroller_offlinepartitionscount";
 const COMPARED: &str = "kraftd_compared_elections_total";
 const OVERRULED: &str = "kraftd_compared_elections_overruled_total";
 const TOPIC_PARTITIONS: i32 = 1_000;
 
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|it| !it.is_empty())
-}
-
-/// The number after `name` at the start of a line.
-fn number(text: &str, name: &str) -> i32 {
-    let rest = text.lines().find_map(|it| it.strip_prefix(name));
-    let number = rest.and_then(|it| it.split_whitespace().next()?.parse().ok());
-    number.unwrap_or_else(|| panic!("no {name} in {text}"))
-}
-
-fn metric(http: u16, name: &str) -> i32 {
-    let (mut stream, mut text) = (connect_patiently(http), String::new());
-    let sent = stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n");
-    sent.and_then(|()| stream.read_to_string(&mut text))
-        .expect("a response");
-    number(&text, name)
-}
-
-#[track_caller]
-fn until_metric(http: u16, name: &str, value: i32) {
-    until(&format!("{name} {value}"), 2 * TIMEOUT, || {
-        metric(http, name) == value
-    });
 }
 
 fn memory_kb(server: &Server, name: &str) -> i32 {
@@ -119,6 +95,11 @@ fn crash_all(port: u16, http: u16, topics: i32) -> [Arc<Mock>; 3] {
 }
 
 #[test]
+fn ordinary_topics() {
+    super::ordinary::measure();
+}
+
+#[test]
 fn java_brokers() {
     const COUNT: usize = 2_000;
     let http = free_port();
@@ -141,7 +122,7 @@ fn java_brokers() {
     segments::cut(&pair.quorum.broker_dir(A).join("many-0"), 0);
     pair.spawn(B);
     let (partitions, start) = (until_led(pair.ports[&B], -1, COUNT), now());
-    query(None, pair.ports[&B], &partitions).unwrap();
+    query(None, (B, pair.ports[&B]), &partitions).unwrap();
     let one = start.elapsed();
     pair.spawn(A);
     until_metric(http, ACTIVE, 2);

@@ -6,11 +6,12 @@ use std::time::Duration;
 use kafka_protocol::messages::MetadataRequest;
 use kraftd::config::HostPort;
 use kraftd::runtime::{ClientConfig, ClientOptions};
-use kraftd::server::peer::{PeerSettings, log_ends};
-use kraftd::types::PartitionId;
+use kraftd::server::peer::PeerSettings;
+use kraftd::server::peer::log_ends::{self, Recipient};
 use kraftd::types::log_end::{LogEnds, QueriedPartition};
+use kraftd::types::{NodeId, PartitionId};
 
-use crate::harness::{call, connect, until};
+use crate::harness::{CLUSTER_ID, call, connect, until};
 
 /// For every wait, on a machine that is busy with other tests.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
@@ -38,9 +39,19 @@ pub(super) fn with_client<T>(
         .block_on(work(&client.settings, &client.servers[0]))
 }
 
-pub(super) fn query(file: Option<&Path>, port: u16, partitions: &[QueriedPartition]) -> LogEnds {
-    with_client(file, port, async |settings, to| {
-        log_ends::query(settings, to, partitions).await
+/// Expects `broker` at `port`.
+pub(super) fn query(
+    file: Option<&Path>,
+    (broker, port): (i32, u16),
+    partitions: &[QueriedPartition],
+) -> LogEnds {
+    with_client(file, port, async |settings, address| {
+        let to = Recipient {
+            cluster_id: CLUSTER_ID.to_owned(),
+            broker: NodeId(broker),
+            address: address.clone(),
+        };
+        log_ends::query(settings, &to, partitions).await
     })
 }
 
@@ -62,9 +73,15 @@ pub(super) fn until_led(port: u16, leader: i32, count: usize) -> Vec<QueriedPart
                 topic_id: topic.topic_id,
                 index: PartitionId(it.partition_index),
                 leader_epoch: it.leader_epoch,
+                questions: Some(Box::default()),
             }));
         }
-        all.len() == count && query(None, port, &all).is_ok_and(|it| it.iter().all(Result::is_ok))
+        let mut brokers = response.iter().flat_map(|found| &found.brokers);
+        let own = brokers.find(|broker| broker.port == i32::from(port));
+        own.filter(|_| all.len() == count).is_some_and(|own| {
+            let ends = query(None, (own.node_id.0, port), &all);
+            ends.is_ok_and(|ends| ends.iter().all(Result::is_ok))
+        })
     });
     all.sort_by_key(|it| (it.topic.clone(), it.index));
     all

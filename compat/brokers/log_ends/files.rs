@@ -1,4 +1,5 @@
-//! The answers of brokers, compared with their files. `LOG_ENDS=record` writes the fixtures.
+//! The answers of brokers, compared with those that the model of the simulation and the twins gives
+//! for their files. `LOG_ENDS=record` writes the fixtures.
 
 use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
@@ -6,10 +7,12 @@ use std::path::PathBuf;
 use std::{fs, thread};
 
 use kraftd::types::Uuid;
-use kraftd::types::log_end::{LogEnd, NoLogEnd, QueriedPartition};
+use kraftd::types::cleanup::Cleanup;
+use kraftd::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, Questions};
 
 use super::client::{TIMEOUT, query, until_led};
 use super::pair::{A, B, Pair};
+use super::true_log::{Entry, TrueLog};
 use crate::brokers::segments;
 use crate::harness::{OLDEST, read_frame, release, rows, until};
 
@@ -45,6 +48,7 @@ fn answers_agree_with_the_files() {
         let mut pair = Pair::start(release, &[], &BROKER_LINES);
         pair.write_three_epochs();
         let mut recording = pair.compare("the leader", A, A) + &pair.compare("a follower", B, A);
+        recording += &pair.query_at_other_address();
         pair.query_growing_log();
         pair.brokers.remove(&A);
         until_led(pair.ports[&B], B, TOPICS.len());
@@ -53,7 +57,8 @@ fn answers_agree_with_the_files() {
         pair.spawn(A);
         recording += &pair.compare("without a leader, after a crash", A, -1);
         let epochs = ["compacted", "cut", "expired", "idle-leader", "shortened"];
-        let epochs = epochs.map(|it| pair.in_files(A, it).last_epoch);
+        let epochs = epochs.map(|it| pair.in_files(A, it));
+        let epochs = epochs.map(|log| log.entries[log.start..].last().map(|last| last.epoch));
         assert_eq!(epochs, [Some(2), Some(1), None, Some(0), Some(1)]);
         if std::env::var("LOG_ENDS").is_ok_and(|it| it == "record") {
             let root = env!("CARGO_MANIFEST_DIR");
@@ -67,17 +72,28 @@ impl Pair {
         self.quorum.broker_dir(id).join(format!("{topic}-0"))
     }
 
-    fn in_files(&self, id: i32, topic: &str) -> LogEnd {
+    /// An offset that compaction has removed has the epoch of its time.
+    fn in_files(&self, id: i32, topic: &str) -> TrueLog {
         let all = segments::list(&self.folder(id, topic));
-        let last = all
-            .iter()
-            .rev()
-            .find_map(|it| segments::batches(&it.1).pop());
-        let start = all.first().map_or(0, |it| it.0);
-        LogEnd {
-            start,
-            end: last.as_ref().map_or(start, |it| it.end),
-            last_epoch: last.map(|it| it.epoch),
+        let batches = Vec::from_iter(all.iter().flat_map(|(_, file)| segments::batches(file)));
+        let start = all.first().map_or(0, |(first, _)| *first);
+        let is_compacted = topic == "compacted";
+        let entry = |offset: i64| {
+            let batch = batches.iter().find(|batch| batch.end > offset);
+            let written = batch.filter(|_| !is_compacted).map(|batch| batch.epoch);
+            Entry {
+                epoch: written.unwrap_or(offset as i32 / 20),
+                id: offset,
+                is_expired: false,
+                is_unseen: false,
+            }
+        };
+        let end = batches.last().map_or(start, |last| last.end);
+        TrueLog {
+            entries: (0..end).map(entry).collect(),
+            start: start as usize,
+            watermark: 0,
+            is_compacted,
         }
     }
 
@@ -117,54 +133,100 @@ impl Pair {
         growing.retain(|it| &*it.topic == "growing");
         self.job("numbered", &["growing", "1", "2"]);
         until("the log has grown", TIMEOUT, || {
-            let logs = [A, B].map(|id| query(None, self.ports[&id], &growing).expect("an answer"));
+            let logs =
+                [A, B].map(|id| query(None, (id, self.ports[&id]), &growing).expect("an answer"));
             logs.concat()
                 .into_iter()
                 .map(|it| it.expect("a log"))
                 .all(|log| {
-                    assert_eq!(log.last_epoch, Some(if log.end > 20 { 2 } else { 0 }));
+                    assert_eq!(log.last_epoch(), Some(if log.end > 20 { 2 } else { 0 }));
                     log.end > 500
                 })
         });
         self.driver.job(&["numbered-stop"]);
     }
 
+    /// With all kinds of questions.
+    fn partitions(&self, id: i32, leader: i32) -> Vec<QueriedPartition> {
+        let mut partitions = until_led(self.ports[&id], leader, TOPICS.len());
+        for (partition, (.., settings)) in partitions.iter_mut().zip(TOPICS) {
+            let value = |key: &str| {
+                let mut lines = settings.iter();
+                lines.find_map(|line| line.strip_prefix(key)?.strip_prefix('='))
+            };
+            partition.questions = Some(Box::new(Questions {
+                epochs: vec![0, 1],
+                wants_first_retained: true,
+                cleanup: Cleanup::of_topic(value),
+            }));
+            match &*partition.topic {
+                "wrong-id" => partition.topic_id = Uuid::new_v4(),
+                "wrong-newer" => partition.leader_epoch += 1,
+                "wrong-older" => partition.leader_epoch -= 1,
+                _ => {}
+            }
+        }
+        partitions
+    }
+
     /// Returns the lines of the fixture.
     fn compare(&self, title: &str, id: i32, leader: i32) -> String {
-        let mut partitions = until_led(self.ports[&id], leader, TOPICS.len());
-        let (mut expected, mut text) = (Vec::new(), format!("# {title}\n"));
-        for it in &mut partitions {
-            let mut log = Err(NoLogEnd::Unavailable);
-            match &*it.topic {
-                "wrong-id" => it.topic_id = Uuid::new_v4(),
-                "wrong-newer" => it.leader_epoch += 1,
-                "wrong-older" => it.leader_epoch -= 1,
-                topic => log = Ok(self.in_files(id, topic)),
-            }
-            let QueriedPartition {
-                topic,
-                topic_id,
-                leader_epoch,
-                ..
-            } = it;
-            let numbers =
-                log.map(|it| format!("{} {} {}", it.start, it.end, it.last_epoch.unwrap_or(-1)));
-            text += &format!(
-                "log\t{topic}\t{topic_id}\t{leader_epoch}\t{}\n",
-                numbers.as_deref().unwrap_or("-")
-            );
-            expected.push(log);
+        let partitions = self.partitions(id, leader);
+        let (ends, text) = recorded(title, (id, self.ports[&id]), &partitions);
+        for (partition, found) in partitions.iter().zip(ends.expect("an answer")) {
+            let mut log = self.in_files(id, &partition.topic);
+            let details = found.as_ref().ok().and_then(|log| log.details.as_ref());
+            // Only the leader surely knows that all messages are committed.
+            log.watermark = match details.filter(|_| id != leader) {
+                Some(details) => log.entries.len().min(details.watermark as usize),
+                None => log.entries.len(),
+            };
+            let expected = match partition.topic.starts_with("wrong") {
+                true => Err(NoLogEnd::Unavailable),
+                false => log.answer(partition.questions.as_deref()),
+            };
+            assert_eq!(found, expected, "{title}: {}", partition.topic);
         }
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let (port, target) = (
-            listener.local_addr().expect("bound").port(),
-            self.ports[&id],
-        );
-        let relay = thread::spawn(move || record(&listener, target));
-        assert_eq!(query(None, port, &partitions), Ok(expected), "{text}");
         assert_eq!(self.brokers[&id].lines_with("] ERROR "), [""; 0]);
-        text + &relay.join().expect("no panic").expect("a connection")
+        text
     }
+
+    fn query_at_other_address(&self) -> String {
+        let partitions = &self.partitions(A, A)[..1];
+        let (ends, text) = recorded("another broker", (A, self.ports[&B]), partitions);
+        let why = ends.expect_err("no evidence").to_string();
+        assert!(why.starts_with("its address leads to"), "{why}");
+        text
+    }
+}
+
+/// The result of a query, and its lines in the fixture.
+fn recorded(
+    title: &str,
+    (id, target): (i32, u16),
+    partitions: &[QueriedPartition],
+) -> (LogEnds, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let port = listener.local_addr().expect("bound").port();
+    let relay = thread::spawn(move || record(&listener, target));
+    let ends = query(None, (id, port), partitions);
+    let mut text = format!("# {title}\nbroker\t{id}\n");
+    for (at, (partition, (topic, _, settings))) in partitions.iter().zip(TOPICS).enumerate() {
+        let result = match &ends {
+            Ok(ends) => format!("{:?}", ends[at]),
+            Err(why) => why.to_string(),
+        };
+        let (topic_id, epoch, settings) = (
+            partition.topic_id,
+            partition.leader_epoch,
+            settings.join(" "),
+        );
+        text += &format!("log\t{topic}\t{topic_id}\t{epoch}\t{settings}\t{result}\n");
+    }
+    (
+        ends,
+        text + &relay.join().expect("no panic").expect("a connection"),
+    )
 }
 
 /// Relays one connection to `port`, and returns its frames.

@@ -40,9 +40,15 @@ fn documented_access_works_and_each_mistake_is_recognised() {
         site.driver.job(&["send", &address, "full", "1", "2"]);
 
         let commands = site.block(2).replace("\\\n", "");
-        let (user, acl) = commands.split_once('\n').unwrap();
+        let [user, identity, acl] = Vec::from_iter(commands.lines()).try_into().unwrap();
         site.until_note(Some("QueryRejected"));
         site.run(user);
+        site.until_note(Some(if release == OLDEST {
+            "Unidentified"
+        } else {
+            "QueryDenied"
+        }));
+        site.run(identity);
         site.until_note(Some("QueryDenied"));
         let describe = acl.replace("Read", "Describe");
         site.run(&describe);
@@ -130,7 +136,11 @@ impl Site {
     fn expect(&self, port: u16, lines: &str, expected: &str) {
         let file = self.setup.path("client.properties");
         fs::write(&file, self.block(1) + lines).expect("writable");
-        let ends = query(Some(&file), port, &until_led(self.setup.broker_port, 2, 2));
+        let ends = query(
+            Some(&file),
+            (2, port),
+            &until_led(self.setup.broker_port, 2, 2),
+        );
         let outcome = match ends.as_deref() {
             Ok([Ok(empty), Ok(full)]) if (empty.end, full.end) == (0, 2) => "answered",
             Ok([Err(NoLogEnd::Denied), Err(NoLogEnd::Denied)]) => "denied",

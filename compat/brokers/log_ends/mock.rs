@@ -113,6 +113,11 @@ fn serve(id: i32, mut stream: TcpStream, hangs: bool) -> anyhow::Result<()> {
             _ if hangs => continue,
             ApiKey::Fetch => fetch(id, &frame, &mut out),
             ApiKey::ListOffsets => list(id, &frame, &mut out),
+            ApiKey::DescribeConfigs => {
+                let results = vec![m::describe_configs_response::DescribeConfigsResult::default()];
+                let response = m::DescribeConfigsResponse::default().with_results(results);
+                response.encode(&mut out, version)?;
+            }
             _ => versions().encode(&mut out, version)?,
         }
         let length = u32::try_from(out.len() - 4)?;
@@ -122,7 +127,12 @@ fn serve(id: i32, mut stream: TcpStream, hangs: bool) -> anyhow::Result<()> {
 }
 
 fn versions() -> m::ApiVersionsResponse {
-    let keys = [(ApiKey::Fetch, 17), (ApiKey::ListOffsets, 7)].map(|(key, max)| {
+    let keys = [
+        (ApiKey::Fetch, 17),
+        (ApiKey::ListOffsets, 7),
+        (ApiKey::DescribeConfigs, 4),
+    ];
+    let keys = keys.map(|(key, max)| {
         m::api_versions_response::ApiVersion::default()
             .with_api_key(key as i16)
             .with_max_version(max)

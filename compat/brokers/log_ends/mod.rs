@@ -4,5 +4,10 @@ mod bench;
 mod client;
 mod files;
 mod logins;
+mod metrics;
 mod mock;
+mod ordinary;
 mod pair;
+#[path = "../../../protocol-tests/harness/true_log.rs"]
+#[expect(dead_code, reason = "the simulation and the twins use the proofs")]
+mod true_log;

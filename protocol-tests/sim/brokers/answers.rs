@@ -1,15 +1,19 @@
 //! What a broker answers to the controller's query for the ends of its logs.
 
-use kraftd::types::log_end::{LogAnswer, LogEnd, LogQuery, NoLogEnd, QueryFailure, Wanted};
+use kraftd::types::NodeId;
+use kraftd::types::log_end::{
+    LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, Responder, Wanted,
+};
 
 use super::broker::Broker;
-use super::replica::{Key, Message, Role};
+use super::replica::{Key, Replica, Role};
+use crate::shared::true_log::TrueLog;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Answered {
     pub answer: LogAnswer,
     /// For the laws: the messages of each partition at that moment.
-    pub logs: Vec<Vec<Message>>,
+    pub logs: Vec<TrueLog>,
 }
 
 impl Answered {
@@ -26,17 +30,32 @@ impl Answered {
 }
 
 impl Broker {
-    /// The request names no broker epoch, so a later process answers too.
-    pub(crate) fn answer(&self, query: LogQuery, is_denied: bool) -> Answered {
-        let results = query.partitions.iter().map(|it| {
-            let key = (it.topic_id, it.index.0);
-            match self.log_end(key, it.leader_epoch) {
-                _ if is_denied => (Err(NoLogEnd::Denied), Vec::new()),
+    /// The request names no broker epoch, so a later process answers too. A quota lets so many
+    /// partitions have questions.
+    pub(crate) fn answer(&self, query: LogQuery, is_denied: bool, quota: usize) -> Answered {
+        if let Err(why) = Responder::Broker(NodeId(self.id)).check(query.broker) {
+            return Answered::failure(query, why);
+        }
+        let detailed = query
+            .partitions
+            .iter()
+            .filter(|one| one.questions.is_some());
+        let is_throttled = detailed.count() > quota;
+        let results = query.partitions.iter().map(|partition| {
+            let key = (partition.topic_id, partition.index.0);
+            match self.replica_for(partition) {
+                _ if is_denied => (Err(NoLogEnd::Denied), TrueLog::default()),
+                Err(why) => (Err(why), TrueLog::default()),
                 Ok(_) if query.wanted != Wanted::Extents => {
-                    (self.sample(key, query.wanted), Vec::new())
+                    (self.sample(key, query.wanted), TrueLog::default())
                 }
-                Ok(end) => (Ok(end), self.replicas[&key].log.clone()),
-                error => (error, Vec::new()),
+                Ok(_) if is_throttled && partition.questions.is_some() => {
+                    (Err(NoLogEnd::Throttled), TrueLog::default())
+                }
+                Ok(replica) => {
+                    let truth = replica.truth();
+                    (truth.answer(partition.questions.as_deref()), truth)
+                }
             }
         });
         let (ends, logs) = results.unzip();
@@ -67,17 +86,13 @@ impl Broker {
         self.session.as_ref().is_some_and(|it| it.has_open_ports)
     }
 
-    pub(crate) fn log_end(&self, key: Key, leader_epoch: i32) -> Result<LogEnd, NoLogEnd> {
-        let replica = self.replicas.get(&key).filter(|it| match &it.role {
+    pub(crate) fn replica_for(&self, partition: &QueriedPartition) -> Result<&Replica, NoLogEnd> {
+        let replica = self.replicas.get(&(partition.topic_id, partition.index.0));
+        let replica = replica.filter(|replica| match &replica.role {
             Role::Offline => false,
-            Role::Follower { epoch, .. } => *epoch == leader_epoch,
-            Role::Leader(leader) => leader.epoch == leader_epoch,
+            Role::Follower { epoch, .. } => *epoch == partition.leader_epoch,
+            Role::Leader(leader) => leader.epoch == partition.leader_epoch,
         });
-        let log = &replica.ok_or(NoLogEnd::Unavailable)?.log;
-        Ok(LogEnd {
-            start: 0,
-            end: log.len() as i64,
-            last_epoch: log.last().map(|it| it.leader_epoch),
-        })
+        replica.ok_or(NoLogEnd::Unavailable)
     }
 }

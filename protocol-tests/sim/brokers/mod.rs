@@ -9,6 +9,7 @@ pub(crate) mod broker;
 pub(crate) mod metadata;
 pub(crate) mod protocol;
 pub(crate) mod replica;
+pub(crate) mod wear;
 
 /// The id of the first broker.
 pub(crate) const FIRST: i32 = 11;

@@ -4,7 +4,10 @@
 use std::collections::BTreeMap;
 
 use kraftd::image::{ConfigResource, Image, Partition, configs};
-use kraftd::types::{PartitionId, Uuid};
+use kraftd::types::{PartitionId, SplitMix, Uuid};
+
+use super::wear::Wear;
+use crate::shared::true_log::{Entry, TrueLog};
 
 /// Topic id and index of a partition.
 pub(crate) type Key = (Uuid, i32);
@@ -71,7 +74,9 @@ pub(crate) fn of_broker(id: i32) -> ConfigResource {
 
 #[derive(Debug, Default)]
 pub(crate) struct Replica {
+    /// From offset 0 on, with the messages that are deleted.
     pub log: Vec<Message>,
+    pub wear: Wear,
     /// A crash of the machine loses any of the later messages.
     pub flushed: usize,
     pub high_watermark: usize,
@@ -214,12 +219,22 @@ impl Replica {
         if is_caught_up && fetch.is_eligible && !leader.isr.contains(&fetch.broker) {
             leader.propose([&leader.isr[..], &[fetch.broker]].concat());
         }
-        follower.log.extend_from_slice(&self.log[end..]);
-        follower.high_watermark = self.high_watermark;
+        follower.copy(self);
+    }
+
+    /// Truncates to what it shares with the leader, and appends the rest.
+    pub(crate) fn copy(&mut self, leader: &Self) {
+        let pairs = self.log.iter().zip(&leader.log);
+        let shared = pairs.take_while(|(own, other)| own == other).count();
+        self.truncate(shared);
+        self.log.extend_from_slice(&leader.log[shared..]);
+        self.wear.follow(&leader.wear, shared);
+        self.high_watermark = leader.high_watermark;
     }
 
     pub(crate) fn truncate(&mut self, end: usize) {
         self.log.truncate(end);
+        self.wear.truncate(end);
         self.flushed = self.flushed.min(end);
         self.high_watermark = self.high_watermark.min(end);
     }
@@ -247,7 +262,7 @@ impl Replica {
         }
         let advances = end > self.high_watermark && leader.isr.len() >= leader.min_isr;
         advances.then(|| {
-            self.high_watermark = end;
+            (self.high_watermark, self.wear.checkpoint) = (end, None);
             (leader.epoch, leader.min_isr)
         })
     }
@@ -261,5 +276,43 @@ impl Leader {
             isr: isr.into_iter().map(|id| (id, epoch(id))).collect(),
             is_rejected: false,
         });
+    }
+}
+
+impl Replica {
+    pub(crate) fn truth(&self) -> TrueLog {
+        let wear = &self.wear;
+        let entries = self.log.iter().enumerate().map(|(offset, message)| Entry {
+            epoch: message.leader_epoch,
+            id: message.producer_id,
+            is_expired: offset < wear.expired,
+            is_unseen: wear.unseen.contains(&offset),
+        });
+        let watermark = self.high_watermark.min(self.log.len());
+        TrueLog {
+            entries: entries.collect(),
+            start: wear.start,
+            watermark: wear
+                .checkpoint
+                .map_or(watermark, |stored| stored.min(watermark)),
+            is_compacted: wear.is_compacted,
+        }
+    }
+
+    /// One random event. A leader can delete or compact committed messages, and files change only
+    /// while the broker is down.
+    pub(crate) fn wear_out(&mut self, rng: &mut SplitMix, leads: bool, is_down: bool) {
+        let committed = self.high_watermark.min(self.log.len());
+        let (some, wear) = (rng.below(committed as u64 + 1) as usize, &mut self.wear);
+        match rng.below(8) {
+            0 | 1 => wear.expired = wear.expired.max(some),
+            2 => wear.start = wear.start.max(wear.expired.min(committed)),
+            3 if leads => wear.start = wear.start.max(some),
+            4 if leads => (wear.is_compacted, wear.cleaned) = (true, wear.cleaned.max(some)),
+            3 if is_down => wear.start = wear.start.max(some),
+            4 if is_down => wear.unseen.extend(0..some),
+            _ if is_down => wear.checkpoint = Some(some),
+            _ => {}
+        }
     }
 }

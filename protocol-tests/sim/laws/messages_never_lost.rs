@@ -14,7 +14,7 @@
 //!   stops as `min.insync.replicas`, a change of this setting or of the replicas, or an earlier
 //!   unclean election, which empties the ELR until the ISR has its minimum again.
 //! * A replica that has answered a query can take the place of such a leader, also on a new disk.
-//!   `best_copy_wins.rs` judges that election.
+//!   `overrulings_proven.rs` judges that election.
 //!
 //! The law counts such stops and changes over the whole run, and a request for the whole epoch of
 //! its controller. It starts anew after a loss of committed metadata.

@@ -4,7 +4,6 @@
 pub(crate) mod advice_followed;
 pub(crate) mod answered_once;
 pub(crate) mod audit_records;
-pub(crate) mod best_copy_wins;
 pub(crate) mod commit_monotonic;
 pub(crate) mod committed_never_lost;
 pub(crate) mod committed_on_a_majority;
@@ -26,6 +25,7 @@ pub(crate) mod messages_never_lost;
 pub(crate) mod numbers_unique;
 pub(crate) mod one_leader_an_epoch;
 pub(crate) mod only_sick_listed;
+pub(crate) mod overrulings_proven;
 pub(crate) mod replacements_noticed;
 pub(crate) mod replies_true;
 pub(crate) mod shutdowns_guarded;
@@ -52,7 +52,6 @@ pub(crate) struct Laws {
     pub losses: loss_admitted::Law,
     pub messages: messages_never_lost::Law,
     pub numbers: numbers_unique::Law,
-    pub promise: best_copy_wins::Law,
     pub sick: works_while_sick::Law,
     pub stable: epoch_stable::Law,
     pub voter_sets: consensus::voter_sets::History,

@@ -1,5 +1,6 @@
 //! Brokers fall sick and recover, and the operator changes `kraftd.sick.broker.action`.
 
+use kraftd::controller::copies::queried;
 use kraftd::image::ConfigResource;
 use kraftd::keys::SICK_ACTION;
 
@@ -51,10 +52,8 @@ impl World {
             return;
         }
         // A follower that has missed its role does not even try to fetch.
-        for (topic, index, it) in self.laws.images.newest().partitions() {
-            let is_unaware = broker
-                .log_end((topic.id(), index.0), it.leader_epoch())
-                .is_err();
+        for found @ (.., it) in self.laws.images.newest().partitions() {
+            let is_unaware = broker.replica_for(&queried(found, [])).is_err();
             if is_unaware && it.replicas().contains(&broker.id) && it.leader() != broker.id {
                 self.laws
                     .listed

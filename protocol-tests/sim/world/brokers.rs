@@ -162,9 +162,6 @@ impl World {
         let count = (acknowledged.len() - before) as u64;
         *self.counts.entry("message acknowledged").or_default() += count;
         self.laws.messages.acknowledge(key, epoch, acknowledged);
-        self.laws
-            .promise
-            .acknowledge(key, epoch, &acknowledged[before..]);
         if self.trace.has_text() {
             let what = format!(
                 "acknowledges {} of {key:?}: {:?}",

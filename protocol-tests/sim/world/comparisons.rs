@@ -9,14 +9,13 @@ use crate::brokers::FIRST;
 use crate::brokers::replica::{Key, Message, Replica, Role};
 use crate::clients::admin;
 use crate::edges::Comparison;
-use crate::laws::best_copy_wins;
 
 /// The brokers of the only partition, in the order of its replicas. The first one leads.
 type Order = [usize; 3];
 
 impl World {
     pub(super) fn comparison(&mut self, scene: Comparison) {
-        let order = [0, 1, 2].map(|at| (self.partition().1.replicas()[at] - FIRST) as usize);
+        let order = self.order();
         let messages = self.acknowledge_more(order[0]);
         match scene {
             Comparison::CutTail => self.fail_over_during_a_wait(order),
@@ -25,6 +24,7 @@ impl World {
             Comparison::LateStarter => self.start_during_a_wait(order),
             Comparison::NewDisks => self.return_on_new_disks(order),
             Comparison::LateAcknowledgement => self.acknowledge_after_a_newer_write(order),
+            Comparison::Unproven => return self.offer_no_proof(order),
         }
         self.until_in_sync();
         let log = &self.replica(order[0]).log;
@@ -32,6 +32,37 @@ impl World {
             log.starts_with(&messages),
             "{log:?} lacks some of {messages:?}"
         );
+    }
+
+    /// The last leader has lost its tail, and the others load their logs for many usual waits. In
+    /// the second power cut they stay down, and the election must not wait.
+    pub(super) fn load_after_a_power_cut(&mut self) {
+        let [first, second, third] = self.order();
+        let messages = self.acknowledge_more(first);
+        self.crash_in_turn(&[third, second, first]);
+        self.cut_tail(first, 1);
+        for at in [second, third] {
+            self.brokers[at].troubles.recovers_until = self.now + 12 * self.settings.compare_ms;
+            self.bring_back(at);
+        }
+        self.wait(2 * self.settings.compare_ms);
+        self.start_in_turn(&[first]);
+        self.until_in_sync();
+        let log = &self.replica(first).log;
+        law!(
+            log.starts_with(&messages),
+            "{log:?} lacks some of {messages:?}"
+        );
+        self.crash_in_turn(&[third, second, first]);
+        self.wait(self.settings.session_timeout_ms + 500);
+        self.start_in_turn(&[first]);
+        self.wait(self.settings.compare_ms);
+        self.start_in_turn(&[second, third]);
+    }
+
+    fn order(&self) -> Order {
+        let (_, partition) = self.partition();
+        [0, 1, 2].map(|at| (partition.replicas()[at] - FIRST) as usize)
     }
 
     fn partition(&self) -> (Key, Partition<'_>) {
@@ -127,9 +158,34 @@ impl World {
 
     fn restart_after_an_answer(&mut self, order: Order) {
         self.begin_a_wait(order);
+        // The controller asks for the details in a second query.
+        self.wait(500);
         self.crash_in_turn(&[order[1]]);
         self.cut_tail(order[1], 0);
         self.start_in_turn(&order[1..]);
+    }
+
+    /// The last leader has lost its tail. First the others have deleted messages that it retains.
+    /// Then their addresses are exchanged, and one of them is empty.
+    fn offer_no_proof(&mut self, [first, second, third]: Order) {
+        self.crash_in_turn(&[third, second, first]);
+        self.cut_tail(first, 1);
+        for at in [second, third] {
+            self.replica(at).wear.start = 1;
+        }
+        self.start_in_turn(&[third, second, first]);
+        self.until_leading(first);
+        self.until_in_sync();
+        self.acknowledge_more(first);
+        self.crash_in_turn(&[third, second, first]);
+        self.cut_tail(first, 1);
+        self.cut_tail(second, 0);
+        self.replica(third).wear.start = 0;
+        self.queries.exchanged = [second, third].map(|at| self.brokers[at].id);
+        self.start_in_turn(&[third, second, first]);
+        self.until_leading(first);
+        self.queries.exchanged = [0; 2];
+        self.until_in_sync();
     }
 
     fn diverge(&mut self, [first, second, third]: Order) {
@@ -207,11 +263,16 @@ impl World {
         self.crash_in_turn(&[second]);
         self.start_in_turn(&[first]);
         self.until_cluster("messages", |it| it.laws.messages.count(key) >= end);
+        let acknowledged = self.replica(first).log[..end].to_vec();
         self.crash_in_turn(&[first, third]);
         self.cut_tail(first, end);
         self.cut_tail(third, end);
         self.brokers[second].apart_until = 0;
         self.start_in_turn(&[second, first, third]);
-        self.until_counted(best_copy_wins::EXCUSED);
+        self.until_in_sync();
+        law!(
+            self.replica(second).log.starts_with(&acknowledged),
+            "a higher epoch has won"
+        );
     }
 }

@@ -35,7 +35,6 @@ impl World {
         if let Some(ledger) = self.watches[at].as_mut().and_then(|it| it.ledger.as_mut()) {
             let mut context = Context {
                 log: &self.laws.images,
-                promise: &self.laws.promise,
                 settings: &self.settings,
                 has_guard: self.laws.guard.is_on(),
                 counts: &mut self.counts,

@@ -30,6 +30,8 @@ impl World {
             Edge::SlowSurvivor => self.leave_a_slow_voter_alone(),
             Edge::Ward(scene) => self.ward(scene),
             Edge::Comparison(scene) => self.comparison(scene),
+            Edge::LoadingBrokers => self.load_after_a_power_cut(),
+            Edge::Proofs => crate::proofs::check(&mut self.queries.rng, &mut self.counts),
         }
     }
 

@@ -164,7 +164,7 @@ impl World {
         let script = script.or_else(|| Scenario::of_seed(seed));
         let mut root = SplitMix::new(seed);
         let mut config = Config::draw(&mut root, script);
-        if let Some(Scenario::Edge(Edge::Comparison(_))) = script {
+        if let Some(Scenario::Edge(Edge::Comparison(_) | Edge::LoadingBrokers)) = script {
             config.cluster.has_elr = seed % 2 == 1;
         }
         let queries = Queries::new(seed, &config);
@@ -177,6 +177,13 @@ impl World {
             compare_ms: queries.compare_ms,
             ..config.cluster.settings()
         };
+        if queries.waits_for_all {
+            let line = (
+                kraftd::keys::COMPARE_MS.to_owned(),
+                queries.compare_ms.to_string(),
+            );
+            settings.static_configs.extend([line]);
+        }
         let mut laws = Laws::new(&config);
         laws.guard.configure(&mut settings, guard_ms(seed, script));
         let mut world = Self {

@@ -65,11 +65,16 @@ impl WallClock {
 /// See `queries.rs`.
 pub(super) struct Queries {
     pub rng: SplitMix,
-    /// `kraftd.election.compare.ms` in the files.
+    /// The wait of a doubtful election, and whether the files have it as a key.
     pub compare_ms: u64,
+    pub waits_for_all: bool,
+    /// With retention, DeleteRecords, compaction, old watermarks and lost epochs.
+    pub wears_logs: bool,
     /// A query or an answer that is late, lost, doubled or refused.
     pub fault: Chance,
     pub has_refusals: bool,
+    /// The address of each of these brokers leads to the other one.
+    pub exchanged: [i32; 2],
     /// The mean time between two causes of doubt; 0: none.
     pub doubt_every: u64,
 }
@@ -81,11 +86,19 @@ impl Queries {
         Self {
             compare_ms: match config.kind {
                 Kind::Script(Scenario::Edge(Edge::Comparison(_))) => 8_000,
+                Kind::Script(Scenario::Edge(Edge::LoadingBrokers)) => 500,
                 Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
                 _ if config.is_ward => pick(&mut rng, &[0, 1_000, 1_000]),
                 _ => pick(&mut rng, &[0, 300, 1_000, 2_500, 5_000]),
             },
+            waits_for_all: match config.kind {
+                Kind::Script(Scenario::Edge(Edge::Comparison(_))) => true,
+                Kind::Script(Scenario::Edge(Edge::LoadingBrokers)) => false,
+                _ => seed.is_multiple_of(5),
+            },
+            wears_logs: !seed.is_multiple_of(3),
             fault: Chance(is_random * pick(&mut rng, &[0, 30, 150])),
+            exchanged: [0; 2],
             has_refusals: Chance(400).hits(&mut rng),
             doubt_every: rate(
                 &mut rng,

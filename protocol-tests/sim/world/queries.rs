@@ -5,11 +5,12 @@ use kraftd::image::ConfigResource;
 use kraftd::keys::COMPARE_MS;
 use kraftd::node;
 use kraftd::types::features::METADATA_VERSION;
-use kraftd::types::log_end::{LogQuery, QueryFailure, Wanted};
+use kraftd::types::log_end::{LogQuery, NoLogEnd, QueryFailure, Wanted};
 
 use super::{Event, Phase, World};
 use crate::brokers::answers::Answered;
 use crate::brokers::broker::Broker;
+use crate::brokers::replica::Role;
 use crate::chance::{Span, pick};
 use crate::clients::admin;
 use crate::cluster::DYNAMIC_LEVEL;
@@ -41,8 +42,19 @@ impl World {
         }
         let [is_rejected, is_denied] =
             [(); 2].map(|()| self.queries.has_refusals && self.has_query_fault());
+        let [is_throttled, is_misled] = [(); 2].map(|()| self.has_query_fault());
+        let quota = if is_throttled {
+            self.queries.rng.below(3) as usize
+        } else {
+            usize::MAX
+        };
+        // The address leads to a neighbour, as after an exchange of IP addresses.
+        let responder = match self.queries.exchanged {
+            [one, other] | [other, one] if one == query.broker.0 => other,
+            _ => query.broker.0 ^ i32::from(is_misled),
+        };
         let broker = self.brokers.iter().find(|it| {
-            it.id == query.broker.0
+            it.id == responder
                 && it.has_open_ports()
                 && !it.health.is_silent
                 && it.cut_until.max(it.rejected_until) <= self.now
@@ -55,8 +67,15 @@ impl World {
             Some(_) if is_rejected => {
                 Answered::failure(query, QueryFailure::Rejected("wrong password".into()))
             }
-            Some(broker) => broker.answer(query, is_denied),
+            Some(broker) => broker.answer(query, is_denied, quota),
         };
+        match &answered.answer.ends {
+            Err(why) if why.to_string().contains("leads to") => {
+                self.count("query at another broker")
+            }
+            Ok(ends) if ends.contains(&Err(NoLogEnd::Throttled)) => self.count("query throttled"),
+            _ => {}
+        }
         if self.has_query_fault() {
             self.count("answer to a query doubled");
             let late = LATE_MS.draw(&mut self.queries.rng);
@@ -125,6 +144,19 @@ impl World {
             }
             _ => {}
         }
+        if self.queries.wears_logs {
+            self.wear_logs();
+        }
         self.at(after, Event::Doubt);
+    }
+
+    fn wear_logs(&mut self) {
+        for broker in &mut self.brokers {
+            let is_down = broker.session.is_none();
+            for replica in broker.replicas.values_mut() {
+                let leads = matches!(replica.role, Role::Leader(_));
+                replica.wear_out(&mut self.queries.rng, leads, is_down);
+            }
+        }
     }
 }

@@ -20,15 +20,38 @@ enum Verdict {
     Trial,
     OtherLeader,
     MissedChange,
+    LostAppends,
     Worse,
 }
 
 /// The rows in `docs/differences.md` for the verdicts between `Better` and `Worse`.
-const ROWS: [&str; 3] = [
+const ROWS: [&str; 4] = [
     "| with `failover`, a broker is still unreachable at its trial",
     "| with `failover`, a second fault follows the move of a leader",
     "| with `failover`, a broker with working data files applies no metadata",
+    "| with `failover`, a partition moves from a hung broker that could still write it",
 ];
+
+/// A leader that would not notice keeps a partition that commits, if the controller can see that.
+fn verdict_on_appends(ours: &[Moment], has_login: bool) -> Verdict {
+    let verdicts = ours
+        .windows(3)
+        .filter(|three| three[2].drops_appends)
+        .map(
+            |three| match has_login && three[0].takes_writes && three[1].takes_writes {
+                true => Verdict::Worse,
+                false => Verdict::LostAppends,
+            },
+        );
+    verdicts.max().unwrap_or(Verdict::Equal)
+}
+
+/// Followers have joined the ISR under the other leader, and a later fault stops them again.
+fn is_worse_only_after_a_return(ours: &[Moment], java: &[Moment]) -> bool {
+    let outage = |all: &[Moment]| all.iter().filter(|moment| !moment.takes_writes).count();
+    let listed = ours.iter().rposition(|moment| moment.is_leader_listed);
+    listed.is_some_and(|end| outage(&ours[..end]) <= outage(java) + COMPARE_TICKS)
+}
 
 fn verdict(ours: &[Moment], java: &[Moment]) -> Verdict {
     let outage = |all: &[Moment]| all.iter().filter(|it| !it.takes_writes).count();
@@ -48,6 +71,8 @@ fn verdict(ours: &[Moment], java: &[Moment]) -> Verdict {
         it.leader != java.leader || it.is_leader_listed || it.is_unknown
     }) {
         Verdict::MissedChange
+    } else if is_worse_only_after_a_return(ours, java) {
+        Verdict::OtherLeader
     } else {
         Verdict::Worse
     }
@@ -79,11 +104,18 @@ fn failover_is_worse_than_java_only_in_the_listed_exceptions() {
             all.flat_map(|(all, stride)| all.iter().skip(1_877 * phase % stride).step_by(stride))
         {
             let [ours, java] = [&kraftd, &java].map(|it| play(&stage, it, steps));
-            let verdicts = (0..3).map(|at| (verdict(&ours[at], &java[at]), at));
+            let of_partition = |at: usize| {
+                let is_unavoidable = java[at].iter().any(|moment| moment.drops_appends);
+                let appends = if is_unavoidable { &[][..] } else { &ours[at] };
+                verdict(&ours[at], &java[at]).max(verdict_on_appends(appends, has_login))
+            };
+            let verdicts = (0..3).map(|at| (of_partition(at), at));
             let (verdict, at) = verdicts.max().expect("three partitions");
             // The other exceptions need a second fault.
             assert!(
-                steps.len() > 1 || verdict <= Verdict::Trial,
+                steps.len() > 1
+                    || verdict <= Verdict::Trial
+                    || (!has_login && verdict == Verdict::LostAppends),
                 "{steps:?} {variant:?}"
             );
             *tally.entry(verdict).or_insert(0) += 1;

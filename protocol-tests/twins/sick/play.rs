@@ -5,7 +5,7 @@ use kraftd::controller::configs::own::stored;
 use kraftd::image::Partition;
 use kraftd::keys::SICK_BROKERS;
 use kraftd::records::{NoOpRecord, Record};
-use kraftd::types::log_end::{LogEnd, LogEnds, LogQuery, NoLogEnd, QueryFailure, Wanted};
+use kraftd::types::log_end::{Details, LogEnd, LogEnds, LogQuery, NoLogEnd, QueryFailure, Wanted};
 
 use super::scene::{Event, Step};
 use crate::broker::{Broker, Process};
@@ -51,7 +51,12 @@ struct Health {
 }
 
 impl Health {
+    /// As a follower.
     const fn can_append(self) -> bool {
+        self.can_lead() && !matches!(self.ailment, Some(Event::HungOtherDisk))
+    }
+
+    const fn can_lead(self) -> bool {
         !matches!(self.ailment, Some(Event::HungDisk | Event::HungFiles))
     }
 }
@@ -62,6 +67,8 @@ pub(super) struct Moment {
     pub leader: i32,
     pub takes_writes: bool,
     pub is_leader_listed: bool,
+    /// A former leader still acknowledges `acks=1` writes, because it applies no metadata.
+    pub drops_appends: bool,
     /// A member of the ISR has stopped applying metadata within the two heartbeats before a change,
     /// or only the data files of a hung broker have recovered.
     pub is_unknown: bool,
@@ -125,7 +132,10 @@ impl Play<'_> {
                 health.is_half_cured =
                     event == Event::HungMetadata && (health.is_half_cured || !health.can_append());
                 (health.ailment, health.has_hung_fetcher) = (Some(event), false);
-                let is_frozen = matches!(event, Event::HungDisk | Event::HungMetadata);
+                let is_frozen = matches!(
+                    event,
+                    Event::HungDisk | Event::HungMetadata | Event::HungOtherDisk
+                );
                 let offset = broker.frozen_at.unwrap_or(self.controller.end - 1);
                 broker.frozen_at = is_frozen.then_some(offset);
             }
@@ -161,8 +171,17 @@ impl Play<'_> {
                 self.replicate(at, partition);
                 self.change_isr(at, partition);
             }
+            let former = self.moments[at].last().map_or(-1, |last| last.leader);
+            let is_unaware = |at: usize| {
+                let broker = &self.brokers[at];
+                broker.frozen_at.is_some()
+                    && broker.process == Process::Running
+                    && self.health[at].can_lead()
+            };
+            let drops_appends = former > 0 && former != leader && is_unaware(former as usize - 1);
             self.moments[at].push(Moment {
                 leader,
+                drops_appends,
                 is_unknown: self.health.iter().any(|it| it.is_half_cured)
                     || partition
                         .isr()
@@ -217,7 +236,7 @@ impl Play<'_> {
             it.isr().len() >= self.min_isr,
         );
         assert!(log.starts_with(&data.acknowledged), "{it:?} loses messages");
-        if is_open && self.health[leader].can_append() && log.len() == data.acknowledged.len() {
+        if is_open && self.health[leader].can_lead() && log.len() == data.acknowledged.len() {
             log.push((it.leader_epoch(), self.ticks));
         }
         let log = log.clone();
@@ -226,7 +245,8 @@ impl Play<'_> {
                 || (self.health[at].ailment == Some(Event::LostLink) && leader == (at + 1) % 3);
             let fetches = self.knows_role(index, at) && !is_cut && !it.recovering();
             let (replica, health) = (&mut self.data[index].replicas[at], &mut self.health[at]);
-            health.has_hung_fetcher |= fetches && !health.can_append() && replica.log != log;
+            health.has_hung_fetcher |=
+                fetches && at != leader && !health.can_append() && replica.log != log;
             if at == leader || (fetches && !health.has_hung_fetcher) {
                 replica.log.clone_from(&log);
                 (replica.fetched_at, replica.end) = (self.ticks, Some(log.len()));
@@ -277,7 +297,12 @@ fn answer(data: &[Data; 3], query: &LogQuery) -> LogEnds {
         Ok(LogEnd {
             start: 0,
             end: log.len() as i64,
-            last_epoch: log.last().map(|it| it.0),
+            details: it.questions.as_ref().map(|_| {
+                Box::new(Details {
+                    last_epoch: log.last().map(|(epoch, _)| *epoch),
+                    ..Details::default()
+                })
+            }),
         })
     });
     Ok(ends.collect())

@@ -6,6 +6,8 @@ pub(super) enum Event {
     HungDisk,
     HungFiles,
     HungMetadata,
+    /// The metadata and the fetchers hang, but the broker leads a partition on another disk.
+    HungOtherDisk,
     Unreachable,
     /// The broker does not reach the next one.
     LostLink,
@@ -27,7 +29,14 @@ const GAPS: [usize; 4] = [6, 20, 44, 70];
 /// All scenes of exactly so many steps.
 pub(super) fn scenes(length: usize) -> Vec<Vec<Step>> {
     use Event::*;
-    let ailments = [HungDisk, HungFiles, HungMetadata, Unreachable, LostLink];
+    let ailments = [
+        HungDisk,
+        HungFiles,
+        HungMetadata,
+        HungOtherDisk,
+        Unreachable,
+        LostLink,
+    ];
     if length == 1 {
         return ailments.map(|it| vec![(12, it, 1)]).into();
     }

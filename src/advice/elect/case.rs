@@ -11,6 +11,7 @@ use crate::controller::partitions::partition_change::{Election, Rules};
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::image::FoundPartition;
 use crate::types::log_end::{LogEnd, NoLogEnd};
+use crate::types::proof::{Damage, damage, prove};
 use crate::types::{NodeId, Uuid};
 
 /// What an active broker has answered for one replica, or why it has not answered at all.
@@ -22,6 +23,7 @@ pub struct Options {
     pub allows_unanswered: bool,
     pub allows_empty: bool,
     pub drops_unregistered: bool,
+    pub broker: Option<i32>,
 }
 
 #[derive(Clone, Debug)]
@@ -38,8 +40,8 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    pub(super) fn log(&self) -> Option<LogEnd> {
-        self.answer.as_ref()?.as_ref().ok()?.ok()
+    pub(super) fn log(&self) -> Option<&LogEnd> {
+        self.answer.as_ref()?.as_ref().ok()?.as_ref().ok()
     }
 
     /// Whether a running broker may have a log that it has not reported.
@@ -58,6 +60,10 @@ impl Replica {
 pub enum Obstacle {
     NoReplica,
     Unanswered(i32),
+    /// Each choice can lose messages that another one keeps.
+    Undecided,
+    /// This replica replaces the one that the operator has named.
+    Replaced(i32),
     /// The best replica is empty, perhaps on a new disk, and another one has not answered.
     Empty(i32),
     /// The best log is in a directory that the metadata does not have.
@@ -69,11 +75,13 @@ pub enum Obstacle {
     Demoted(i32),
     /// Controllers refuse each list with this broker.
     Unregistered(i32),
+    /// The same, because all its log directories are cordoned.
+    Cordoned(i32),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
-    /// This broker leads, but its log is worse than that of the choice.
+    /// This broker leads, but its log lacks messages of the choice.
     Worse(i32),
     Refused(String),
     /// The answers no longer count, because the partition or one of its brokers has changed.
@@ -124,29 +132,43 @@ impl Case {
             reorder: None,
             outcome: Outcome::Skipped(Obstacle::NoReplica),
         };
-        case.choice = case.choose(subject, rules, found);
-        if let Some(choice) = case.choice {
-            let checked = case.check(is_new(rules.image, found, choice), choice, options);
-            (case.outcome, case.reorder) =
-                match checked.and_then(|()| arrange(rules, found, choice, options)) {
-                    Ok(reorder) => (Outcome::Planned, reorder),
-                    Err(Obstacle::Preferred(id)) if is_compared(subject, found) => {
-                        (Outcome::Skipped(Obstacle::Comparing(id)), None)
-                    }
-                    Err(obstacle) => (Outcome::Skipped(obstacle), None),
-                };
-        }
+        let arranged = case
+            .choose(subject, rules, found, options)
+            .and_then(|choice| {
+                case.choice = Some(choice);
+                case.check(is_new(rules.image, found, choice), choice, options)?;
+                arrange(rules, found, choice, options)
+            });
+        (case.outcome, case.reorder) = match arranged {
+            Ok(reorder) => (Outcome::Planned, reorder),
+            Err(Obstacle::Preferred(id)) if is_compared(subject, found) => {
+                (Outcome::Skipped(Obstacle::Comparing(id)), None)
+            }
+            Err(obstacle) => (Outcome::Skipped(obstacle), None),
+        };
         case
     }
 
-    pub(super) fn log_of(&self, broker: i32) -> Option<LogEnd> {
+    pub(super) fn log_of(&self, broker: i32) -> Option<&LogEnd> {
         self.replicas.iter().find(|it| it.broker == broker)?.log()
     }
 
-    /// Whether both have answered, and `one` has the better log.
-    pub(super) fn beats(&self, one: i32, other: i32) -> bool {
-        let logs = self.log_of(one).zip(self.log_of(other));
-        logs.is_some_and(|(one, other)| one.is_better_than(other))
+    /// What the election of `leader` does to the log of `other`, if both have answered and no proof
+    /// justifies that. Without the answer to a question, the whole log is in doubt.
+    pub(super) fn damage(&self, leader: i32, other: i32) -> Option<Damage> {
+        let (own, log) = self.log_of(leader).zip(self.log_of(other))?;
+        let whole = Damage {
+            dropped: log.start..log.end,
+            trimmed: 0..0,
+            revived: 0..0,
+        };
+        (leader != other).then(|| damage(own, log).unwrap_or(Some(whole)))?
+    }
+
+    /// Whether a controller that compares the logs would elect `rival` instead of `choice`.
+    fn replaces(&self, rival: i32, choice: i32) -> bool {
+        let logs = self.log_of(rival).zip(self.log_of(choice));
+        logs.is_some_and(|(rival, choice)| matches!(prove(rival, choice, true), Ok(Some(_))))
     }
 
     /// The controller's own choice wins a tie, so that the list can stay as it is.
@@ -155,31 +177,52 @@ impl Case {
         subject: &Subject<'_>,
         rules: Rules<'_>,
         found: FoundPartition<'_>,
-    ) -> Option<i32> {
-        let first = elected(change(rules, found), Election::Unclean)?;
-        let mut running = Vec::from_iter(self.replicas.iter().filter(|it| it.can_lead));
-        running.sort_by_key(|it| (it.broker != first, rules.rank(it.broker)));
-        let mut logs = running.iter().filter_map(|it| Some((it.broker, it.log()?)));
-        let silent = running.iter().filter(|it| it.log().is_none());
-        match logs.next().map(|first| LogEnd::best(first, logs)) {
-            Some((best, log)) if log.end > 0 => Some(best),
-            empty => guess(subject, found, silent.map(|it| it.broker)).or_else(|| Some(empty?.0)),
+        options: Options,
+    ) -> Result<i32, Obstacle> {
+        let first = elected(change(rules, found), Election::Unclean).ok_or(Obstacle::NoReplica)?;
+        let running = self.replicas.iter().filter(|replica| replica.can_lead);
+        let mut running = Vec::from_iter(running.map(|replica| replica.broker));
+        running.sort_by_key(|id| (*id != first, rules.rank(*id)));
+        let (known, silent): (Vec<i32>, Vec<i32>) =
+            running.iter().partition(|id| self.log_of(**id).is_some());
+        let is_best = |id: &i32| known.iter().all(|other| self.damage(*id, *other).is_none());
+        let named = options.broker.filter(|id| known.contains(id));
+        match known.iter().copied().find(is_best).or(named) {
+            Some(best) if self.log_of(best).is_some_and(|log| log.end > 0) => Ok(best),
+            None if !known.is_empty() => Err(self.silence(options).unwrap_or(Obstacle::Undecided)),
+            empty => {
+                let guessed = guess(subject, found, silent.into_iter());
+                guessed.or(empty).ok_or(Obstacle::NoReplica)
+            }
         }
+    }
+
+    fn silence(&self, options: Options) -> Option<Obstacle> {
+        let silent = self.replicas.iter().find(|replica| replica.is_silent());
+        let silent = silent.filter(|_| !options.allows_unanswered)?;
+        Some(Obstacle::Unanswered(silent.broker))
     }
 
     /// Whether the election could erase a better log that an operator can still save.
     fn check(&self, is_new: bool, choice: i32, options: Options) -> Result<(), Obstacle> {
         let replicas = || self.replicas.iter();
-        if let Some(it) = replicas().find(|it| !it.can_lead && self.beats(it.broker, choice)) {
-            return Err(Obstacle::OnNewDisk(it.broker));
+        if let Some(better) = replicas().find(|replica| self.replaces(replica.broker, choice)) {
+            return Err(match better.can_lead {
+                true => Obstacle::Replaced(better.broker),
+                false => Obstacle::OnNewDisk(better.broker),
+            });
+        }
+        let is_harmed = |replica: &Replica| self.damage(choice, replica.broker).is_some();
+        if options.broker != Some(choice) && replicas().any(is_harmed) {
+            return Err(Obstacle::Undecided);
         }
         let answers = replicas().filter(|it| it.log().is_some()).count();
         // Two old replicas without messages confirm each other.
         let is_empty = (is_new || answers == 1)
             && answers < self.replicas.len()
             && self.log_of(choice).is_some_and(|it| it.end == 0);
-        match replicas().find(|it| it.is_silent() && !options.allows_unanswered) {
-            Some(it) => Err(Obstacle::Unanswered(it.broker)),
+        match self.silence(options) {
+            Some(obstacle) => Err(obstacle),
             None if is_empty && !options.allows_empty => Err(Obstacle::Empty(choice)),
             None => Ok(()),
         }
@@ -238,8 +281,12 @@ fn arrange(
     };
     let reorder = unchanged.with_first(choice);
     wins(rules, found, &reorder.temporary, choice)?;
-    match reorder.forward().into_iter().find(is_unregistered) {
-        Some(id) => Err(Obstacle::Unregistered(id)),
+    let refusal = |id: i32| match rules.image.broker(NodeId(id)) {
+        None => Some(Obstacle::Unregistered(id)),
+        Some(broker) => (!broker.has_uncordoned_dir()).then_some(Obstacle::Cordoned(id)),
+    };
+    match reorder.forward().into_iter().find_map(refusal) {
+        Some(obstacle) => Err(obstacle),
         None => Ok(Some(reorder)),
     }
 }

@@ -1,6 +1,7 @@
 //! The text and the JSON of `kraftd elect`.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde_json::{Value, json};
 
@@ -11,7 +12,8 @@ use crate::image::BrokerPhase;
 use crate::keys::{DEMOTED, SICK_BROKERS, TRUSTED_DISKS};
 use crate::types::Json;
 use crate::types::format::{EXAMPLES_MAX, count, examples, form, number};
-use crate::types::log_end::NoLogEnd;
+use crate::types::log_end::{LogEnd, NoLogEnd};
+use crate::types::proof::Damage;
 
 pub struct Report {
     pub cases: Vec<Case>,
@@ -28,6 +30,9 @@ impl Obstacle {
         match self {
             Self::NoReplica => "no-replica",
             Self::Unanswered(_) => "unanswered",
+            Self::Undecided => "undecided",
+            Self::Replaced(_) => "replaced",
+            Self::Cordoned(_) => "cordoned",
             Self::Empty(_) => "empty",
             Self::OnNewDisk(_) => "held",
             Self::Preferred(_) => "last-leader",
@@ -45,6 +50,18 @@ impl Obstacle {
                  line, such as a missing right, and try again. --bootstrap-server and \
                  --broker-config name another listener and login. As a last resort, \
                  --allow-unanswered elects without the answer."
+            ),
+            Self::Undecided => "No replica has all messages of the others, so you must choose. \
+                 Compare what each election would do, and name its broker with --broker. --topic \
+                 and --partition limit that choice."
+                .to_owned(),
+            Self::Replaced(id) => format!(
+                "Broker {id} has messages that the broker of --broker lacks, and a kraftd \
+                 controller would elect it instead. Name broker {id}, or stop it first."
+            ),
+            Self::Cordoned(id) => format!(
+                "The order must change, but the controller refuses a list with the cordoned broker \
+                 {id}. Stop the running brokers that precede the best replica, then try again."
             ),
             Self::Empty(id) => format!(
                 "The replica on broker {id} is empty. Start another replica, or give up the \
@@ -120,6 +137,11 @@ impl Replica {
             (Some(Ok(Err(NoLogEnd::Denied))), _) => {
                 "has refused: the user needs READ on the topic".into()
             }
+            (Some(Ok(Err(NoLogEnd::Throttled))), _) => {
+                "has throttled the query: the user needs a higher quota in consumer_byte_rate or \
+                 request_percentage"
+                    .into()
+            }
             (Some(Ok(_)), _) if self.can_lead => {
                 "has not loaded the replica, or has outdated metadata".into()
             }
@@ -138,6 +160,45 @@ impl Replica {
     }
 }
 
+/// What the election of one broker does to the log of another one.
+struct Cost {
+    leader: i32,
+    other: i32,
+    damage: Damage,
+}
+
+impl Cost {
+    fn sentence(&self) -> String {
+        let (leader, other, damage) = (self.leader, self.other, &self.damage);
+        let effects = [
+            (&damage.dropped, "erases the newest", "has"),
+            (&damage.trimmed, "erases the oldest", "has"),
+            (&damage.revived, "brings back the", "has deleted"),
+        ];
+        let effects = effects.into_iter().filter(|(range, ..)| !range.is_empty());
+        let effects = Vec::from_iter(effects.map(|(range, effect, verb)| {
+            let (first, last) = (range.start, range.end - 1);
+            format!("{effect} messages that broker {other} {verb}, at offsets {first} to {last}")
+        }));
+        match effects.is_empty() {
+            true => format!("Electing broker {leader} makes broker {other} reuse offsets."),
+            false => format!("Electing broker {leader} {}.", effects.join(", and ")),
+        }
+    }
+
+    fn json(&self) -> Value {
+        let range = |range: &Range<i64>| (!range.is_empty()).then_some([range.start, range.end]);
+        json!({
+            "leader": self.leader,
+            "broker": self.other,
+            "dropped": range(&self.damage.dropped),
+            "trimmed": range(&self.damage.trimmed),
+            "revived": range(&self.damage.revived),
+            "text": self.sentence(),
+        })
+    }
+}
+
 impl Case {
     fn is_guess(&self) -> bool {
         self.choice.is_some_and(|id| self.log_of(id).is_none())
@@ -152,6 +213,28 @@ impl Case {
         let guess = self.choice.filter(|_| self.is_guess());
         parts.extend(guess.map(|id| format!("broker {id} is only a guess from the metadata")));
         format!("{}: {}.", self.partition, parts.join("; "))
+    }
+
+    /// For each possible leader, what its election does to the other logs without a proof.
+    fn costs(&self) -> Vec<Cost> {
+        let is_open = matches!(
+            self.outcome,
+            Outcome::Skipped(Obstacle::Undecided | Obstacle::Replaced(_))
+        );
+        let leaders = self
+            .replicas
+            .iter()
+            .filter(|replica| replica.can_lead && (is_open || self.choice == Some(replica.broker)));
+        let costs = leaders.flat_map(|leader| {
+            self.replicas.iter().filter_map(|other| {
+                Some(Cost {
+                    leader: leader.broker,
+                    other: other.broker,
+                    damage: self.damage(leader.broker, other.broker)?,
+                })
+            })
+        });
+        costs.collect()
     }
 
     /// The replicas that the election overwrites unseen.
@@ -173,7 +256,7 @@ impl Case {
                 "canLead": it.can_lead,
                 "startOffset": it.log().map(|it| it.start),
                 "endOffset": it.log().map(|it| it.end),
-                "lastEpoch": it.log().and_then(|it| it.last_epoch),
+                "lastEpoch": it.log().and_then(LogEnd::last_epoch),
                 "text": it.sentence(),
             })
         });
@@ -182,6 +265,7 @@ impl Case {
             "replicas": Value::from_iter(replicas),
             "choice": self.choice,
             "guess": self.is_guess(),
+            "costs": Value::from_iter(self.costs().iter().map(Cost::json)),
             "unseen": Value::from_iter(self.unseen()),
             "outcome": self.outcome.key(),
             "problem": self.outcome.problem(),
@@ -228,6 +312,8 @@ impl Report {
             lines.push(case.headline());
             let replicas = case.replicas.iter();
             lines.extend(replicas.map(|it| format!("  {}", it.sentence())));
+            let costs = case.costs().into_iter();
+            lines.extend(costs.map(|cost| format!("  {}", cost.sentence())));
         }
         if cases.len() > shown {
             lines.push(format!("These are the first {shown}; --all lists all."));

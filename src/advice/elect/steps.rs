@@ -110,7 +110,7 @@ impl Case {
         let choice = self.choice.filter(|id| found.2.replicas().contains(id));
         match found.2.leader() {
             ..0 => None,
-            leader if choice.is_some_and(|id| self.beats(id, leader)) => {
+            leader if choice.is_some_and(|id| self.damage(leader, id).is_some()) => {
                 Some(Outcome::Worse(leader))
             }
             leader => Some(Outcome::Led(leader)),

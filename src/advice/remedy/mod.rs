@@ -6,7 +6,6 @@ mod shared;
 
 use crate::advice::survey::PartitionName;
 use crate::image::{Acl, ConfigResource, QuotaEntity};
-use crate::keys::COMPARE_MS;
 use crate::types::split::Choice;
 use crate::types::{NodeId, ReplicaKey};
 
@@ -162,10 +161,9 @@ impl Remedy {
             Action::WaitFor(id) => {
                 format!("Wait until broker {id} has caught up; check its log and throttles{risk}.")
             }
-            Action::AwaitComparison => format!(
-                "Wait: the controller elects the best log within {COMPARE_MS}. Messages that only \
-                 a silent replica has are then lost, so start missing brokers now."
-            ),
+            Action::AwaitComparison => "Wait: the controller compares the logs, and then elects. \
+                Messages that only a silent replica has are then lost: start missing brokers now."
+                .to_owned(),
             Action::ElectUnclean(..) if self.may_lose == MayLose::All => {
                 "Only new replicas run, so an election can lose all messages. `kraftd elect` takes \
                  an empty one only with --allow-empty."

@@ -1,6 +1,7 @@
 //! Findings that do not change the verdict.
 
 use super::*;
+use crate::types::{BrokerNote, NoteKind};
 
 const NOTHING: [&str; 0] = [];
 
@@ -119,6 +120,23 @@ fn throttle_belongs_to_its_topic_and_is_removed_only_from_a_running_broker() {
     cluster.reassign("t", &[1, 2, 3], 3);
     assert_eq!(cluster.finding("topic-throttle").topics, ["old".into()]);
     assert!(!cluster.finding("reassigning").text.contains("throttle"));
+}
+
+#[test]
+fn no_advice_gives_a_right_to_clients_without_a_login() {
+    for kind in [NoteKind::QueryDenied, NoteKind::Unidentified] {
+        let mut cluster = Cluster::new("--");
+        cluster.topic("t", &[&[1, 2]]);
+        let (broker, sentence) = (NodeId(1), "t".to_owned());
+        cluster.quorum.notes.push(BrokerNote {
+            broker,
+            kind,
+            sentence,
+        });
+        let advice = format!("{:?}", cluster.finding("comparison-blind"));
+        assert!(advice.contains("a login of their own") && advice.contains("DESCRIBE_CONFIGS"));
+        assert!(!advice.contains("ANONYMOUS"), "{advice}");
+    }
 }
 
 #[test]

@@ -6,13 +6,14 @@ use crate::advice::elect::*;
 use crate::advice::remedy::{Action, MayLose};
 use crate::controller::partitions::partition_change::{Election, Rules};
 use crate::image::FoundPartition;
-use crate::types::log_end::{LogEnd, NoLogEnd};
+use crate::types::log_end::{Details, LogEnd, NoLogEnd};
 use crate::types::{BrokerNote, Failure, NoteKind, PartitionId};
 
 const ALL_FLAGS: Options = Options {
     allows_unanswered: true,
     allows_empty: true,
     drops_unregistered: true,
+    broker: None,
 };
 /// The calls of one batch with a new order.
 const CALLS: [&str; 8] = [
@@ -26,6 +27,7 @@ struct Scene {
     cluster: Cluster,
     /// Of the brokers 1 to 4. A negative one is no answer.
     ends: [i64; 4],
+    starts: [i64; 4],
     options: Options,
     saved: Vec<Reorder>,
     calls: Vec<&'static str>,
@@ -140,9 +142,13 @@ impl Scene {
                     -2 => Ok(Err(NoLogEnd::Unavailable)),
                     -3 => Ok(Err(NoLogEnd::Denied)),
                     end => Ok(Ok(LogEnd {
-                        start: 0,
+                        start: self.starts[id as usize - 1],
                         end,
-                        last_epoch: (end > 0).then_some(0),
+                        details: Some(Box::new(Details {
+                            last_epoch: (end > 0).then_some(0),
+                            first_retained: Some(0),
+                            ..Details::default()
+                        })),
                     })),
                 })
         };
@@ -222,6 +228,52 @@ fn best_log_leads_and_the_report_names_the_cost() {
     };
     assert_eq!(tie.outcome(), Outcome::Led(2));
     assert!(!tie.calls.contains(&"reassign"));
+}
+
+#[test]
+fn operator_chooses_if_each_replica_lacks_messages() {
+    let mut scene = Scene {
+        starts: [0, 0, 40, 0],
+        ..Scene::new()
+    };
+    let report = scene.run().unwrap();
+    assert_eq!(
+        report.cases[0].outcome,
+        Outcome::Skipped(Obstacle::Undecided)
+    );
+    assert_eq!(
+        report.lines(false)[5..7],
+        [
+            "  Electing broker 2 erases the newest messages that broker 3 has, at offsets 100 to \
+             999, and brings back the messages that broker 3 has deleted, at offsets 0 to 39.",
+            "  Electing broker 3 erases the oldest messages that broker 2 has, at offsets 0 to 39.",
+        ]
+    );
+    assert_eq!(scene.cluster.state(), (-1, vec![1, 2, 3]));
+    scene.options.broker = Some(3);
+    assert_eq!(scene.outcome(), Outcome::Led(3));
+}
+
+#[test]
+fn named_broker_does_not_replace_a_proven_one() {
+    let mut scene = Scene::new();
+    scene.options.broker = Some(2);
+    assert_eq!(scene.outcome(), Outcome::Led(3));
+}
+
+#[test]
+fn plan_foresees_the_refusal_of_a_cordoned_broker() {
+    let mut scene = Scene::new();
+    let broker_epoch = scene.cluster.image.broker(NodeId(1)).unwrap().epoch.0;
+    scene.cluster.add(BrokerRegistrationChangeRecord {
+        broker_id: 1,
+        broker_epoch,
+        cordoned_log_dirs: Some(vec![DIRECTORY, Uuid::from_u128(501)]),
+        ..Default::default()
+    });
+    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Cordoned(1)));
+    scene.cluster.change_broker(2, 1, 0);
+    assert_eq!(scene.outcome(), Outcome::Led(3));
 }
 
 #[test]

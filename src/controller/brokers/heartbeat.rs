@@ -131,6 +131,8 @@ pub(in crate::controller) fn decide(
     }
     soft.brokers.report(id, next.is_fenced(), offset);
     soft.crashes.heard(view, broker, next.is_fenced());
+    let is_starting = next == State::Fenced && applies && !request.want_shut_down;
+    soft.comparisons.set_starting(view, id, is_starting);
     if (current, next) == (State::Fenced, State::Unfenced) {
         soft.readiness.watch(view, id);
     }
@@ -146,8 +148,7 @@ pub(in crate::controller) fn decide(
         let offset = offset.unwrap_or(i64::MAX);
         soft.brokers.set_shutdown_offset(id, offset);
     }
-    let is_change = |it: &VersionedRecord| matches!(it.record, Record::BrokerRegistrationChange(_));
-    if records.iter().any(is_change) {
+    if records.iter().any(changes_registration) {
         soft.brokers.reset_offset(id);
     }
     let reply = BrokerHeartbeatResponse::default()
@@ -155,6 +156,10 @@ pub(in crate::controller) fn decide(
         .with_is_fenced(next.is_fenced())
         .with_should_shut_down(next == State::ShutdownNow);
     Ok(Decision::loose(records, Reply::BrokerHeartbeat(reply)))
+}
+
+const fn changes_registration(written: &VersionedRecord) -> bool {
+    matches!(written.record, Record::BrokerRegistrationChange(_))
 }
 
 /// Renews the session of a broker whose heartbeat was rejected because of overload.

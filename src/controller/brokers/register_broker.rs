@@ -54,6 +54,7 @@ pub(in crate::controller) fn step(
     register(view, soft, registering).inspect_err(|error| {
         if error.code == ErrorCode::DuplicateBrokerRegistration {
             soft.brokers.doubt(id);
+            soft.comparisons.set_starting(view, id, true);
         }
         if let Some(line) = soft
             .rejections

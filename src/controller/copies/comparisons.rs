@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::doubts::{Deferred, Key, Known, Shutdown, listener};
+use super::doubts::{Claim, Deferred, Key, Known, Shutdown, listener};
 use super::sources::Sources;
-use super::verdict::{Copies, Verdict};
+use super::verdict::{Copies, Missing, Replica, Verdict};
 use super::wait::{Judge, Wait};
-use crate::controller::View;
 use crate::controller::configs::own;
+use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::records::rescue::{Candidate, Rescue};
 use crate::records::{Endpoint, VersionedRecord};
-use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure, Wanted};
+use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
+use crate::types::proof::Proof;
 use crate::types::{BrokerNote, Instant, NodeId, NoteKind};
 
 /// The pause between two checks of all waits: this time, and a millisecond for so many waits.
@@ -33,8 +35,6 @@ pub struct Tally {
 #[derive(Debug)]
 pub struct Comparisons {
     pub(super) known: Arc<Known>,
-    /// The controller still tries the elections that its predecessor has left.
-    pub(super) is_inheriting: bool,
     waits: BTreeMap<Key, Wait>,
     unchecked: VecDeque<Key>,
     next_sweep: Instant,
@@ -47,20 +47,31 @@ pub struct Comparisons {
 }
 
 impl Comparisons {
-    pub(in crate::controller) fn new(image: &Image) -> Self {
+    pub(in crate::controller) fn new(settings: &Settings, image: &Image, now: Instant) -> Self {
         let is_inheriting = image.leaderless_count() > 0;
         let brokers = image.brokers().keys().filter(|_| is_inheriting);
         let known = Known {
             shutdowns: brokers.map(|id| (*id, Shutdown::Unknown)).collect(),
             ..Known::default()
         };
+        // The predecessor may have waited for a broker whose next heartbeat is still to come.
+        let (mut sources, soon) = (
+            Sources::default(),
+            now.plus_ms(settings.session_timeout_ms / 2),
+        );
+        let fenced = image
+            .brokers()
+            .values()
+            .filter(|broker| is_inheriting && broker.fenced);
+        sources
+            .starting
+            .extend(fenced.map(|broker| (broker.id, soon)));
         Self {
             known: Arc::new(known),
-            is_inheriting,
             waits: BTreeMap::new(),
             unchecked: VecDeque::new(),
             next_sweep: Instant::NEVER,
-            sources: Sources::default(),
+            sources,
             examples: BTreeMap::new(),
             last_members: BTreeMap::new(),
             tally: Tally::default(),
@@ -94,6 +105,7 @@ impl Comparisons {
         id: NodeId,
         is_clean: bool,
     ) {
+        self.set_starting(view, id, true);
         let known = Arc::make_mut(&mut self.known);
         known
             .shutdowns
@@ -109,6 +121,20 @@ impl Comparisons {
         } else if known.shutdowns.get(&id) == Some(&Shutdown::Unknown) {
             known.shutdowns.remove(&id);
         }
+    }
+
+    /// Whether a process of the broker runs, and is not ready to be unfenced yet.
+    pub(in crate::controller) fn set_starting(
+        &mut self,
+        view: &View<'_>,
+        id: NodeId,
+        starts: bool,
+    ) {
+        let until = view.now.instant.plus_ms(view.settings.session_timeout_ms);
+        match starts {
+            true => self.sources.starting.insert(id, until),
+            false => self.sources.starting.remove(&id),
+        };
     }
 
     /// A heartbeat of an active broker.
@@ -153,8 +179,8 @@ impl Comparisons {
                 Some(_) => Instant::NEVER,
                 None => judge.view.now.instant.plus_ms(judge.wait_ms),
             },
+            extension: Instant(0),
             is_requested: false,
-            is_inherited: self.is_inheriting,
             denied_at: None,
             answers: Vec::new(),
         };
@@ -193,11 +219,11 @@ impl Comparisons {
         let rejections = &mut Arc::make_mut(&mut self.known).rejections;
         match &answer.ends {
             Ok(_) => drop(rejections.remove(&broker.id)),
-            Err(QueryFailure::Rejected(_)) => {
+            Err(failure) if failure.is_refusal() => {
                 rejections.insert(broker.id, broker.epoch);
                 self.next_sweep = now;
             }
-            Err(QueryFailure::Failed(_)) => {}
+            Err(_) => {}
         }
         for (partition, end) in query.partitions.iter().zip(answer.ends.iter().flatten()) {
             let key = (partition.topic_id, partition.index);
@@ -206,7 +232,7 @@ impl Comparisons {
                 wait.filter(|it| it.leader_epoch == partition.leader_epoch),
                 end,
             ) {
-                (Some(wait), Ok(log)) => wait.add_answer(broker, *log),
+                (Some(wait), Ok(log)) => wait.add_answer(broker, log.clone()),
                 (Some(wait), Err(NoLogEnd::Denied)) => wait.denied_at = Some(now),
                 _ => continue,
             }
@@ -233,7 +259,7 @@ impl Comparisons {
                 break;
             };
             let is_left = has_requests && self.is_requested(key, Instant::NEVER);
-            records.extend(self.check(judge, key, !is_left));
+            self.check(judge, key, !is_left, &mut records);
         }
         if self.unchecked.is_empty() && !self.waits.is_empty() {
             let pause_ms = SWEEP_MS + (self.waits.len() / WAITS_PER_MS) as u64;
@@ -249,61 +275,66 @@ impl Comparisons {
         wait.is_some_and(|it| it.is_requested && it.deadline <= end)
     }
 
-    /// Notes the answers that a wait lacks. If the wait is over and `may_end`, returns its record.
+    /// Notes the answers that a wait lacks. If the wait is over and `may_end`, adds its records.
     pub(in crate::controller) fn check(
         &mut self,
         judge: &Judge<'_>,
         key: Key,
         may_end: bool,
-    ) -> Option<VersionedRecord> {
-        let (wait, image) = (self.waits.get_mut(&key)?, judge.view.image);
-        let Some(found) = image.partition(key.0, key.1).filter(|it| it.2.leader() < 0) else {
-            self.waits.remove(&key);
-            return None;
+        records: &mut Vec<VersionedRecord>,
+    ) {
+        let (view, (topic_id, index)) = (judge.view, key);
+        let Some(wait) = self.waits.get_mut(&key) else {
+            return;
         };
-        let copies = judge.copies(&self.known, found, wait);
-        match copies.map(|it| (judge.verdict(found, wait, &it), it)) {
-            Some((Verdict::Wait, copies)) => {
-                let awaited = copies.all().filter(|it| it.can_lead && it.is_awaited);
-                for broker in awaited.filter_map(|it| image.broker(NodeId(it.broker))) {
-                    self.sources.want(broker, key);
+        let found = view.image.partition(topic_id, index);
+        let Some(found) = found.filter(|(_, _, partition)| partition.leader() < 0) else {
+            return drop(self.waits.remove(&key));
+        };
+        let is_valid = judge.update(&self.sources, found, wait);
+        let copies = judge.copies(&self.known, &self.sources, found, wait);
+        let copies = copies.filter(|_| is_valid);
+        match copies.map(|copies| (Judge::verdict(wait, &copies), copies)) {
+            Some((Verdict::Wait(missing), _)) => {
+                for Missing { broker, question } in missing {
+                    if let Some(broker) = view.image.broker(NodeId(broker)) {
+                        self.sources.want(broker, key, question);
+                    }
                 }
-                self.next_sweep = self.next_sweep.min(wait.deadline);
+                self.next_sweep = self.next_sweep.min(wait.next_end(view.now.instant));
                 let is_on_hold = wait.deadline == Instant::NEVER;
                 self.examples
                     .insert((NodeId(wait.choice.broker), is_on_hold), key);
-                None
+                return;
             }
-            _ if !may_end => None,
-            Some((Verdict::Elect(leader), copies)) => {
-                self.waits.remove(&key);
-                self.report(found, &copies, leader);
-                judge.elect(found, leader)
-            }
-            Some((Verdict::Void, _)) | None => {
-                self.waits.remove(&key);
-                judge.start_over(found)
+            _ if !may_end => return,
+            Some((Verdict::Void, _)) | None => records.extend(judge.start_over(found)),
+            Some((verdict, copies)) => {
+                self.tally.compared += 1;
+                self.tally.incomplete += u64::from(copies.all().any(|one| one.log.is_none()));
+                for replica in copies.all() {
+                    self.sources.concluded(view, NodeId(replica.broker), key);
+                }
+                if let Verdict::Overrule(leader, proof) = verdict {
+                    self.tally.overruled += 1;
+                    let rescue = rescue(found, &copies, wait.choice.claim, leader, proof);
+                    let election = judge.elect(found, leader);
+                    let both = election.map(|election| [rescue.record().at(0), election]);
+                    records.extend(both.into_iter().flatten());
+                } else {
+                    report_longer_log(found, &copies);
+                    records.extend(judge.elect(found, copies.choice.broker));
+                }
             }
         }
-    }
-
-    fn report(&mut self, (topic, index, _): FoundPartition<'_>, copies: &Copies, leader: i32) {
-        self.tally.compared += 1;
-        self.tally.incomplete += u64::from(copies.all().any(|it| it.log.is_none()));
-        let (topic, choice) = (topic.name(), copies.choice.broker);
-        if leader != choice {
-            self.tally.overruled += 1;
-            tracing::warn!(
-                "Electing broker {leader} instead of {choice} for {topic}-{index}: {copies}"
-            );
-        }
+        self.waits.remove(&key);
     }
 
     fn send_queries(&mut self, view: &View<'_>) {
         self.sources.send(view, |broker, key| {
-            let is_open = self.waits.get(&key)?.answer_of(broker).is_none()
-                && self.known.can_query(view.settings, broker);
-            view.image.partition(key.0, key.1).filter(|_| is_open)
+            let wait = self.waits.get(&key)?;
+            let can_query = self.known.can_query(view.settings, broker);
+            can_query.then(|| wait.answer_of(broker))
         });
     }
 
@@ -318,7 +349,7 @@ impl Comparisons {
             .iter()
             .filter_map(move |(&(broker, is_on_hold), key)| {
                 let (found, wait) = (view.image.partition(key.0, key.1)?, self.waits.get(key)?);
-                let copies = judge.copies(&self.known, found, wait)?;
+                let copies = judge.copies(&self.known, &self.sources, found, wait)?;
                 let is_current =
                     (wait.choice.broker, wait.deadline == Instant::NEVER) == (broker.0, is_on_hold);
                 is_current.then(|| BrokerNote {
@@ -343,5 +374,44 @@ impl Comparisons {
                 })
             });
         waits.take(NOTES_MAX).chain(obstacles.take(NOTES_MAX))
+    }
+}
+
+/// The other replica drops messages, as under Java. Only this line shows how many.
+fn report_longer_log((topic, index, _): FoundPartition<'_>, copies: &Copies<'_>) {
+    let end = |replica: &Replica<'_>| replica.log.map(|log| log.end);
+    let (name, choice) = (topic.name(), copies.choice);
+    if choice.log.is_some() && copies.others.iter().any(|other| end(other) > end(&choice)) {
+        tracing::warn!(
+            "Electing Kafka's choice {} for {name}-{index}, because the longer log has no proof: \
+             {copies}",
+            choice.broker
+        );
+    }
+}
+
+/// Logs an overruling, and returns its evidence.
+fn rescue(
+    (topic, index, _): FoundPartition<'_>,
+    copies: &Copies<'_>,
+    claim: Claim,
+    leader: i32,
+    proof: Proof,
+) -> Rescue {
+    let (name, choice) = (topic.name(), copies.choice.broker);
+    tracing::warn!("Electing broker {leader} instead of {choice} for {name}-{index}: {copies}");
+    let candidate = |broker| {
+        let is_own = |replica: &&Replica<'_>| replica.broker == broker;
+        let log = copies.all().find(is_own).and_then(|replica| replica.log);
+        let log = log.expect("a proof needs both answers").clone();
+        Candidate { broker, log }
+    };
+    Rescue {
+        topic_id: topic.id(),
+        partition: index.0,
+        proof,
+        is_unclean: claim != Claim::Member,
+        leader: candidate(leader),
+        choice: candidate(choice),
     }
 }

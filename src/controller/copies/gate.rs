@@ -33,6 +33,5 @@ pub(in crate::controller) fn gated<T>(
             .into_iter()
             .for_each(|it| soft.comparisons.add(&judge, it));
     }
-    soft.comparisons.is_inheriting &= soft.handovers.pending();
     result
 }

@@ -1,9 +1,10 @@
-//! The best copy wins: a doubtful election compares the logs of the replicas first.
+//! A doubtful election compares the logs of the replicas first.
 //!
 //! An election is doubtful if nothing proves that Java's choice has every committed message.
 //! `doubts` stops such an election in any change of a partition, which then has no leader.
 //! `comparisons` keeps it as a `wait`, `sources` queries the brokers, and `verdict` names the
-//! leader. Only Kafka's records are written, so a new active controller starts each wait anew.
+//! leader: Java's choice, unless another replica has a [proof](crate::types::proof). No record
+//! marks a wait, so a new active controller starts each wait anew.
 
 mod comparisons;
 pub(super) mod doubts;
@@ -16,4 +17,5 @@ pub(super) mod wait;
 
 pub use comparisons::{Comparisons, Tally};
 pub use doubts::Doubts;
+pub use sources::queried;
 pub(super) use sources::query_of;

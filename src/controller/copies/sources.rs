@@ -7,8 +7,10 @@ use crate::controller::View;
 use crate::image::{Broker, FoundPartition, ScanPosition};
 use crate::keys::BROKER_CLIENT_LISTENER;
 use crate::records::Endpoint;
+use crate::types::cleanup::Cleanup;
 use crate::types::log_end::{
-    LogAnswer, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, Wanted,
+    LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, Question, Questions,
+    Wanted,
 };
 use crate::types::{BrokerEpoch, Instant, NodeId, NoteKind, quote};
 
@@ -24,6 +26,10 @@ const TEST_PAUSE_MS: u64 = 2_000;
 const DOUBLINGS_MAX: u32 = 8;
 /// A broker counts as unreachable once its queries have failed for so long.
 const UNREACHABLE_MS: u64 = 20_000;
+/// After a throttled response, queries stay small for this time. Quotas apply to some seconds.
+const THROTTLED_MS: u64 = 60_000;
+/// `status` names a quota for this time after it has cost an election its comparison.
+const QUOTA_NOTE_MS: u64 = 3_600_000;
 
 /// What the last answer of a broker has shown.
 #[derive(Debug, PartialEq, Eq)]
@@ -32,7 +38,7 @@ enum Access {
     Works,
     /// For this partition.
     Denied(QueriedPartition),
-    Rejected(String),
+    Refused(QueryFailure),
     /// Since this time.
     Failed(Instant, String),
 }
@@ -44,7 +50,14 @@ struct Source {
     access: Access,
     /// The last answer that was not a mere failure has shown a working login.
     has_worked: bool,
-    wanted: BTreeSet<Key>,
+    /// A partition without questions needs only the start and the end of its log.
+    wanted: BTreeMap<Key, Vec<Question>>,
+    /// Those that a throttled response has left unanswered.
+    throttled: BTreeSet<Key>,
+    /// So many partitions of a query may have questions, until this time.
+    quota: (usize, Instant),
+    /// When a quota has last kept the broker's answer from an election.
+    missed_at: Option<Instant>,
     next_query: Instant,
     failures: u64,
     next_test: Instant,
@@ -54,6 +67,8 @@ struct Source {
 #[derive(Debug, Default)]
 pub(super) struct Sources {
     brokers: BTreeMap<NodeId, Source>,
+    /// Until these times, fenced brokers count as starting.
+    pub starting: BTreeMap<NodeId, Instant>,
     /// For the shell.
     pub queries: Vec<LogQuery>,
 }
@@ -64,7 +79,10 @@ impl Sources {
             epoch: broker.epoch,
             access: Access::Unknown,
             has_worked: false,
-            wanted: BTreeSet::new(),
+            wanted: BTreeMap::new(),
+            throttled: BTreeSet::new(),
+            quota: (PARTITIONS_MAX, Instant(0)),
+            missed_at: None,
             next_query: Instant(0),
             failures: 0,
             next_test: Instant(0),
@@ -77,34 +95,71 @@ impl Sources {
         source
     }
 
-    pub(super) fn want(&mut self, broker: &Broker, key: Key) {
-        self.of(broker).wanted.insert(key);
+    fn known(&self, broker: &Broker) -> Option<&Source> {
+        let source = self.brokers.get(&broker.id);
+        source.filter(|source| source.epoch == broker.epoch)
+    }
+
+    pub(super) fn want(&mut self, broker: &Broker, key: Key, question: Option<Question>) {
+        let questions = self.of(broker).wanted.entry(key).or_default();
+        questions.extend(question.filter(|new| !questions.contains(new)));
     }
 
     /// Forgets the registrations that have ended.
     pub(super) fn retain_registered(&mut self, view: &View<'_>) {
         let epoch = |id| view.image.broker(id).map(|it| it.epoch);
         self.brokers.retain(|id, it| epoch(*id) == Some(it.epoch));
+        self.starting.retain(|_, until| *until > view.now.instant);
     }
 
-    /// Sends each idle broker a query for the wanted partitions that `open` still finds.
+    /// Whether a process of this fenced broker has lately shown that it wants to run.
+    pub(super) fn is_starting(&self, view: &View<'_>, id: NodeId) -> bool {
+        let until = self.starting.get(&id);
+        until.is_some_and(|until| view.now.instant < *until)
+            && view.image.broker(id).is_some_and(|broker| broker.fenced)
+    }
+
+    pub(super) fn is_unreachable(&self, view: &View<'_>, broker: &Broker) -> bool {
+        self.known(broker).is_some_and(|source| {
+            matches!(source.access, Access::Failed(since, _)
+                if view.now.instant.since(since) >= UNREACHABLE_MS)
+        })
+    }
+
+    /// Sends each idle broker a query for the wanted partitions. `answer` is `None` if the wait is
+    /// over, and otherwise has what the broker has answered so far.
     pub(super) fn send<'a>(
         &mut self,
-        view: &View<'a>,
-        open: impl Fn(&Broker, Key) -> Option<FoundPartition<'a>>,
+        view: &View<'_>,
+        answer: impl Fn(&Broker, Key) -> Option<Option<&'a LogEnd>>,
     ) {
         let now = view.now.instant;
-        let idle = self.brokers.iter_mut().filter(|it| it.1.next_query <= now);
-        for (id, source) in idle.filter(|it| !it.1.wanted.is_empty()) {
-            let Some(broker) = view.image.broker(*id) else {
+        for (id, source) in &mut self.brokers {
+            let is_idle = source.next_query <= now && !source.wanted.is_empty();
+            let Some(broker) = view.image.broker(*id).filter(|_| is_idle) else {
                 continue;
             };
-            let keys = std::iter::from_fn(|| source.wanted.pop_first());
-            let found = keys.filter_map(|key| open(broker, key));
-            if let Some(query) = query(view, broker, found.take(PARTITIONS_MAX)) {
+            let partitions = source.take_wanted(view, |key| answer(broker, key));
+            if let Some(query) = query(view, broker, partitions) {
                 source.next_query = now.plus_ms(ANSWER_MS);
                 self.queries.push(query);
             }
+        }
+    }
+
+    /// An election has taken place with the answers that it had.
+    pub(super) fn concluded(&mut self, view: &View<'_>, id: NodeId, key: Key) {
+        let (source, now) = (self.brokers.get_mut(&id), view.now.instant);
+        let Some(source) = source.filter(|source| source.throttled.contains(&key)) else {
+            return;
+        };
+        source.throttled.remove(&key);
+        let before = source.missed_at.replace(now);
+        if before.is_none_or(|at| now.since(at) >= THROTTLED_MS) {
+            tracing::warn!(
+                "Elections could not compare the logs of broker {id}: a client quota throttles \
+                 the controller's queries; see `kraftd status`"
+            );
         }
     }
 
@@ -125,7 +180,9 @@ impl Sources {
                 .next()
         };
         let denied = denied.filter(|it| it.2.replicas().contains(&broker.id.0));
-        let test = query(view, broker, denied.or_else(|| Some(any()?.1)));
+        let found = denied.or_else(|| Some(any()?.1));
+        let partition = found.map(|found| queried(found, [Question::Details]));
+        let test = query(view, broker, Vec::from_iter(partition));
         source.next_test = now.plus_ms(TEST_PAUSE_MS << source.tests);
         source.tests = DOUBLINGS_MAX.min(source.tests + u32::from(test.is_some()));
         self.queries.extend(test);
@@ -147,29 +204,32 @@ impl Sources {
         };
         source.next_query = now.plus_ms(RETRY_MS_MAX.min(source.failures * RETRY_MS));
         let access = match (&answer.ends, &source.access) {
-            (Err(QueryFailure::Rejected(why)), _) => Access::Rejected(why.clone()),
-            (Err(QueryFailure::Failed(_)), Access::Rejected(_)) => return,
+            (Err(QueryFailure::Failed(_)), Access::Refused(_)) => return,
             (Err(QueryFailure::Failed(why)), Access::Failed(since, _)) => {
                 Access::Failed(*since, why.clone())
             }
             (Err(QueryFailure::Failed(why)), _) => Access::Failed(now, why.clone()),
+            (Err(refusal), old) => {
+                if !matches!(old, Access::Refused(_)) {
+                    let id = broker.id;
+                    tracing::warn!("Elections cannot compare the logs of broker {id}: {refusal}");
+                }
+                Access::Refused(refusal.clone())
+            }
             (Ok(ends), _) => {
                 let mut results = answer.query.partitions.iter().zip(ends);
-                match results.find(|it| *it.1 == Err(NoLogEnd::Denied)) {
+                source.note_throttling(now, results.clone());
+                // Only details show the right to read.
+                let has_details = || ends.iter().flatten().any(|log| log.details.is_some());
+                match results.find(|(_, end)| **end == Err(NoLogEnd::Denied)) {
                     Some((partition, _)) => Access::Denied(partition.clone()),
-                    None if ends.iter().any(Result::is_ok) => Access::Works,
+                    None if has_details() => Access::Works,
+                    None if matches!(source.access, Access::Denied(_)) => return,
+                    None if source.has_worked => Access::Works,
                     None => Access::Unknown,
                 }
             }
         };
-        if let Access::Rejected(why) = &access
-            && !matches!(source.access, Access::Rejected(_))
-        {
-            tracing::warn!(
-                "Elections cannot compare the logs of broker {}: {why}",
-                broker.id
-            );
-        }
         if !matches!(access, Access::Failed(..)) {
             source.has_worked = access == Access::Works;
         }
@@ -189,8 +249,8 @@ impl Sources {
             (Err(QueryFailure::Failed(why)), Access::Works) => {
                 source.access = Access::Failed(now, why.clone())
             }
-            (Err(QueryFailure::Rejected(why)), _) if is_usual() => {
-                (source.access, source.has_worked) = (Access::Rejected(why.clone()), false);
+            (Err(failure), _) if failure.is_refusal() && is_usual() => {
+                (source.access, source.has_worked) = (Access::Refused(failure.clone()), false);
             }
             _ => {}
         }
@@ -198,8 +258,7 @@ impl Sources {
 
     /// Whether the login works at this registration, as far as is known.
     pub(super) fn works(&self, broker: &Broker) -> bool {
-        let source = self.brokers.get(&broker.id);
-        source.is_some_and(|it| it.epoch == broker.epoch && it.has_worked)
+        self.known(broker).is_some_and(|source| source.has_worked)
     }
 
     /// What keeps the controller from querying this broker.
@@ -211,44 +270,114 @@ impl Sources {
                 name.map(|it| quote(it).to_string()).unwrap_or_default(),
             ));
         }
-        let source = self.brokers.get(&broker.id);
-        match &source.filter(|it| it.epoch == broker.epoch)?.access {
+        let source = self.known(broker)?;
+        let is_recent = |at| view.now.instant.since(at) < QUOTA_NOTE_MS;
+        match &source.access {
             Access::Denied(it) => Some((NoteKind::QueryDenied, it.topic.to_string())),
-            Access::Rejected(why) => Some((NoteKind::QueryRejected, why.clone())),
-            Access::Failed(since, why) if view.now.instant.since(*since) >= UNREACHABLE_MS => {
+            Access::Refused(QueryFailure::Unidentified) => {
+                Some((NoteKind::Unidentified, String::new()))
+            }
+            Access::Refused(why) => Some((NoteKind::QueryRejected, why.to_string())),
+            Access::Failed(_, why) if self.is_unreachable(view, broker) => {
                 Some((NoteKind::QueryFailed, why.clone()))
+            }
+            _ if source.missed_at.is_some_and(is_recent) => {
+                Some((NoteKind::QueryThrottled, String::new()))
             }
             _ => None,
         }
     }
 }
 
+impl Source {
+    /// The partitions of the next query.
+    fn take_wanted<'a>(
+        &mut self,
+        view: &View<'_>,
+        answer: impl Fn(Key) -> Option<Option<&'a LogEnd>>,
+    ) -> Vec<QueriedPartition> {
+        let (mut detailed_left, until) = self.quota;
+        if until <= view.now.instant {
+            detailed_left = PARTITIONS_MAX;
+            self.throttled.clear();
+        }
+        let mut partitions = Vec::new();
+        while partitions.len() < PARTITIONS_MAX
+            && detailed_left > 0
+            && let Some((key @ (topic_id, index), questions)) = self.wanted.pop_first()
+        {
+            let Some((log, found)) = answer(key).zip(view.image.partition(topic_id, index)) else {
+                continue;
+            };
+            let answered = || log.into_iter().flat_map(LogEnd::answered);
+            let is_new = |question: &Question| answered().all(|known| known != *question);
+            if log.is_none() || questions.iter().any(is_new) {
+                detailed_left -= usize::from(!questions.is_empty());
+                partitions.push(queried(found, answered().chain(questions)));
+            }
+        }
+        partitions
+    }
+
+    /// A broker throttles the same query again, so the next one has half of the questions.
+    fn note_throttling<'a>(
+        &mut self,
+        now: Instant,
+        results: impl Iterator<Item = (&'a QueriedPartition, &'a Result<LogEnd, NoLogEnd>)>,
+    ) {
+        let mut count = 0_usize;
+        for (partition, result) in results {
+            let key = (partition.topic_id, partition.index);
+            if *result == Err(NoLogEnd::Throttled) {
+                count += 1;
+                self.throttled.insert(key);
+            } else if partition.questions.is_some() {
+                self.throttled.remove(&key);
+            }
+        }
+        if count > 0 {
+            self.quota = (count.div_ceil(2), now.plus_ms(THROTTLED_MS));
+            // A single partition cannot be halved; only time frees the quota.
+            self.next_query = now.plus_ms(if count == 1 { RETRY_MS_MAX } else { RETRY_MS });
+        }
+    }
+}
+
+/// A partition for a query. Without `questions`, the answer has no details.
+pub fn queried(
+    (topic, index, partition): FoundPartition<'_>,
+    questions: impl IntoIterator<Item = Question>,
+) -> QueriedPartition {
+    let mut all = None;
+    for question in questions {
+        let new = || Questions {
+            cleanup: Cleanup::of_topic(|key| topic.config()?.get(key)),
+            ..Questions::default()
+        };
+        all.get_or_insert_with(new).add(question);
+    }
+    QueriedPartition {
+        topic: topic.shared_name(),
+        topic_id: topic.id(),
+        index,
+        leader_epoch: partition.leader_epoch(),
+        questions: all.map(Box::new),
+    }
+}
+
 /// `None` without partitions or a listener.
-fn query<'a>(
-    view: &View<'_>,
-    broker: &Broker,
-    partitions: impl IntoIterator<Item = FoundPartition<'a>>,
-) -> Option<LogQuery> {
+fn query(view: &View<'_>, broker: &Broker, partitions: Vec<QueriedPartition>) -> Option<LogQuery> {
     let listener = listener(view.settings, broker)?;
     query_of(broker, listener, Wanted::Extents, partitions)
 }
 
 /// `None` without partitions.
-pub(in crate::controller) fn query_of<'a>(
+pub(in crate::controller) fn query_of(
     broker: &Broker,
     listener: &Endpoint,
     wanted: Wanted,
-    partitions: impl IntoIterator<Item = FoundPartition<'a>>,
+    partitions: Vec<QueriedPartition>,
 ) -> Option<LogQuery> {
-    let partitions = partitions
-        .into_iter()
-        .map(|(topic, index, it)| QueriedPartition {
-            topic: topic.shared_name(),
-            topic_id: topic.id(),
-            index,
-            leader_epoch: it.leader_epoch(),
-        });
-    let partitions = Vec::from_iter(partitions);
     (!partitions.is_empty()).then(|| LogQuery {
         broker: broker.id,
         epoch: broker.epoch,

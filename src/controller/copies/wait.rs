@@ -1,6 +1,18 @@
 //! One election that waits for the answers of its replicas.
+//!
+//! A skipped wait costs only the chance of a rescue. So by default, an election waits for a replica
+//! only if its broker shows signs of life:
+//!
+//! | the broker | the election waits |
+//! |---|---|
+//! | is active, or starts | until the deadline |
+//! | still starts at the deadline | while the partition could take no `acks=all` write anyway |
+//! | is down, has lost the directory, refuses queries or has stayed unreachable | not at all |
+//!
+//! With a value in `kraftd.election.compare.ms`, the election waits that long for every replica.
 
 use super::doubts::{Choice, Claim, Known};
+use super::sources::Sources;
 use super::verdict::{Copies, Replica, Verdict};
 use crate::controller::View;
 use crate::controller::configs::own;
@@ -8,38 +20,61 @@ use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::partitions::new_disks::NewDisks;
 use crate::controller::partitions::partition_change::{Change, Election, Rules};
 use crate::image::{Broker, FoundPartition};
+use crate::keys::COMPARE_MS;
 use crate::records::VersionedRecord;
 use crate::types::log_end::LogEnd;
 use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
+
+/// A partition on hold tries a denied query again after this time.
+const DENIED_MS: u64 = 60_000;
+/// The longest wait for a broker that loads its logs, in multiples of the usual one: 5 minutes.
+const LOADING_WAITS_MAX: u64 = 60;
+
+#[derive(Debug)]
+pub(super) struct Answer {
+    broker: NodeId,
+    epoch: BrokerEpoch,
+    log: LogEnd,
+}
 
 #[derive(Debug)]
 pub(super) struct Wait {
     pub leader_epoch: i32,
     pub choice: Choice,
+    /// Never during a hold.
     pub deadline: Instant,
+    /// A broker that has loaded its logs after the deadline may answer until this time.
+    pub extension: Instant,
     /// A client waits for the result.
     pub is_requested: bool,
-    /// An earlier controller may have had another choice.
-    pub is_inherited: bool,
     /// A broker has refused a right on the topic at this time. All brokers have the same ACLs.
     pub denied_at: Option<Instant>,
-    pub answers: Vec<(NodeId, BrokerEpoch, LogEnd)>,
+    pub answers: Vec<Answer>,
 }
 
-/// A partition on hold tries a denied query again after this time.
-const DENIED_MS: u64 = 60_000;
-
 impl Wait {
-    pub(super) fn answer_of(&self, broker: &Broker) -> Option<LogEnd> {
+    pub(super) fn answer_of(&self, broker: &Broker) -> Option<&LogEnd> {
         let mut answers = self.answers.iter();
-        let own = answers.find(|it| (it.0, it.1) == (broker.id, broker.epoch));
-        own.map(|it| it.2)
+        let own = answers.find(|answer| answer.broker == broker.id && answer.epoch == broker.epoch);
+        own.map(|answer| &answer.log)
     }
 
     pub(super) fn add_answer(&mut self, broker: &Broker, log: LogEnd) {
-        self.answers.retain(|it| it.0 != broker.id);
+        self.answers.retain(|answer| answer.broker != broker.id);
         self.answers.reserve_exact(1);
-        self.answers.push((broker.id, broker.epoch, log));
+        self.answers.push(Answer {
+            broker: broker.id,
+            epoch: broker.epoch,
+            log,
+        });
+    }
+
+    /// The next time at which the election stops waiting for a replica.
+    pub(super) fn next_end(&self, now: Instant) -> Instant {
+        let ends = [self.deadline, self.extension].into_iter();
+        ends.filter(|end| *end > now)
+            .min()
+            .unwrap_or(Instant::NEVER)
     }
 }
 
@@ -47,6 +82,8 @@ impl Wait {
 pub(in crate::controller) struct Judge<'a> {
     pub(super) view: &'a View<'a>,
     pub(super) wait_ms: u64,
+    /// The operator has set the time.
+    waits_for_all: bool,
     rules: Rules<'a>,
     configs: ElectionConfigs<'a>,
     new_disks: &'a NewDisks,
@@ -57,6 +94,7 @@ impl<'a> Judge<'a> {
         Self {
             view,
             wait_ms: own::compare_ms(view),
+            waits_for_all: own::value(view, COMPARE_MS).is_some(),
             rules: Rules::new(view),
             configs: ElectionConfigs::new(view),
             new_disks,
@@ -77,72 +115,115 @@ impl<'a> Judge<'a> {
         !stays
     }
 
+    /// Moves the deadlines of the wait. Returns false if the election must start over.
+    pub(super) fn update(
+        &self,
+        sources: &Sources,
+        found @ (topic, _, partition): FoundPartition<'_>,
+        wait: &mut Wait,
+    ) -> bool {
+        let now = self.view.now.instant;
+        let allows_unclean = || wait.is_requested || self.configs.allows_unclean(topic);
+        if (wait.choice.claim == Claim::First && !allows_unclean())
+            || partition.leader_epoch() != wait.leader_epoch
+        {
+            return false;
+        }
+        if !self.rules.has_online_replica(partition, wait.choice.broker) {
+            // The wait begins when the hold ends.
+            (wait.deadline, wait.extension) = (Instant::NEVER, Instant(0));
+            return self.wait_ms > 0 && !wait.is_requested;
+        }
+        // An operator can shorten a long wait.
+        wait.deadline = wait.deadline.min(now.plus_ms(self.wait_ms));
+        if self.waits_for_all || wait.is_requested {
+            wait.extension = Instant(0);
+        } else if self.has_time_for_loading(sources, found, wait) {
+            let limit = wait
+                .deadline
+                .plus_ms((LOADING_WAITS_MAX - 1) * self.wait_ms);
+            wait.extension = limit.min(now.plus_ms(self.wait_ms));
+        }
+        true
+    }
+
+    /// Whether the broker of a replica loads its logs, while too few replicas run for a write with
+    /// `acks=all`. A topic with unclean elections has chosen availability.
+    fn has_time_for_loading(
+        &self,
+        sources: &Sources,
+        (topic, _, partition): FoundPartition<'_>,
+        wait: &Wait,
+    ) -> bool {
+        let (view, replicas) = (self.view, partition.replicas().iter());
+        let is_loading = |id: &i32| {
+            sources.is_starting(view, NodeId(*id)) && self.rules.has_online_replica(partition, *id)
+        };
+        let running = replicas
+            .clone()
+            .filter(|id| self.rules.may_lead(partition, **id));
+        let has_answered = |broker| wait.answer_of(broker).is_some();
+        replicas.clone().any(is_loading)
+            && view
+                .image
+                .broker(NodeId(wait.choice.broker))
+                .is_some_and(has_answered)
+            && !self.configs.allows_unclean(topic)
+            && running.count() < self.configs.of_topic(topic).min_isr
+    }
+
     /// `None` if Java's choice is no longer a replica.
-    pub(super) fn copies(
+    pub(super) fn copies<'w>(
         &self,
         known: &Known,
-        found: FoundPartition<'_>,
-        wait: &Wait,
-    ) -> Option<Copies> {
-        let view = self.view;
-        let is_denied = wait
-            .denied_at
-            .is_some_and(|it| view.now.instant.since(it) < DENIED_MS);
-        let replicas = found.2.replicas().iter().filter_map(|&id| {
+        sources: &Sources,
+        found @ (_, _, partition): FoundPartition<'_>,
+        wait: &'w Wait,
+    ) -> Option<Copies<'w>> {
+        let (view, now) = (self.view, self.view.now.instant);
+        let is_denied = wait.denied_at.is_some_and(|at| now.since(at) < DENIED_MS);
+        let (is_early, is_extended) = (now < wait.deadline, now < wait.extension);
+        let awaits_all = self.waits_for_all || wait.deadline == Instant::NEVER;
+        let awaits_starting =
+            is_early || (is_extended && self.has_time_for_loading(sources, found, wait));
+        let replicas = partition.replicas().iter().filter_map(|&id| {
             let broker = view.image.broker(NodeId(id))?;
-            let (log, is_online) = (
-                wait.answer_of(broker),
-                self.rules.has_online_replica(found.2, id),
-            );
+            let is_online = self.rules.has_online_replica(partition, id);
+            let can_lead =
+                broker.is_active() && (is_online || self.new_directory(found, id).is_some());
+            let is_worth_waiting = if awaits_all {
+                is_early
+            } else if can_lead {
+                (is_early || is_extended) && !sources.is_unreachable(view, broker)
+            } else if is_online {
+                awaits_starting && sources.is_starting(view, broker.id)
+            } else {
+                // Its new disk may be a copy, and so have more than the new disk of the choice.
+                is_early
+                    && (broker.is_active() || sources.is_starting(view, broker.id))
+                    && view.image.is_blank(found, wait.choice.broker)
+            };
             Some(Replica {
                 broker: id,
-                can_lead: broker.is_active()
-                    && (is_online || self.new_directory(found, id).is_some()),
-                is_awaited: log.is_none() && !is_denied && known.can_query(view.settings, broker),
-                log,
+                can_lead,
+                is_awaited: is_worth_waiting
+                    && !is_denied
+                    && known.can_query(view.settings, broker),
+                log: wait.answer_of(broker),
             })
         });
         let mut others = Vec::from_iter(replicas);
-        let choice = others.remove(
-            others
-                .iter()
-                .position(|it| it.broker == wait.choice.broker)?,
-        );
-        others.sort_by_key(|it| self.rules.rank(it.broker));
+        let is_choice = |replica: &Replica<'_>| replica.broker == wait.choice.broker;
+        let choice = others.remove(others.iter().position(is_choice)?);
+        others.sort_by_key(|replica| self.rules.rank(replica.broker));
         Some(Copies { choice, others })
     }
 
-    pub(super) fn verdict(
-        &self,
-        found: FoundPartition<'_>,
-        wait: &mut Wait,
-        copies: &Copies,
-    ) -> Verdict {
-        let (now, is_first) = (self.view.now.instant, wait.choice.claim == Claim::First);
-        let is_requested = wait.is_requested;
-        let allows_unclean = || is_requested || self.configs.allows_unclean(found.0);
-        if (is_first && !allows_unclean()) || found.2.leader_epoch() != wait.leader_epoch {
-            return Verdict::Void;
+    pub(super) fn verdict(wait: &Wait, copies: &Copies<'_>) -> Verdict {
+        match wait.deadline == Instant::NEVER {
+            true => copies.verdict_on_hold(),
+            false => copies.verdict(wait.choice.claim == Claim::First),
         }
-        if self.rules.has_online_replica(found.2, wait.choice.broker) {
-            // An operator can shorten a long wait.
-            wait.deadline = wait.deadline.min(now.plus_ms(self.wait_ms));
-            // Java's next election is now, so a broker that starts later must not win that one.
-            if !copies.choice.can_lead
-                && let Verdict::Elect(broker) = copies.verdict(true, false)
-                && self.rules.may_lead(found.2, broker)
-                && allows_unclean()
-            {
-                (wait.choice.broker, wait.choice.claim) = (broker, Claim::First);
-            }
-            return copies.verdict(wait.deadline <= now, is_first && wait.is_inherited);
-        }
-        if self.wait_ms == 0 || wait.is_requested {
-            return Verdict::Void;
-        }
-        // The wait begins when the hold ends.
-        wait.deadline = Instant::NEVER;
-        copies.verdict_on_hold()
     }
 
     /// Java's record if Java could elect this replica, and otherwise that of an unclean election.

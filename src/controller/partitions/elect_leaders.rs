@@ -151,7 +151,7 @@ pub(in crate::controller) fn compare(
     let (judge, mut records) = (Judge::new(view, &soft.new_disks), Vec::new());
     results.waiting.retain(|key| {
         if records.len() < view.settings.slice && !soft.handovers.pending() {
-            records.extend(soft.comparisons.check(&judge, *key, true));
+            soft.comparisons.check(&judge, *key, true, &mut records);
         }
         soft.comparisons.is_requested(*key, results.deadline)
     });

@@ -382,8 +382,16 @@ impl<'a> Change<'a> {
             .rules
             .doubts
             .filter(|_| choice.broker != self.old.leader());
-        doubts.is_some_and(|it| {
-            it.is_doubtful(image, found, choice) && it.defer(image, found, choice)
+        // An election of the other replica waits. A replica that returns meanwhile needs a proof.
+        let is_late = || {
+            let mut others = self.replicas.iter().filter(|id| **id != choice.broker);
+            self.old.leader() == NO_LEADER
+                && matches!(self.election, Election::Unclean | Election::Preferred)
+                && others.any(|id| self.rules.may_lead(self.old, *id))
+        };
+        doubts.is_some_and(|gate| {
+            (gate.is_doubtful(image, found, choice) || is_late())
+                && gate.defer(image, found, choice)
         })
     }
 

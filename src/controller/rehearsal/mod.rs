@@ -29,6 +29,7 @@ use crate::image::Image;
 use crate::image::replayer::{OnFault, Replayer};
 use crate::records::batch::Batch;
 use crate::records::control::ControlRecord;
+use crate::records::rescue::Rescue;
 use crate::records::{Record, VersionedRecord};
 use crate::types::{NodeId, Now, Offset};
 
@@ -141,6 +142,9 @@ impl Rehearsal {
 
     fn add(&mut self, next: Written) -> Result<(), String> {
         let record = &next.1.record;
+        if Rescue::of(record).is_some_and(|rescue| !rescue.is_proven()) {
+            self.report.unproven.insert(next.0.next());
+        }
         if matches!(record, Record::NoOp(_)) {
             let is_step = self.waiting.len() >= self.paused_at + STEP_MIN;
             self.paused_at = self.waiting.len();

@@ -24,7 +24,7 @@ const OLD_ELR: &str = "Kafka 4.0 elects a last known leader that is fenced, and 
 const NEW_DISK: &str = "kraftd keeps a replica on a new disk from leading while another one has \
     the data";
 const BEST_COPY: &str = "a kraftd controller compares the replicas before a doubtful election, so \
-    it elects later, and perhaps another one. In a log of Java's controllers, compare \
+    it elects later, and with a proof another one. In a log of Java's controllers, compare \
     unclean.leader.election.enable in the files instead";
 
 /// The kinds of decisions that a rehearsal can compare.
@@ -115,6 +115,8 @@ pub struct Report {
     has_restart: bool,
     /// The partitions of this batch with [`OLD_ELR`]. Their next record has the same fault.
     with_old_elr: BTreeSet<Key>,
+    /// The offsets of the elections whose rescue records prove nothing.
+    pub(super) unproven: BTreeSet<Offset>,
 }
 
 pub(super) fn refusal(code: i16, message: Option<String>) -> String {
@@ -316,6 +318,7 @@ impl Report {
         let faulty = written.filter(|it| has_old_elr(image, it, decided));
         self.with_old_elr.extend(faulty.map(key_of));
         let known = match (cause, own) {
+            _ if self.unproven.remove(&offset) => None,
             (Cause::AssignDirectory(..), Err(why))
                 if why == ErrorCode::LeaderNotAvailable.name() =>
             {

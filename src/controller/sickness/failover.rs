@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::moves::{LinkTest, Moves};
 use super::probation::{Probation, lag_ms, pause_ms};
-use super::verdict::{Pattern, limit};
+use super::verdict::Pattern;
 use super::watch::Watch;
+use super::watch::limit;
 use crate::controller::configs::own;
 use crate::controller::copies::Comparisons;
 use crate::controller::{Settings, View};
@@ -127,6 +128,7 @@ impl Sickness {
             view.image,
             broker,
             is_still && Action::current(view) == Action::Failover,
+            now,
         );
         let all = own::sick_brokers(view.image);
         let has_facts = || is_still || logins.listener(view, broker).is_some();

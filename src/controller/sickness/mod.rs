@@ -6,10 +6,12 @@
 //! through `outside`.
 //!
 //! Only the active controller acts (`failover`). It lists the broker in the metadata, takes its
-//! partitions away (`moves`), and later tries it with one partition (`probation`).
+//! partitions away (`moves`) unless they still work (`output`), and later tries it with one
+//! partition (`probation`).
 
 mod failover;
 mod moves;
+mod output;
 mod outside;
 mod probation;
 mod pulse;

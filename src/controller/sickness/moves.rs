@@ -54,6 +54,14 @@ impl<'a> Moves<'a> {
         it.isr().len() == self.minimums.with_config(topic.config()).needed(it)
     }
 
+    /// Whether a leader that applies no metadata may still commit messages of this partition.
+    fn may_commit(&self, (topic, index, partition): FoundPartition<'_>) -> bool {
+        let signs = self.watch.signs(NodeId(partition.leader()));
+        let output = signs.and_then(|signs| signs.output.as_ref());
+        let (key, now) = ((topic.id(), index), self.view.now.instant);
+        !output.is_some_and(|output| output.stands_still(key, self.watch.times, now))
+    }
+
     /// The change to this leader and ISR. `None` if the partition would get another leader or none,
     /// as at the end of a reassignment.
     pub(super) fn change(
@@ -99,7 +107,7 @@ impl<'a> Moves<'a> {
         illness: Option<Illness>,
     ) -> Option<VersionedRecord> {
         let (old, is_alone) = (found.2, found.2.isr().len() == 1);
-        if !self.applies(old.leader()) && self.needs_all(found) {
+        if !self.applies(old.leader()) && (self.needs_all(found) || self.may_commit(found)) {
             return None;
         }
         let heirs = if is_alone && illness.is_some() {

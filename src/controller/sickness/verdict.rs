@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::pulse::Pulse;
 use super::times::Times;
 use super::track::{Replica, Stall, Track};
-use super::watch::Watch;
+use super::watch::{Watch, limit};
 use crate::controller::copies::doubts::Key;
 use crate::image::Image;
 use crate::types::{Diagnosis, Illness, Instant, NodeId};
@@ -27,11 +27,6 @@ pub(super) struct Pair<'a> {
     pub follower: &'a Replica,
     pub stall: &'a Stall,
     pub others: Others,
-}
-
-/// So many brokers can count as sick at a time. More point to a common cause.
-pub(super) fn limit(image: &Image) -> usize {
-    (image.brokers().len() / 10).max(1)
 }
 
 impl Watch {

@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::output::Output;
 use super::pulse::Pulse;
 use super::sample::Sample;
 use super::times::Times;
 use super::track::Between;
 use crate::controller::copies::doubts::Key;
-use crate::controller::copies::query_of;
+use crate::controller::copies::{queried, query_of};
 use crate::image::{Broker, FoundPartition, Image};
 use crate::records::Endpoint;
-use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure, Wanted};
+use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::{BrokerEpoch, Instant, NodeId};
 
 /// A round queries so many brokers, or a third of a larger cluster.
@@ -19,6 +20,11 @@ const ROUND_BROKERS: usize = 100;
 const BUSY_MS: u64 = 300_000;
 /// The pause after a refused login, which the broker logs.
 const REFUSED_MS: u64 = 60_000;
+
+/// So many brokers can count as sick at a time. More point to a common cause.
+pub(super) fn limit(image: &Image) -> usize {
+    (image.brokers().len() / 10).max(1)
+}
 
 /// What is known of one registration.
 #[derive(Debug, Default)]
@@ -31,6 +37,8 @@ pub(super) struct Signs {
     pub served_at: Option<Instant>,
     /// The metadata from the time at which the broker stopped applying it.
     known: Option<Box<Image>>,
+    /// What the broker has committed since that time.
+    pub output: Option<Output>,
     answered_at: Option<Instant>,
     next_query: Instant,
     /// The last query has had no valid answer; so many queries have ended in that way.
@@ -117,11 +125,20 @@ impl Watch {
 
     /// Keeps the metadata while an active broker `is_still`. Such a broker cannot follow a later
     /// leader, so a stall behind that leader says nothing about its disk.
-    pub(super) fn remember(&mut self, image: &Image, broker: &Broker, is_still: bool) {
-        let known = &mut self.signs_mut(broker).known;
-        let kept = known.take();
-        *known = (is_still && broker.is_active())
-            .then(|| kept.unwrap_or_else(|| Box::new(image.clone())));
+    pub(super) fn remember(
+        &mut self,
+        image: &Image,
+        broker: &Broker,
+        is_still: bool,
+        now: Instant,
+    ) {
+        let signs = self.signs_mut(broker);
+        if is_still && broker.is_active() {
+            signs.known.get_or_insert_with(|| Box::new(image.clone()));
+            signs.output.get_or_insert_with(|| Output::new(now));
+        } else {
+            (signs.known, signs.output) = (None, None);
+        }
     }
 
     /// Adds a partition to the sample, if its leader has a place left.
@@ -199,6 +216,7 @@ impl Watch {
         let times = self.times;
         self.forget(image, now);
         self.sample.update(image, times, now);
+        let mut queries = self.query_outputs(image, now, &listener);
         let turns = Self::turns(image);
         let cycle_ms = turns as u64 * times.period;
         self.rounds += 1;
@@ -231,7 +249,6 @@ impl Watch {
                     .and_modify(|[_, marks]| marks.push(*key));
             }
         }
-        let mut queries = Vec::new();
         for ((broker, listener), keys) in targets.into_iter().zip(keys.into_values()) {
             if keys[0].is_empty() {
                 continue;
@@ -243,10 +260,30 @@ impl Watch {
                 .zip(keys)
             {
                 let partitions = keys.iter().filter_map(|it| image.partition(it.0, it.1));
-                queries.extend(query_of(broker, listener, wanted, partitions));
+                let partitions = partitions.map(|found| queried(found, []));
+                queries.extend(query_of(broker, listener, wanted, partitions.collect()));
             }
         }
         queries
+    }
+
+    /// A common cause can stop the metadata of many brokers. The controller then moves no leaders,
+    /// and so needs no watermarks.
+    fn query_outputs<'a>(
+        &mut self,
+        image: &'a Image,
+        now: Instant,
+        listener: impl Fn(&'a Broker) -> Option<&'a Endpoint>,
+    ) -> Vec<LogQuery> {
+        let (times, brokers) = (self.times, self.brokers.iter_mut());
+        let outputs = brokers.filter_map(|(id, (_, signs))| Some((*id, signs.output.as_mut()?)));
+        let outputs = Vec::from_iter(outputs);
+        let is_common = outputs.len() > 2 * limit(image);
+        let outputs = outputs.into_iter().filter(|_| !is_common);
+        Vec::from_iter(outputs.filter_map(|(id, output)| {
+            let broker = image.broker(id)?;
+            output.query(image, (broker, listener(broker)?), times, now)
+        }))
     }
 
     fn forget(&mut self, image: &Image, now: Instant) {
@@ -254,7 +291,9 @@ impl Watch {
             let has_left = it
                 .pulse
                 .is_none_or(|it| now.since(it.heard_at) > self.times.session);
-            it.known.take_if(|_| has_left);
+            if has_left {
+                (it.known, it.output) = (None, None);
+            }
             image
                 .broker(*id)
                 .is_some_and(|broker| broker.epoch == *epoch)
@@ -293,13 +332,16 @@ impl Watch {
         };
         let has_ends = query.wanted == Wanted::Ends(after);
         let signs = self.signs_mut(broker);
+        if let Some(output) = signs.output.as_mut().filter(|_| !has_ends) {
+            output.answered(answer, now);
+        }
         match &answer.ends {
             _ if !has_ends => {}
             Ok(_) => {
                 (signs.answered_at, signs.next_query, signs.is_unanswered) = (Some(now), now, false)
             }
-            Err(QueryFailure::Rejected(_)) => signs.next_query = now.plus_ms(REFUSED_MS),
-            Err(QueryFailure::Failed(_)) => signs.next_query = now.plus_ms(times.period),
+            Err(failure) if failure.is_refusal() => signs.next_query = now.plus_ms(REFUSED_MS),
+            Err(_) => signs.next_query = now.plus_ms(times.period),
         }
         let time = Between { after, by: now };
         for (partition, end) in query.partitions.iter().zip(answer.ends.iter().flatten()) {
@@ -317,6 +359,7 @@ impl Watch {
                     }
                 }
                 Err(NoLogEnd::Denied) => self.sample.deny(key.0, now),
+                Err(NoLogEnd::Throttled) => {}
                 Err(NoLogEnd::Unavailable) => {
                     if let Some(it) = track.replica(broker.id) {
                         it.is_unaware |= has_ends;

@@ -139,6 +139,11 @@ fn comparisons(out: &mut Text, status: &Status) {
             "Compared elections in which a replica had not answered",
             tally.incomplete,
         ),
+        (
+            "rescued_partitions_total",
+            "Committed elections of a replica with messages that Kafka's choice lacked",
+            status.counters.rescues,
+        ),
     ] {
         out.metric(name, help).set(count);
     }

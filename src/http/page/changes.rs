@@ -35,7 +35,7 @@ fn harm(change: &Change) -> Option<Severity> {
     match change {
         Change::Partition(it) => {
             let is_lost = matches!(it.values.map(|it| it.leader), [Some(0..), Some(-1)]);
-            (is_lost || it.is_unclean).then_some(Severity::Critical)
+            (is_lost || it.is_plainly_unclean()).then_some(Severity::Critical)
         }
         Change::Broker(_, it) => it
             .both()

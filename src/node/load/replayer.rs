@@ -2,10 +2,11 @@
 
 use crate::image::replayer::{Admission, Incomplete, OnFault, Replayer, Visitor};
 use crate::image::{Features, Image};
+use crate::node::elections::Elected;
 use crate::records::Record;
 use crate::records::batch::Batch;
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
-use crate::types::{Offset, PartitionId, Timestamp};
+use crate::types::{Offset, Timestamp};
 
 /// Which records a node accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -226,37 +227,6 @@ pub(crate) fn first_fault(batch: &Batch, is_observer: bool) -> Result<Option<Inc
     let mut image = NodeImage::new(Image::empty(), Offset::ZERO, Timestamp(0), None, policy);
     image.replay_batch(batch).map_err(|(_, why)| why)?;
     Ok(image.incomplete().cloned())
-}
-
-/// An election that is replayed, but not published yet.
-pub(in crate::node) struct Elected {
-    pub(in crate::node) offset: Offset,
-    /// The description of an unclean election; `None` for one from the ELR (KIP-966).
-    pub(in crate::node) unclean: Option<String>,
-}
-
-impl Elected {
-    /// `image` is the state before the record.
-    pub(in crate::node) fn by(record: &Record, offset: Offset, image: &Image) -> Option<Self> {
-        let Record::PartitionChange(change) = record else {
-            return None;
-        };
-        // Both kinds make the new leader the only member of the ISR.
-        let (leader, index) = (change.leader, change.partition_id);
-        if change.isr.as_deref() != Some(&[leader]) {
-            return None;
-        }
-        let topic = image.topic_by_id(change.topic_id)?;
-        let old = topic.partition(PartitionId(index))?;
-        let is_recovering = match change.leader_recovery_state {
-            -1 => old.recovering(),
-            state => state == 1,
-        };
-        let unclean = old
-            .is_unclean_election(leader, is_recovering)
-            .then(|| format!("partition={}-{index} leader={leader}", topic.name()));
-        (unclean.is_some() || old.elr().contains(&leader)).then_some(Self { offset, unclean })
-    }
 }
 
 #[cfg(test)]

@@ -34,6 +34,8 @@ pub struct Counters {
     pub unclean_elections: u64,
     /// Partition leaders that any controller elected from the ELR.
     pub elr_elections: u64,
+    /// Committed elections that have overruled Kafka's choice.
+    pub rescues: u64,
     pub snapshots_loaded: u64,
     /// Decisions with invalid records, and records that an observer skipped.
     pub metadata_errors: u64,

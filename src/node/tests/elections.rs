@@ -3,6 +3,7 @@
 use super::current::{bytes, leaders_log};
 use super::*;
 use crate::records::batch::BatchBuilder;
+use crate::records::rescue::Rescue;
 use crate::records::{PartitionChangeRecord, PartitionRecord, TopicRecord};
 
 const TOPIC_ID: Uuid = Uuid::from_u128(77);
@@ -39,7 +40,7 @@ fn elect(leader: i32, leader_recovery_state: i8) -> Record {
 }
 
 fn versioned(record: Record) -> VersionedRecord {
-    let version = if matches!(record, Record::Topic(_)) {
+    let version = if matches!(record, Record::Topic(_) | Record::NoOp(_)) {
         0
     } else {
         2
@@ -82,6 +83,22 @@ fn observer_counts_new_elections_from_outside_of_the_isr() {
     assert_eq!(observed(topic(None), vec![elect(2, -1)]), (0, 0));
     let history = [topic(None), vec![elect(2, 1)]].concat();
     assert_eq!(observed(history, vec![elect(2, 0)]), (0, 0));
+}
+
+#[test]
+fn rescue_is_unclean_only_if_kafkas_election_would_be() {
+    for is_unclean in [false, true] {
+        let rescue = Rescue {
+            topic_id: TOPIC_ID,
+            is_unclean,
+            ..crate::records::rescue::tests::sample()
+        };
+        let records = vec![rescue.record(), elect(2, 1), elect(3, -1)];
+        assert_eq!(
+            observed(topic(None), records),
+            (1 + u64::from(is_unclean), 0)
+        );
+    }
 }
 
 #[test]

@@ -111,6 +111,9 @@ impl Change {
         let values = self.values().map(Option::unwrap_or_default);
         let mut fields = json!({"change": verb(&values), "type": self.kind(), "path": self.path()});
         [fields["before"], fields["after"]] = values;
+        if let Some(rescue) = self.partition().and_then(|change| change.rescue.as_ref()) {
+            fields["rescue"] = rescue.json();
+        }
         fields
     }
 }

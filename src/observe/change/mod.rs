@@ -18,6 +18,7 @@ use crate::image::{
     configs,
 };
 use crate::raft::VoterNode;
+use crate::records::rescue::Rescue;
 use crate::types::{Epoch, NodeId, Offset, PartitionId, Uuid};
 
 /// The type of an ACL's resource that is a topic.
@@ -87,9 +88,16 @@ pub struct PartitionChange {
     pub fields: Vec<PartitionField>,
     /// The new leader may lack acknowledged messages.
     pub is_unclean: bool,
+    /// The new leader has messages that Kafka's choice lacked. Only the log shows that.
+    pub rescue: Option<Box<Rescue>>,
 }
 
 impl PartitionChange {
+    /// Whether the change is an unclean election, and no rescue.
+    pub const fn is_plainly_unclean(&self) -> bool {
+        self.is_unclean && self.rescue.is_none()
+    }
+
     /// Whether the ISR has lost members, and whether it has won some.
     pub fn isr_change(&self) -> (bool, bool) {
         let lacks = |one: &[i32], other: &[i32]| one.iter().any(|id| !other.contains(id));
@@ -178,7 +186,8 @@ impl Change {
     }
 
     pub fn is_unclean_election(&self) -> bool {
-        self.partition().is_some_and(|it| it.is_unclean)
+        self.partition()
+            .is_some_and(PartitionChange::is_plainly_unclean)
     }
 
     /// Whether it stands for records that may have changed anything.

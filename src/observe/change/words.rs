@@ -178,10 +178,10 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
     };
     fields.sort_by_key(|it| !matches!(it, F::Leader | F::LeaderEpoch));
     let list = |name: &str, old: &[i32], new: &[i32]| field(name, numbers(old), numbers(new));
-    let how = if change.is_unclean {
-        " in an unclean election"
-    } else {
-        ""
+    let how = match &change.rescue {
+        Some(rescue) => format!(" in a rescue ({})", rescue.ends()),
+        None if change.is_unclean => " in an unclean election".to_owned(),
+        None => String::new(),
     };
     let isr = match change.isr_change() {
         (true, false) => "ISR shrank",
@@ -217,6 +217,7 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
             F::Elr => list("ELR", &a.elr, &b.elr),
             F::LastKnownElr => list("last known ELR", &a.last_known_elr, &b.last_known_elr),
             F::Directories => directories(&a.directories, &b.directories),
+            F::Recovering if change.rescue.is_some() => return None,
             F::Recovering if b.recovering => "recovering from unclean election".to_owned(),
             F::Recovering => "recovered".to_owned(),
             // Every change increments it, so it is shown only if nothing else differs.

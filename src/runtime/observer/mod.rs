@@ -314,7 +314,12 @@ impl Observer {
             node_id: config.node_id,
             ..self.client.settings.clone()
         };
-        let peers = peers::connect(peer_settings.clone(), None, sender.clone());
+        let peers = peers::connect(
+            peer_settings.clone(),
+            None,
+            &opened.cluster_id,
+            sender.clone(),
+        );
         let committed = opened.recovered.commit.map_or(Offset::ZERO, |it| it.offset);
         let core = Core::new(
             node,

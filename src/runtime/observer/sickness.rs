@@ -55,7 +55,15 @@ async fn run(client: Option<Client>, listener: Option<String>, live: Arc<Live>) 
             sleep(PAUSE).await;
             continue;
         }
-        let new = || Rounds::new(settings.clone(), listener.clone(), Watch::PARTITIONS);
+        let new = || {
+            let cluster_id = live.status().cluster_id.clone();
+            Rounds::new(
+                settings.clone(),
+                cluster_id,
+                listener.clone(),
+                Watch::PARTITIONS,
+            )
+        };
         let rounds = rounds.get_or_insert_with(new);
         live.set_diagnoses(rounds.next(&published.image).await);
         if let Some(why) = rounds

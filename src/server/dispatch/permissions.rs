@@ -62,8 +62,8 @@ fn is_allowed_in_quorum(
         LOGGED.call_once(|| {
             tracing::warn!(
                 "{} of {} rejected until this node has the quorum's committed metadata: neither \
-                 super.users nor this node's log allow it; if no leader is elected, add it to \
-                 super.users",
+                 super.users nor this node's log allow it; if no leader is elected, give the \
+                 controllers a login that is in super.users",
                 requester.request,
                 requester.principal
             );

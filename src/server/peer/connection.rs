@@ -127,6 +127,10 @@ impl Connection {
         self.protocol.supports(apis::VOTE)
     }
 
+    pub(super) fn supports(&self, api: Api) -> bool {
+        self.protocol.supports(api)
+    }
+
     /// Whether the login still lasts.
     pub(super) fn is_logged_in(&self) -> bool {
         self.renew_at.is_none_or(|it| Instant::now() < it)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::connection::Connection;
+use super::log_ends::Identified;
 use super::shared::lock;
 use crate::types::log_end::Wanted;
 use crate::types::{BrokerEpoch, NodeId};
@@ -18,7 +18,7 @@ const IDLE: Duration = Duration::from_secs(15);
 type Purpose = (NodeId, BrokerEpoch, Discriminant<Wanted>);
 
 pub(super) struct Kept {
-    connections: Mutex<HashMap<Purpose, (Instant, Connection)>>,
+    connections: Mutex<HashMap<Purpose, (Instant, Identified)>>,
     count_max: usize,
     sweeper: Once,
 }
@@ -32,12 +32,12 @@ impl Kept {
         }
     }
 
-    pub(super) fn take(&self, purpose: Purpose) -> Option<Connection> {
+    pub(super) fn take(&self, purpose: Purpose) -> Option<Identified> {
         lock(&self.connections).remove(&purpose).map(|it| it.1)
     }
 
     /// Closes the connection if too many are kept.
-    pub(super) fn put(self: &Arc<Self>, purpose: Purpose, connection: Connection) {
+    pub(super) fn put(self: &Arc<Self>, purpose: Purpose, connection: Identified) {
         let mut all = lock(&self.connections);
         if all.len() < self.count_max {
             all.insert(purpose, (Instant::now(), connection));

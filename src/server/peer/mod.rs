@@ -110,14 +110,14 @@ impl Peers {
             shared: Arc::new(shared),
             connectors: Mutex::default(),
             registration: Mutex::default(),
-            queries: Arc::new(Queries::new(None)),
+            queries: Arc::new(Queries::new(None, String::new())),
         }
     }
 
     /// Sets how [`Self::query`] connects; PLAINTEXT without `settings`.
     #[must_use]
-    pub fn with_broker_client(mut self, settings: Option<PeerSettings>) -> Self {
-        self.queries = Arc::new(Queries::new(settings));
+    pub fn with_broker_client(mut self, settings: Option<PeerSettings>, cluster_id: &str) -> Self {
+        self.queries = Arc::new(Queries::new(settings, cluster_id.to_owned()));
         self
     }
 

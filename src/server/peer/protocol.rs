@@ -217,7 +217,8 @@ impl Protocol {
             )));
         };
         // The response to ApiVersions always has the oldest header.
-        if waiting.version >= waiting.api.flexible_since && waiting.api != apis::API_VERSIONS {
+        let is_oldest = waiting.api.key == apis::API_VERSIONS.key;
+        if waiting.version >= waiting.api.flexible_since && !is_oldest {
             let mut cursor = Cursor::new(frame);
             let skipped = cursor.skip_tagged_fields();
             skipped.map_err(|fault| Garbage(format!("header of a response: {fault}")))?;

@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 
 use super::kept::Kept;
-use super::log_ends;
+use super::log_ends::{self, Recipient};
 use super::shared::{PeerSettings, lock};
 use crate::config::HostPort;
 use crate::keys::BROKER_CLIENT_CONFIG;
@@ -58,6 +58,7 @@ impl PeerSettings {
 
 pub(super) struct Queries {
     settings: PeerSettings,
+    cluster_id: String,
     first: Semaphore,
     slow: Semaphore,
     slow_after: Duration,
@@ -68,11 +69,12 @@ pub(super) struct Queries {
 
 impl Queries {
     /// PLAINTEXT without `settings`.
-    pub(super) fn new(settings: Option<PeerSettings>) -> Self {
+    pub(super) fn new(settings: Option<PeerSettings>, cluster_id: String) -> Self {
         // Together half of the outgoing connections; a quorum needs few.
         let slots = OpenFiles::current().outgoing_max() as usize / 4;
         Self {
             settings: settings.unwrap_or_else(PeerSettings::for_brokers),
+            cluster_id,
             first: Semaphore::new(slots),
             slow: Semaphore::new(slots),
             slow_after: SLOW_AFTER,
@@ -83,9 +85,11 @@ impl Queries {
 
     pub(super) async fn run(&self, query: &LogQuery) -> LogEnds {
         self.check_protocol(query.security_protocol)?;
-        let to = HostPort {
-            host: query.host.clone(),
-            port: query.port,
+        let (host, port) = (query.host.clone(), query.port);
+        let to = Recipient {
+            cluster_id: self.cluster_id.clone(),
+            broker: query.broker,
+            address: HostPort { host, port },
         };
         let (wanted, partitions) = (query.wanted, &query.partitions);
         let purpose = (query.broker, query.epoch, std::mem::discriminant(&wanted));
@@ -173,7 +177,7 @@ mod tests {
             first: Semaphore::new(2),
             slow: Semaphore::new(2),
             slow_after: Duration::from_millis(10),
-            ..Queries::new(None)
+            ..Queries::new(None, String::new())
         });
         let mut tasks = JoinSet::new();
         for &id in brokers {
@@ -196,7 +200,7 @@ mod tests {
 
     #[tokio::test]
     async fn endless_query_fails() {
-        let mut queries = Queries::new(None);
+        let mut queries = Queries::new(None, String::new());
         queries.settings.request_timeout = Duration::from_millis(1);
         let ends = queries.limit((NodeId(1), BrokerEpoch(1)), pending()).await;
         assert!(matches!(ends, Err(QueryFailure::Failed(_))));
@@ -223,7 +227,7 @@ mod tests {
             wanted: Wanted::Extents,
             partitions: Vec::new(),
         };
-        let ends = Queries::new(None).run(&query).await;
+        let ends = Queries::new(None, String::new()).run(&query).await;
         assert!(matches!(ends, Err(QueryFailure::Rejected(it)) if it.contains("uses SASL_SSL")));
         assert!(listener.accept().is_err());
     }

@@ -7,8 +7,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use super::connection::Connection;
-use super::log_ends::{metadata_offset, query_over};
+use super::log_ends::{Identified, Recipient, metadata_offset, query_over};
 use super::shared::PeerSettings;
 use crate::config::HostPort;
 use crate::controller::sickness::{OutsideWatch, Reaction};
@@ -29,7 +28,7 @@ type Registration = (NodeId, BrokerEpoch);
 /// The result of one round at one broker.
 struct Visit {
     broker: Registration,
-    connection: Option<Connection>,
+    connection: Option<Identified>,
     reaction: Reaction,
     failure: Option<QueryFailure>,
     answers: Vec<LogAnswer>,
@@ -38,25 +37,32 @@ struct Visit {
 pub struct Rounds {
     watch: OutsideWatch,
     settings: PeerSettings,
+    cluster_id: String,
     /// Without a name, the first listener with the protocol of `settings`.
     listener: Option<String>,
     start: Instant,
     next: Option<Instant>,
     visits: JoinSet<Visit>,
     busy: BTreeSet<NodeId>,
-    connections: BTreeMap<Registration, Connection>,
+    connections: BTreeMap<Registration, Identified>,
     refused: BTreeMap<NodeId, Instant>,
     obstacle: Option<String>,
 }
 
 impl Rounds {
     /// Samples about so many `partitions`.
-    pub fn new(mut settings: PeerSettings, listener: Option<String>, partitions: usize) -> Self {
+    pub fn new(
+        mut settings: PeerSettings,
+        cluster_id: String,
+        listener: Option<String>,
+        partitions: usize,
+    ) -> Self {
         // An earlier timeout would look like a failure, not like silence.
         settings.request_timeout = settings.request_timeout.max(2 * SILENCE);
         Self {
             watch: OutsideWatch::new(partitions),
             settings,
+            cluster_id,
             listener,
             start: Instant::now(),
             next: None,
@@ -130,7 +136,12 @@ impl Rounds {
             };
             let (host, port) = (endpoint.host.clone(), endpoint.port);
             let own = queries.extract_if(.., |it| it.broker == broker.0).collect();
-            let work = visit.run(self.settings.clone(), HostPort { host, port }, own);
+            let to = Recipient {
+                cluster_id: self.cluster_id.clone(),
+                broker: broker.0,
+                address: HostPort { host, port },
+            };
+            let work = visit.run(self.settings.clone(), to, own);
             self.visits.spawn(Box::pin(work));
         }
     }
@@ -155,23 +166,23 @@ impl Rounds {
                 self.obstacle = Some("the user lacks DESCRIBE on some topics".to_owned());
             }
         }
-        if let Some(QueryFailure::Rejected(_)) = visit.failure {
-            self.refused.insert(id, Instant::now());
-        }
-        if let Some(QueryFailure::Rejected(why) | QueryFailure::Failed(why)) = visit.failure {
+        if let Some(why) = visit.failure {
+            if why.is_refusal() {
+                self.refused.insert(id, Instant::now());
+            }
             self.obstacle = Some(format!("cannot query broker {id}: {why}"));
         }
     }
 }
 
 impl Visit {
-    async fn run(mut self, settings: PeerSettings, to: HostPort, queries: Vec<LogQuery>) -> Self {
+    async fn run(mut self, settings: PeerSettings, to: Recipient, queries: Vec<LogQuery>) -> Self {
         let late = || QueryFailure::Failed("no response in time".to_owned());
-        let kept = &mut self.connection;
+        let (kept, address) = (&mut self.connection, (&*to.address.host, to.address.port));
         match timeout(SILENCE, metadata_offset(kept, &settings, &to)).await {
             Ok(Ok(offset)) if offset >= 0 => self.reaction = Reaction::Applied(offset),
             Ok(result) => self.failure = result.err(),
-            Err(_) => match timeout(SILENCE, TcpStream::connect((&*to.host, to.port))).await {
+            Err(_) => match timeout(SILENCE, TcpStream::connect(address)).await {
                 Ok(Ok(_)) => self.reaction = Reaction::Silent,
                 _ => self.failure = Some(late()),
             },

@@ -6,12 +6,12 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::advice::elect::Answer;
+use crate::advice::elect::{Answer, first_query, next_queries};
 use crate::config::HostPort;
 use crate::image::{Broker, FoundPartition, Image};
 use crate::records::Endpoint;
 use crate::server::PeerSettings;
-use crate::server::peer::log_ends;
+use crate::server::peer::log_ends::{self, Recipient};
 use crate::tools::brokers::PARALLEL;
 use crate::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
 use crate::types::{NodeId, PartitionId, SecurityProtocol, Uuid};
@@ -64,67 +64,107 @@ fn address_of(endpoint: &Endpoint) -> HostPort {
     HostPort { host, port }
 }
 
-pub(crate) async fn collect(
-    settings: &PeerSettings,
-    listener: &Listener<'_>,
-    image: &Image,
-    partitions: &[FoundPartition<'_>],
-) -> Answers {
-    let (mut answers, mut tasks) = (Answers::new(), JoinSet::new());
-    for broker in image.brokers().values().filter(|it| it.is_active()) {
-        let own = partitions
-            .iter()
-            .filter(|it| it.2.replicas().contains(&broker.id.0));
-        let own = own.map(|(topic, index, it)| QueriedPartition {
-            topic: topic.shared_name(),
-            topic_id: topic.id(),
-            index: *index,
-            leader_epoch: it.leader_epoch(),
-        });
-        if tasks.len() == PARALLEL
-            && let Some(done) = tasks.join_next().await
-        {
-            answers.append(&mut done.expect("a query does not panic"));
+/// The active brokers of a cluster, and the way to them.
+pub(crate) struct Brokers<'a> {
+    pub(crate) settings: &'a PeerSettings,
+    pub(crate) cluster_id: &'a str,
+    pub(crate) listener: &'a Listener<'a>,
+    pub(crate) image: &'a Image,
+}
+
+impl Brokers<'_> {
+    /// Queries the replicas until their logs can be compared. Each round adds a question, and the
+    /// proofs have a limited number of them.
+    pub(crate) async fn collect(&self, partitions: &[FoundPartition<'_>]) -> Answers {
+        let mut answers = Answers::new();
+        let mut queries = Vec::from_iter(partitions.iter().flat_map(|found @ (.., partition)| {
+            partition
+                .replicas()
+                .iter()
+                .map(|id| (*id, first_query(*found)))
+        }));
+        while !queries.is_empty() {
+            answers.append(&mut self.query(queries).await);
+            queries = Vec::from_iter(partitions.iter().flat_map(|found @ (topic, index, _)| {
+                let log = |id| {
+                    answers
+                        .get(&(topic.id(), *index, id))?
+                        .as_ref()
+                        .ok()?
+                        .as_ref()
+                        .ok()
+                };
+                next_queries(*found, log)
+            }));
         }
-        tasks.spawn(of_broker(
-            settings.clone(),
-            broker.id,
-            listener.of(broker),
-            own.collect(),
-        ));
+        answers
     }
-    answers.extend(tasks.join_all().await.into_iter().flatten());
-    answers
+
+    async fn query(&self, queries: Vec<(i32, QueriedPartition)>) -> Answers {
+        let mut by_broker = BTreeMap::<_, Vec<_>>::new();
+        for (id, partition) in queries {
+            by_broker.entry(NodeId(id)).or_default().push(partition);
+        }
+        let (mut answers, mut tasks) = (Answers::new(), JoinSet::new());
+        for (id, partitions) in by_broker {
+            let Some(broker) = self.image.broker(id).filter(|broker| broker.is_active()) else {
+                continue;
+            };
+            if tasks.len() == PARALLEL
+                && let Some(done) = tasks.join_next().await
+            {
+                answers.append(&mut done.expect("a query does not panic"));
+            }
+            let to = self.listener.of(broker).map(|address| Recipient {
+                cluster_id: self.cluster_id.to_owned(),
+                broker: id,
+                address,
+            });
+            tasks.spawn(of_broker(self.settings.clone(), id, to, partitions));
+        }
+        answers.extend(tasks.join_all().await.into_iter().flatten());
+        answers
+    }
 }
 
 /// Has an entry for each of `partitions`.
 async fn of_broker(
     settings: PeerSettings,
     NodeId(id): NodeId,
-    mut address: Result<HostPort, String>,
+    mut recipient: Result<Recipient, String>,
     partitions: Vec<QueriedPartition>,
 ) -> Answers {
     let (mut answers, deadline) = (Answers::new(), Instant::now() + RETRY_TIME);
-    for some in partitions.chunks(PARTITIONS_MAX) {
-        let keys = some.iter().map(|it| (it.topic_id, it.index, id));
-        while let Ok(to) = &address {
-            let ends = log_ends::query(&settings, to, some).await;
-            let may_retry = Instant::now() < deadline;
-            match ends {
-                Ok(ends) if may_retry && ends.contains(&Err(NoLogEnd::Unavailable)) => {
-                    sleep(RETRY_PAUSE).await;
+    let (mut rest, mut size) = (&partitions[..], PARTITIONS_MAX);
+    let key = |partition: &QueriedPartition| (partition.topic_id, partition.index, id);
+    while let (Ok(to), false) = (&recipient, rest.is_empty()) {
+        let (some, later) = rest.split_at(size.min(rest.len()));
+        let ends = log_ends::query(&settings, to, some).await;
+        let may_retry = Instant::now() < deadline;
+        match ends {
+            // A broker throttles the same query again.
+            Ok(ends) if ends.contains(&Err(NoLogEnd::Throttled)) => {
+                if some.len() == 1 && !may_retry {
+                    let throttled = |partition| (key(partition), Ok(Err(NoLogEnd::Throttled)));
+                    answers.extend(std::mem::take(&mut rest).iter().map(throttled));
                 }
-                Err(QueryFailure::Failed(_)) if may_retry => sleep(RETRY_PAUSE).await,
-                Ok(ends) => {
-                    answers.extend(keys.clone().zip(ends.into_iter().map(Ok)));
-                    break;
-                }
-                Err(QueryFailure::Failed(why) | QueryFailure::Rejected(why)) => address = Err(why),
+                size = some.len().div_ceil(2);
+                sleep(RETRY_PAUSE).await;
             }
+            Ok(ends) if may_retry && ends.contains(&Err(NoLogEnd::Unavailable)) => {
+                sleep(RETRY_PAUSE).await;
+            }
+            Ok(ends) => {
+                answers.extend(some.iter().map(key).zip(ends.into_iter().map(Ok)));
+                rest = later;
+            }
+            Err(QueryFailure::Failed(_)) if may_retry => sleep(RETRY_PAUSE).await,
+            Err(why) => recipient = Err(why.to_string()),
         }
-        if let Err(why) = &address {
-            answers.extend(keys.zip(std::iter::repeat(Err(why.as_str().into()))));
-        }
+    }
+    if let Err(why) = recipient {
+        let failure = std::iter::repeat(Err(why.into()));
+        answers.extend(rest.iter().map(key).zip(failure));
     }
     answers
 }

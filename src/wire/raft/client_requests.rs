@@ -51,6 +51,8 @@ pub(crate) const API_VERSIONS: Api = api(
     (0, API_VERSIONS_MAX),
     API_VERSIONS_FLEXIBLE_SINCE,
 );
+/// The ApiVersions that names the expected node, and fails at another one. Kafka 4.4 has it.
+pub(crate) const IDENTIFY: Api = api(ApiKey::ApiVersions, (5, 5), API_VERSIONS_FLEXIBLE_SINCE);
 pub(crate) const REGISTER_CONTROLLER: Api = api(ApiKey::ControllerRegistration, (0, 0), 0);
 pub(crate) const DESCRIBE_QUORUM: Api = api(ApiKey::DescribeQuorum, (0, 2), 0);
 /// Version 0 cannot request controllers.
@@ -63,9 +65,10 @@ pub(crate) const REASSIGN: Api = api(ApiKey::AlterPartitionReassignments, (0, 0)
 pub(crate) const LIST_REASSIGNMENTS: Api = api(ApiKey::ListPartitionReassignments, (0, 0), 0);
 pub(crate) const DESCRIBE_PARTITIONS: Api = api(ApiKey::DescribeTopicPartitions, (0, 0), 0);
 
-pub(crate) const APIS: [Api; 18] = [
+pub(crate) const APIS: [Api; 19] = [
     FETCH,
     API_VERSIONS,
+    IDENTIFY,
     VOTE,
     BEGIN_QUORUM_EPOCH,
     END_QUORUM_EPOCH,
@@ -151,6 +154,21 @@ fn put_own(message: &impl Message, version: i16, out: &mut BytesMut) -> Result<(
     encoded.map_err(|_| CallFault::Unsupported)?;
     out.put_slice(&body);
     Ok(())
+}
+
+/// Appends the body of [`IDENTIFY`].
+pub(crate) fn identify(
+    cluster_id: &str,
+    node_id: i32,
+    version: i16,
+    out: &mut BytesMut,
+) -> Result<(), CallFault> {
+    let request = rpc::ApiVersionsRequest {
+        cluster_id: Some(cluster_id.to_owned()),
+        node_id,
+        ..api_versions()
+    };
+    put_own(&request, version, out)
 }
 
 fn api_versions() -> rpc::ApiVersionsRequest {

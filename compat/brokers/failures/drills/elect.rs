@@ -31,8 +31,15 @@ fn best_replicas_lead_with_their_lists_as_before() {
                  replica.high.watermark.checkpoint.interval.ms=5000";
     cluster.broker_lines.push((None, lines.to_owned()));
     cluster.launch(&[]);
+    for (name, _) in controllers {
+        let topic = format!("{name}-purged");
+        cluster.create(&topic, "2,3,4", &[]);
+        cluster.until_broker_is_current(2);
+        cluster.job("produce", &[&topic, "15", "plain"]);
+    }
     cluster.stop_broker(3);
     for (name, _) in controllers {
+        cluster.purge(&format!("{name}-purged"));
         for topic in ["whole", "killed", "moving", "dropped"].map(|it| format!("{name}-{it}")) {
             let (partitions, messages) = size_of(&topic);
             cluster.create(&topic, &vec!["2,3,4"; partitions].join(";"), &[]);
@@ -50,6 +57,7 @@ fn best_replicas_lead_with_their_lists_as_before() {
         }
         cluster.elect_whole(&format!("{name}-whole"));
         cluster.elect_after_kill(&format!("{name}-killed"));
+        cluster.elect_named(&format!("{name}-purged"));
         let topic = format!("{name}-moving");
         cluster.job("reassign", &[&topic, "0", "3,4"]);
         cluster.elect(&topic, &["--execute"], 0);
@@ -135,6 +143,36 @@ impl Cluster {
         );
         assert_eq!(report["restored"], size_of(topic).0);
         self.expect_messages(topic, &[2, 3, 4]);
+    }
+
+    /// Deletes the first five messages.
+    fn purge(&mut self, topic: &str) {
+        let offsets = json!({"partitions": [{"topic": topic, "partition": 0, "offset": 5}]});
+        let (file, address) = (
+            self.file("purge.json", &offsets.to_string()),
+            self.address(),
+        );
+        let flags = ["--bootstrap-server", &address, "--offset-json-file", &file];
+        let output = self
+            .driver
+            .tool("org.apache.kafka.tools.DeleteRecordsCommand", &flags);
+        assert_eq!(output.code, 0, "{output:?}");
+    }
+
+    /// Broker 3 has missed the purge, and nothing shows whether broker 4 has lost those messages.
+    fn elect_named(&mut self, topic: &str) {
+        let report = self.elect(topic, &["--execute"], 2);
+        let (outcome, costs) = (
+            &report["partitions"][0]["outcome"],
+            &report["partitions"][0]["costs"],
+        );
+        assert_eq!(outcome, "undecided");
+        assert_eq!(
+            [&costs[0]["revived"], &costs[1]["trimmed"]],
+            [&json!([0, 5]); 2]
+        );
+        let report = self.elect(topic, &["--execute", "--broker", "4"], 0);
+        assert_eq!(report["partitions"][0]["leader"], 4);
     }
 
     /// Kills the command as soon as the order has changed.

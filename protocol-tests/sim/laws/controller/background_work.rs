@@ -95,7 +95,8 @@ fn check_change(
         .iter()
         .filter(|due| due.accept(it, &found, &new, is_sure))
         .count();
-    if causes == 0 && old.leader == NO_LEADER && new.leader != NO_LEADER {
+    let is_rescue = logs_compared::rescue_of(it, &found).is_some();
+    if (causes == 0 || is_rescue) && old.leader == NO_LEADER && new.leader != NO_LEADER {
         return logs_compared::holds(it, soft, &found, &new);
     }
     if causes == 0

@@ -8,7 +8,7 @@ use kraftd::records::{Record, VersionedRecord};
 use kraftd::types::{ApiError, ErrorCode, Now, Ticket};
 
 use super::doubts::Doubts;
-use crate::laws::{Counts, best_copy_wins};
+use crate::laws::Counts;
 
 /// An error code with its reason, which is also the event that the simulation counts.
 pub(super) type Verdict = (ErrorCode, &'static str);
@@ -30,7 +30,6 @@ pub(super) struct Decision<'a> {
     pub settings: &'a Settings,
     pub has_guard: bool,
     pub doubts: &'a mut Doubts,
-    pub promise: &'a best_copy_wins::Law,
     pub counts: &'a mut Counts,
 }
 

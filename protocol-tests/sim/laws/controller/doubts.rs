@@ -9,12 +9,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::controller::Settings;
+use kraftd::controller::{Request, Settings};
 use kraftd::image::{ConfigResource, Image};
 use kraftd::types::Ticket;
 
 use super::model::{self, Found, Key, NO_LEADER};
-use crate::brokers::replica::Message;
+use crate::shared::true_log::TrueLog;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Waiting {
@@ -33,7 +33,7 @@ pub(super) struct Choice {
 #[derive(Debug)]
 pub(super) struct Answer {
     pub broker_epoch: i64,
-    pub log: Vec<Message>,
+    pub log: TrueLog,
     /// It has arrived during the current wait.
     pub must_count: bool,
 }
@@ -59,6 +59,12 @@ pub(super) struct Wait {
     /// The time of that change, until the controller must have noticed it.
     pub unnoticed: Option<u64>,
     pub is_inherited: bool,
+    /// A request has allowed an unclean election.
+    pub is_requested: bool,
+    /// When another replica has last seemed to run, and when one has last been loading while the
+    /// partition could take no `acks=all` write.
+    pub rival_seen: u64,
+    pub loading_seen: Option<u64>,
     pub is_denied: bool,
     pub answers: BTreeMap<i32, Answer>,
 }
@@ -75,6 +81,8 @@ pub(super) struct Doubts {
     pub rejections: BTreeSet<(i32, i64)>,
     /// Brokers that have denied a right.
     pub deniers: BTreeSet<i32>,
+    /// The last registration request or heartbeat of each broker.
+    pub signs: BTreeMap<i32, u64>,
     pub waits: BTreeMap<Key, Wait>,
     /// The choices that the current decision may have deferred, and whether it surely has.
     pub deferred: Vec<(Key, i32, bool)>,
@@ -82,10 +90,20 @@ pub(super) struct Doubts {
     pub requests: BTreeMap<Ticket, u64>,
 }
 
-pub(super) fn wait_ms(image: &Image, settings: &Settings) -> u64 {
+const COMPARE_MS: &str = "kraftd.election.compare.ms";
+
+fn dynamic_ms(image: &Image) -> Option<u64> {
     let all = image.config(&ConfigResource::all_brokers());
-    let value = all.and_then(|it| it.get("kraftd.election.compare.ms")?.parse().ok());
-    value.unwrap_or(settings.compare_ms)
+    all?.get(COMPARE_MS)?.parse().ok()
+}
+
+pub(super) fn wait_ms(image: &Image, settings: &Settings) -> u64 {
+    dynamic_ms(image).unwrap_or(settings.compare_ms)
+}
+
+/// Whether the operator has set the time, so that an election also waits for dead brokers.
+pub(super) fn waits_for_all(image: &Image, settings: &Settings) -> bool {
+    dynamic_ms(image).is_some() || settings.static_configs.contains_key(COMPARE_MS)
 }
 
 fn left_in_sync(image: &Image, id: i32) -> impl Iterator<Item = (Key, i32)> {
@@ -95,16 +113,31 @@ fn left_in_sync(image: &Image, id: i32) -> impl Iterator<Item = (Key, i32)> {
     all.into_iter().map(move |it| (it.key, id))
 }
 
+impl Found<'_> {
+    pub(super) fn may_lead(&self, id: i32) -> bool {
+        model::is_active(self.image, id) && self.is_online(id)
+    }
+}
+
 impl Doubts {
-    pub(super) fn activated(&mut self, image: &Image) {
+    pub(super) fn activated(&mut self, image: &Image, now: u64) {
         for found in Found::all(image, |it| it.leader() == NO_LEADER) {
             let wait = self.waits.entry(found.key).or_default();
             (wait.leader_epoch, wait.is_inherited) = (found.old.leader_epoch, true);
         }
         for id in image.brokers().keys().filter(|_| !self.waits.is_empty()) {
             self.suspects.insert(id.0, false);
+            self.signs.insert(id.0, now);
             self.cut.extend(left_in_sync(image, id.0));
         }
+    }
+
+    pub(super) fn note_sign(&mut self, request: &Request, now: u64) {
+        match request {
+            Request::BrokerRegistration(request) => self.signs.insert(request.broker_id.0, now),
+            Request::BrokerHeartbeat(request) => self.signs.insert(request.broker_id, now),
+            _ => None,
+        };
     }
 
     /// A step of the registration of a new process has led to `image`.
@@ -138,9 +171,16 @@ impl Doubts {
     pub(super) fn doubt(&self, found: &Found<'_>, Choice { id, is_unclean }: Choice) -> Waiting {
         let replica = (found.key, id);
         let is_suspect = self.suspects.contains_key(&id) && found.old.isr.contains(&id);
+        // Java has elected the other replica, and this one needs a proof.
+        let mut others = found.old.replicas.iter().filter(|other| **other != id);
+        let has_choice = |wait: &Wait| !wait.choices.is_empty();
+        let is_late = others.any(|other| found.may_lead(*other))
+            && (found.allows_unclean()
+                || !self.requests.is_empty()
+                || self.waits.get(&found.key).is_some_and(has_choice));
         if is_unclean || self.cut.contains(&replica) || self.blank.contains(&replica) {
             Waiting::Required
-        } else if found.old.leader == NO_LEADER && (is_suspect || found.is_blank(id)) {
+        } else if found.old.leader == NO_LEADER && (is_suspect || is_late || found.is_blank(id)) {
             Waiting::Allowed
         } else {
             Waiting::Forbidden

@@ -2,35 +2,41 @@
 //!
 //! | law | |
 //! |---|---|
-//! | not early | all replicas have answered, a query was refused, or the wait is over |
+//! | not early | the awaited replicas have answered, a query was refused, or the wait is over |
 //! | not late | an idle controller has no expired wait, and no request beyond half its timeout |
-//! | choice | only Java's choice leads without an answer. The choice is fixed while it runs |
-//! | tie | another replica needs an answer of the choice, and a message that the choice lacks |
+//! | not in vain | without the key, no election waits for dead brokers |
+//! | choice | Java's choice leads, unless a rescue record names it. It is fixed while it runs |
 //! | hold | a choice on a replaced disk needs the answers of all replicas |
 //! | record | the change is that of Java's election if only this replica could lead |
 //!
-//! An answer counts only for its broker epoch and its leader epoch. `best_copy_wins.rs` judges the
-//! messages of the replicas that have answered.
+//! Without `kraftd.election.compare.ms`, the running replicas are awaited, and a wait can last
+//! longer while a broker loads its logs. With that key, all replicas are awaited. An answer counts
+//! only for its broker epoch and its leader epoch. `overrulings_proven.rs` judges the messages.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use kraftd::controller::{Request, Settings};
 use kraftd::image::Image;
+use kraftd::records::rescue::Rescue;
 use kraftd::types::log_end::{LogQuery, NoLogEnd, QueryFailure};
 use kraftd::types::{Ticket, Uuid};
 
-use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms};
+use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms, waits_for_all};
 use super::model::{self, Found, NO_LEADER, State};
 use super::partitions_changed::{Due, Election, Wish};
 use super::{Decision, Soft};
 use crate::brokers::answers::Answered;
+use crate::laws::overrulings_proven;
 
 /// The controller checks its waits this often.
 const CHECK_MS: u64 = 100;
+/// The wait for a loading broker, in multiples of the usual one.
+const LOADING_WAITS: u64 = 60;
+/// No broker can have stayed unreachable before this time.
+const UNREACHABLE_MS: u64 = 20_000;
 
 impl Found<'_> {
-    fn may_lead(&self, id: i32) -> bool {
-        model::is_active(self.image, id) && self.is_online(id)
-    }
-
     /// The directory that an active broker has reported for its offline replica.
     fn held_directory(&self, soft: &Soft, id: i32) -> Option<Uuid> {
         let directory = *soft.reported.get(&(id, self.key))?;
@@ -83,9 +89,34 @@ impl Wait {
                 states,
                 found.allows_unclean(),
                 wait_ms(found.image, settings),
+                waits_for_all(found.image, settings),
             )
         });
         old != new && !(self.choices.is_empty() && self.on_hold.is_empty())
+    }
+
+    /// Notes what the wait may be for. `signs` are those of [`Doubts`].
+    fn watch(&mut self, found: &Found<'_>, signs: &BTreeMap<i32, u64>, session_ms: u64, now: u64) {
+        let replicas = found.old.replicas.iter().copied();
+        let is_alive = |id| {
+            signs
+                .get(&id)
+                .is_some_and(|at| now <= at + session_ms + CHECK_MS)
+        };
+        let is_active = |id| model::is_active(found.image, id);
+        if replicas
+            .clone()
+            .filter(|id| is_active(*id) || is_alive(*id))
+            .count()
+            > 1
+        {
+            self.rival_seen = now;
+        }
+        let running = replicas.clone().filter(|id| found.may_lead(*id)).count();
+        let is_loading = replicas.clone().any(|id| !is_active(id) && is_alive(id));
+        if is_loading && running < found.min_isr() && !found.allows_unclean() {
+            self.loading_seen = Some(now);
+        }
     }
 
     fn answer(&self, image: &Image, id: i32) -> Option<&Answer> {
@@ -109,6 +140,7 @@ pub(super) fn note(it: &mut Decision<'_>, soft: &Soft) {
         let mut wait = waits.remove(&key).unwrap_or_default();
         let old = Found::new(it.before, it.before.topic_by_id(key.0), key.1);
         if let Some(old) = old.filter(|old| old.old.leader == NO_LEADER && !it.records.is_empty()) {
+            wait.watch(&old, &it.doubts.signs, it.settings.session_timeout_ms, now);
             let replicas = found.old.replicas.iter();
             let blank = replicas.filter(|id| found.is_blank(**id) && !old.is_blank(**id));
             it.doubts.blank.extend(blank.map(|id| (key, *id)));
@@ -120,6 +152,8 @@ pub(super) fn note(it: &mut Decision<'_>, soft: &Soft) {
             }
         }
         wait.leader_epoch = found.old.leader_epoch;
+        wait.is_requested |= !it.doubts.requests.is_empty();
+        wait.watch(found, &it.doubts.signs, it.settings.session_timeout_ms, now);
         if wait.since.is_none() {
             note_choices(it, soft, found, &mut wait);
         }
@@ -210,7 +244,7 @@ pub(super) fn answered(it: &mut Decision<'_>, Answered { answer, logs }: Answere
     let ends = match answer.ends {
         Ok(ends) => ends,
         Err(QueryFailure::Failed(_)) => return,
-        Err(QueryFailure::Rejected(_)) => {
+        Err(QueryFailure::Rejected(_) | QueryFailure::Unidentified) => {
             it.doubts.rejections.insert((id, broker_epoch));
             return it.count("query rejected");
         }
@@ -224,7 +258,7 @@ pub(super) fn answered(it: &mut Decision<'_>, Answered { answer, logs }: Answere
             it.doubts.waits.get_mut(&(named.topic_id, named.index.0)),
             end,
         ) {
-            (None, _) | (_, Err(NoLogEnd::Unavailable)) => {}
+            (None, _) | (_, Err(NoLogEnd::Unavailable | NoLogEnd::Throttled)) => {}
             (Some(wait), _) if wait.leader_epoch != named.leader_epoch => {
                 it.count("answer of an old leader epoch")
             }
@@ -247,6 +281,29 @@ pub(super) fn answered(it: &mut Decision<'_>, Answered { answer, logs }: Answere
     }
 }
 
+/// The rescue record that the decision has for this partition.
+pub(super) fn rescue_of(it: &Decision<'_>, found: &Found<'_>) -> Option<Rescue> {
+    let mut rescues = it.records().filter_map(Rescue::of);
+    rescues.find(|rescue| (rescue.topic_id, rescue.partition) == found.key)
+}
+
+/// Returns an event to count.
+fn is_proven(found: &Found<'_>, wait: &Wait, rescue: &Rescue) -> &'static str {
+    let (leader, choice) = (rescue.leader.broker, rescue.choice.broker);
+    let log = |id| wait.answer(found.image, id).map(|answer| &answer.log);
+    let logs = log(leader)
+        .zip(log(choice))
+        .filter(|_| wait.choices.contains(&choice));
+    law!(
+        logs.is_some(),
+        "choice: {rescue:?} in {:?}: {wait:?}",
+        found.old
+    );
+    let is_unclean =
+        (found.allows_unclean() || wait.is_requested) && !found.old.isr.contains(&choice);
+    overrulings_proven::holds(logs.expect("both have answered"), rescue.proof, is_unclean)
+}
+
 /// An election that only a comparison can explain.
 pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: &State) {
     let (wait, leader, image) = (&it.doubts.waits[&found.key], new.leader, found.image);
@@ -262,61 +319,62 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
     law!(can_lead(leader) && *new == due, "record: {}", scene());
     let replicas = found.old.replicas.iter().copied();
     let replicas = replicas.filter(|id| model::broker(image, *id).is_some());
-    let mut silent = replicas
+    let silent = replicas
         .clone()
         .filter(|id| wait.answer(image, *id).is_none());
     let is_complete = silent.clone().next().is_none();
     let is_alone = replicas.clone().eq([leader]);
     let is_released = (is_complete || is_alone) && wait.on_hold.contains(&leader);
     law!(is_released || !wait.choices.is_empty(), "hold: {}", scene());
-    let is_choice = is_released || (wait.choices.contains(&leader) && found.may_lead(leader));
-    let is_over = wait.earliest_end.is_some_and(|end| end <= it.now.instant.0);
-    let can_query = |id| !wait.is_denied && it.doubts.can_query(image, id);
-    let is_blind = is_choice && (!can_query(leader) || (is_released && is_alone));
+    let now = it.now.instant.0;
+    let is_over = wait.earliest_end.is_some_and(|end| end <= now);
+    let is_awaited = |id| {
+        let seems_to_run = found.may_lead(id) && now < UNREACHABLE_MS;
+        (seems_to_run || waits_for_all(image, it.settings))
+            && !wait.is_denied
+            && it.doubts.can_query(image, id)
+    };
+    let (rescue, mut events) = (rescue_of(it, found), Vec::new());
+    let choice = rescue
+        .as_ref()
+        .map_or(leader, |rescue| rescue.choice.broker);
+    let is_blind = !is_awaited(choice) || (is_released && is_alone);
     law!(
-        is_over || is_blind || !silent.any(can_query),
+        is_over || is_blind || !silent.filter(|id| *id != choice).any(is_awaited),
         "not early: {}",
         scene()
     );
-    let Some(own) = wait.answer(image, leader) else {
+    if let Some(rescue) = &rescue {
+        law!(
+            rescue.leader.broker == leader,
+            "record: {rescue:?} {}",
+            scene()
+        );
+        events.push(is_proven(found, wait, rescue));
+    } else {
+        let is_choice = is_released || (wait.choices.contains(&leader) && found.may_lead(leader));
         law!(is_choice, "choice: {}", scene());
+    }
+    let Some(own) = wait.answer(image, leader) else {
         return it.count("choice elected without its answer");
     };
-    let beats = |id: &i32| match wait.answer(image, *id) {
-        Some(choice) if !choice.log.starts_with(&own.log) => true,
-        choice => wait.is_inherited && choice.is_none_or(|it| !it.must_count),
-    };
-    law!(
-        is_choice || wait.is_disturbed || wait.choices.iter().any(beats),
-        "tie: {}",
-        scene()
-    );
-    let has_all = !is_over && replicas.clone().all(can_query);
-    let mut events = Vec::new();
-    for id in replicas.filter(|id| can_lead(*id) || has_all) {
-        let counts = |other: &&Answer| has_all || (own.must_count && other.must_count);
-        let Some(Answer { log, .. }) = wait.answer(image, id).filter(counts) else {
+    for id in replicas.filter(|id| *id != leader && can_lead(*id)) {
+        let Some(other) = wait.answer(image, id) else {
             continue;
         };
-        events.extend(it.promise.holds(found.key, (leader, &own.log), (id, log)));
-        if !it.promise.erased(found.key, log, &own.log).is_empty() {
-            events.extend(match (wait.choices.contains(&id), log.len()) {
-                (_, length) if length > own.log.len() => Some("longer log loses a comparison"),
-                (true, 0) => Some("comparison saves messages from an empty log"),
-                (true, _) => Some("comparison saves messages from a short log"),
-                (false, _) => None,
-            });
-        } else if id != leader && *log == own.log {
-            events.push("tie in a comparison");
+        let is_in_time = !is_over && !is_blind && is_awaited(id) && is_awaited(leader);
+        if is_in_time && own.must_count && other.must_count && rescue.is_none() {
+            overrulings_proven::is_no_better(&other.log, &own.log);
         }
+        events.extend(match other.log.entries.len().cmp(&own.log.entries.len()) {
+            Ordering::Greater => Some("longer log loses a comparison"),
+            Ordering::Equal => Some("tie in a comparison"),
+            Ordering::Less => None,
+        });
     }
     events.extend((!found.may_lead(leader)).then_some("held disk elected after a comparison"));
     events.extend(wait.is_inherited.then_some("comparison after a failover"));
-    events.push(if is_complete {
-        "complete comparison"
-    } else {
-        "incomplete comparison"
-    });
+    events.push(["incomplete comparison", "complete comparison"][usize::from(is_complete)]);
     events.into_iter().for_each(|event| it.count(event));
 }
 
@@ -339,8 +397,24 @@ pub(super) fn is_in_time(image: &Image, settings: &Settings, doubts: &mut Doubts
         }
         // A change in the middle of a check counts only at the next check.
         let limit_ms = wait_ms(image, settings).max(CHECK_MS * u64::from(wait.is_disturbed));
+        let mut end = wait.since.map(|since| since + limit_ms);
+        let (topic_id, index) = *key;
+        if let Some(found) = Found::new(image, image.topic_by_id(topic_id), index)
+            && let Some(since) = wait.since.filter(|_| !waits_for_all(image, settings))
+        {
+            wait.watch(&found, &doubts.signs, settings.session_timeout_ms, now);
+            law!(
+                now <= since.max(wait.rival_seen) + 2 * CHECK_MS,
+                "not in vain: at {now}, {key:?} still has {wait:?}"
+            );
+            let longest = since + LOADING_WAITS * limit_ms;
+            end = end.max(
+                wait.loading_seen
+                    .map(|seen| longest.min(seen + limit_ms + CHECK_MS)),
+            );
+        }
         law!(
-            wait.since.is_none_or(|it| now <= it + limit_ms)
+            end.is_none_or(|end| now <= end)
                 && wait.requested_end.is_none_or(|it| now <= it + CHECK_MS),
             "not late: at {now}, {key:?} still has {wait:?}"
         );

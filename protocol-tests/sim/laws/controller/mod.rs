@@ -35,7 +35,7 @@ use kraftd::types::log_end::LogQuery;
 use kraftd::types::{ApiError, Epoch, ErrorCode, Now, Offset, Ticket};
 
 use super::only_sick_listed::Alibis;
-use super::{Counts, best_copy_wins, images_equal};
+use super::{Counts, images_equal};
 use crate::brokers::answers::Answered;
 use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
 
@@ -64,7 +64,6 @@ struct Entry {
 /// What the laws need beside the ledger.
 pub(crate) struct Context<'a> {
     pub log: &'a images_equal::Law,
-    pub promise: &'a best_copy_wins::Law,
     pub settings: &'a Settings,
     pub has_guard: bool,
     pub counts: &'a mut Counts,
@@ -168,14 +167,13 @@ impl Ledger {
             settings: context.settings,
             has_guard: context.has_guard,
             doubts: &mut self.doubts,
-            promise: context.promise,
             counts: context.counts,
         };
         let soft = &mut self.soft;
         match entry.cause {
             Cause::Activation => {
                 heartbeats_answered::activated(it, soft);
-                it.doubts.activated(it.after);
+                it.doubts.activated(it.after, it.now.instant.0);
             }
             Cause::Request(_, _, request) if entry.is_refused => {
                 if let Request::BrokerHeartbeat(request) = &*request {
@@ -183,6 +181,7 @@ impl Ledger {
                 }
             }
             Cause::Request(ticket, version, request) => {
+                it.doubts.note_sign(&request, it.now.instant.0);
                 records_permitted::of_request(it, &request, outcome);
                 if !check_request(it, soft, (version, &request), outcome) {
                     let waits = logs_compared::requested(it, ticket, &request);

@@ -1,12 +1,15 @@
 //! The operator runs `kraftd elect --execute`, with the product's choice and steps.
 
+use std::collections::BTreeMap;
+
 use kraftd::advice::PartitionName;
 use kraftd::advice::elect::{
-    Admin, Case, Obstacle, Options, Outcome, Refusals, Reorder, Restored, execute,
+    Admin, Answer, Case, Obstacle, Options, Outcome, Refusals, Reorder, Restored, execute,
+    first_query, next_queries,
 };
 use kraftd::advice::remedy::Action;
 use kraftd::controller::Request;
-use kraftd::image::{ConfigResource, Image};
+use kraftd::image::{ConfigResource, FoundPartition, Image};
 use kraftd::keys::DEMOTED;
 use kraftd::types::{Failure, NodeId};
 
@@ -52,6 +55,29 @@ impl Admin for Command<'_> {
 }
 
 impl World {
+    /// Those of the active brokers, after all rounds of questions.
+    fn answers(&self, image: &Image, found: FoundPartition<'_>) -> BTreeMap<i32, Answer> {
+        let (mut answers, (.., partition)) = (BTreeMap::<i32, Answer>::new(), found);
+        let is_active = |id: &&i32| {
+            image
+                .broker(NodeId(**id))
+                .is_some_and(|one| one.is_active())
+        };
+        let active = partition.replicas().iter().filter(is_active);
+        let mut queries = Vec::from_iter(active.map(|id| (*id, first_query(found))));
+        while !queries.is_empty() {
+            for (id, query) in queries {
+                let broker = &self.brokers[(id - FIRST) as usize];
+                let replica = broker.replica_for(&query);
+                let log = replica.and_then(|own| own.truth().answer(query.questions.as_deref()));
+                let answer = broker.has_open_ports().then_some(log);
+                answers.insert(id, answer.ok_or_else(|| "no connection".into()));
+            }
+            queries = next_queries(found, |id| answers.get(&id)?.as_ref().ok()?.as_ref().ok());
+        }
+        answers
+    }
+
     pub(super) fn run_elect(&mut self, action: &Action, topic: &str, allows_unanswered: bool) {
         let options = Options {
             allows_unanswered,
@@ -64,16 +90,22 @@ impl World {
             let offline = image
                 .partitions_without_leader()
                 .filter(|it| it.0.name() == topic);
-            Vec::from_iter(offline.map(|found @ (topic, index, it)| {
-                Case::new(&subject, found, options, |id| {
-                    let broker = &world.brokers[(id - FIRST) as usize];
-                    let end = broker.log_end((topic.id(), index.0), it.leader_epoch());
-                    let answer = broker
-                        .has_open_ports()
-                        .then_some(end)
-                        .ok_or_else(|| "no connection".into());
-                    image.broker(NodeId(id))?.is_active().then_some(answer)
-                })
+            Vec::from_iter(offline.map(|found| {
+                let answers = world.answers(image, found);
+                let case = |broker| {
+                    let options = Options { broker, ..options };
+                    Case::new(&subject, found, options, |id| answers.get(&id).cloned())
+                };
+                // The command asks the operator to name a broker.
+                let named = answers.keys().map(|id| Some(*id));
+                let mut cases = [None].into_iter().chain(named).map(case);
+                let is_open = |case: &Case| {
+                    use Obstacle::{Replaced, Undecided};
+                    matches!(case.outcome, Outcome::Skipped(Undecided | Replaced(_)))
+                };
+                cases
+                    .find(|case| !is_open(case))
+                    .unwrap_or_else(|| case(None))
             }))
         });
         let (then, mut restored) = (self.laws.images.newest().clone(), Restored::default());

@@ -5,13 +5,16 @@ use kafka_protocol::messages::{ElectLeadersRequest, TopicName, UnregisterBrokerR
 
 use super::gate::gated;
 use crate::controller::brokers::unregister;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::stop::UNCLEAN;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, BROKER_CLIENT_LISTENER, COMPARE_MS};
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{Record, RemoveTopicRecord};
-use crate::types::log_end::{LogAnswer, LogEnd, LogQuery, NoLogEnd, QueryFailure};
+use crate::types::log_end::{
+    Details, LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure,
+};
 use crate::types::{BrokerEpoch, Instant, NoteKind, Ticket, Uuid};
 
 type Brokers = fn(LogQuery) -> Option<LogAnswer>;
@@ -23,12 +26,30 @@ fn each(query: LogQuery, end: Result<LogEnd, NoLogEnd>) -> Option<LogAnswer> {
 
 /// A higher id has a longer log.
 fn answering(query: LogQuery) -> Option<LogAnswer> {
-    let end = LogEnd {
+    let log = |partition: &QueriedPartition| LogEnd {
         start: 0,
         end: 100 * i64::from(query.broker.0),
-        last_epoch: Some(0),
+        details: partition.questions.as_ref().map(|_| {
+            Box::new(Details {
+                last_epoch: Some(0),
+                ..Details::default()
+            })
+        }),
     };
-    each(query, Ok(end))
+    let ends = Ok(Vec::from_iter(query.partitions.iter().map(log).map(Ok)));
+    Some(LogAnswer { query, ends })
+}
+
+/// The quota allows questions about `MAX` partitions.
+fn throttling<const MAX: usize>(query: LogQuery) -> Option<LogAnswer> {
+    let detailed = query
+        .partitions
+        .iter()
+        .filter(|one| one.questions.is_some());
+    match detailed.count() > MAX {
+        true => each(query, Err(NoLogEnd::Throttled)),
+        false => answering(query),
+    }
 }
 
 fn rejecting(query: LogQuery) -> Option<LogAnswer> {
@@ -36,6 +57,10 @@ fn rejecting(query: LogQuery) -> Option<LogAnswer> {
     Some(LogAnswer { query, ends })
 }
 
+const UNIDENTIFIED: Brokers = |query| {
+    let ends = Err(QueryFailure::Unidentified);
+    Some(LogAnswer { query, ends })
+};
 const DENYING: Brokers = |query| each(query, Err(NoLogEnd::Denied));
 
 /// Five partitions on brokers 1 to 3, whose last leader 3 is down.
@@ -55,6 +80,13 @@ fn offline() -> World {
         Uuid::from_u128(0x70),
         vec![partition(&[1, 2, 3], &[3], -1); 5],
     );
+    world
+}
+
+/// The same, and each election waits for broker 3.
+fn offline_with_key() -> World {
+    let mut world = offline();
+    world.config(BROKER, "", COMPARE_MS, "5000");
     world
 }
 
@@ -129,7 +161,7 @@ impl World {
 #[test]
 fn requested_election_responds_after_the_comparison_and_within_its_timeout() {
     for (is_of_all, timeout_ms, end_ms) in [(true, 60_000, 5_000), (false, 3_000, 1_500)] {
-        let mut world = offline();
+        let mut world = offline_with_key();
         world.request_elections(is_of_all, timeout_ms);
         assert_eq!(world.response(answering), [0; 5]);
         assert_eq!((world.led_by(2), world.now_ms), (5, end_ms));
@@ -141,7 +173,7 @@ fn requested_election_responds_after_the_comparison_and_within_its_timeout() {
 
 #[test]
 fn repeated_request_for_all_partitions_can_wait_too() {
-    let mut world = offline();
+    let mut world = offline_with_key();
     let request = ElectLeadersRequest::default().with_election_type(1);
     let request = Request::ElectLeaders(request.with_topic_partitions(None));
     for _ in 0..16 {
@@ -174,7 +206,7 @@ fn requested_election_reports_a_topic_that_was_deleted_meanwhile() {
 
 #[test]
 fn request_does_not_wait_for_the_comparison_of_a_later_one() {
-    let mut world = offline();
+    let mut world = offline_with_key();
     world.request_elections(false, 1_000);
     world.change(1, |it| it.fenced = 1);
     world.request_elections(false, 60_000);
@@ -182,21 +214,50 @@ fn request_does_not_wait_for_the_comparison_of_a_later_one() {
 }
 
 #[test]
-fn replica_that_is_as_good_follows_a_stopped_choice() {
-    let mut world = offline();
-    world.broker(4, &[dir(4)]);
-    world.change(4, |it| it.fenced = 1);
-    let partitions = vec![partition(&[4, 1, 2, 3], &[3], -1)];
-    world.topic("u", Uuid::from_u128(0x71), partitions);
+fn replica_with_a_proof_follows_a_stopped_choice() {
+    let mut world = offline_with_key();
     world.config(BROKER, "", UNCLEAN, "true");
     world.soft.handovers.elect_later();
     (0..20).for_each(|_| drop(world.advance(answering)));
     world.change(1, |it| it.fenced = 1);
-    (0..20).for_each(|_| drop(world.advance(answering)));
-    world.change(4, |it| it.fenced = -1);
-    world.soft.handovers.elect_later();
-    (0..461).for_each(|_| drop(world.advance(|_| None)));
-    assert_eq!(world.led_by(2), 6);
+    (0..500).for_each(|_| drop(world.advance(|_| None)));
+    assert_eq!(world.led_by(2), 5);
+}
+
+#[test]
+fn throttled_query_is_halved_and_a_fatal_quota_is_named() {
+    for (brokers, leader, notes) in [
+        (throttling::<1> as Brokers, 2, &[][..]),
+        (throttling::<0>, 1, &[NoteKind::QueryThrottled; 2]),
+    ] {
+        let mut world = offline();
+        world.request_elections(false, 60_000);
+        assert_eq!(world.response(brokers), [0; 5]);
+        assert_eq!((world.led_by(leader), &world.note_kinds()[..]), (5, notes));
+    }
+}
+
+/// Broker 3 is the last one in sync and ready, while the others load their logs.
+#[test]
+fn wait_for_loading_brokers_ends_after_five_minutes_or_with_enough_replicas() {
+    for (key, value, end_s) in [
+        (MIN_ISR, "2", 300),
+        (MIN_ISR, "1", 5),
+        (UNCLEAN, "true", 5),
+        (COMPARE_MS, "7000", 7),
+    ] {
+        let mut world = offline();
+        world.config(BROKER, "", MIN_ISR, "2");
+        world.config(BROKER, "", key, value);
+        (1..=2).for_each(|id| world.change(id, |it| it.fenced = 1));
+        world.change(3, |it| it.fenced = -1);
+        world.reset_soft();
+        while world.led_by(3) < 5 {
+            world.advance(answering);
+            assert!(world.now_ms < 400_000);
+        }
+        assert_eq!(world.now_ms / 1_000, end_s, "{key}={value}");
+    }
 }
 
 #[test]
@@ -217,6 +278,7 @@ fn only_a_refusal_ends_the_wait_early_and_outdated_answers_do_not_count() {
     for (brokers, waits) in [
         (DENYING, false),
         (rejecting, false),
+        (UNIDENTIFIED, false),
         (|_| None, true),
         (of_old_process, true),
         (of_old_epoch, true),
@@ -259,6 +321,7 @@ fn heartbeats_test_the_login_until_it_works() {
     for (brokers, note) in [
         (DENYING, Some(NoteKind::QueryDenied)),
         (rejecting, Some(NoteKind::QueryRejected)),
+        (UNIDENTIFIED, Some(NoteKind::Unidentified)),
         (answering, None),
         (rejecting, None),
     ] {
@@ -267,7 +330,7 @@ fn heartbeats_test_the_login_until_it_works() {
             broker_epoch: world.epoch(1),
             ..Default::default()
         };
-        world.now_ms += 20_000;
+        world.now_ms += 40_000;
         world.take(2, Request::BrokerHeartbeat(heartbeat)).unwrap();
         world.advance(brokers);
         assert_eq!(world.note_kinds(), Vec::from_iter(note));
@@ -277,7 +340,7 @@ fn heartbeats_test_the_login_until_it_works() {
 #[test]
 fn changed_configuration_applies_to_a_running_wait() {
     for (key, value, leader) in [(COMPARE_MS, "0", 2), (UNCLEAN, "false", -1)] {
-        let mut world = offline();
+        let mut world = offline_with_key();
         world.config(BROKER, "", UNCLEAN, "true");
         world.soft.handovers.elect_later();
         (0..20).for_each(|_| drop(world.advance(answering)));

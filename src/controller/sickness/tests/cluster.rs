@@ -221,8 +221,9 @@ impl Cluster {
         let ends = Ok(ends
             .map(|end| {
                 Ok(LogEnd {
+                    start: 0,
                     end,
-                    ..LogEnd::default()
+                    details: (query.wanted == Wanted::Extents).then(Box::default),
                 })
             })
             .collect());

@@ -1,105 +1,121 @@
-//! Asks an unchanged broker where the logs of its replicas end.
-//!
-//! Two ListOffsets give the start and the end of each log in a batch. A few Fetch requests, which
-//! return no messages, then find the epochs of the last records.
+//! Asks an unchanged broker about the logs of its replicas, once the broker has proven its id.
 
+mod extents;
+mod identity;
 mod search;
 
 use tokio::time::Instant;
 
-use self::search::{Progress, Search};
+pub use self::identity::{Identified, Recipient};
 use super::connection::Connection;
 use super::errors::PeerError;
 use super::port::Port;
 use super::shared::PeerSettings;
 use crate::config::HostPort;
 use crate::raft::CallFault;
-use crate::types::log_end::{LogEnd, LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
+use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use crate::types::quote;
-use crate::wire::log_ends::{self as wire, Edge, Listed};
-use crate::wire::raft::client_requests as apis;
-use crate::wire::shapes;
+use crate::wire::log_ends::Edge;
 
 /// A broker handles a request on one thread, which its clients need too.
 const BATCH_MAX: usize = 2_000;
 /// Enough for a batch of topics with the longest names.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// Queries the broker at `to` over one connection. Needs READ on the topics, which implies
+/// Queries a broker over one connection. Questions need READ on the topics, and everything else
 /// DESCRIBE. Each response may take [`PeerSettings::request_timeout`].
 ///
 /// # Errors
 /// Why the broker has answered for no partition.
 pub async fn query(
     settings: &PeerSettings,
-    to: &HostPort,
+    to: &Recipient,
     partitions: &[QueriedPartition],
 ) -> LogEnds {
     query_over(&mut None, settings, to, Wanted::Extents, partitions).await
 }
 
-async fn open(settings: &PeerSettings, to: &HostPort) -> Result<Connection, QueryFailure> {
-    let deadline = Instant::now() + settings.request_timeout;
-    match Connection::open_limited(settings, to, RESPONSE_BYTES_MAX).await {
-        Ok(connection) => Ok(connection),
+async fn open(settings: &PeerSettings, to: &Recipient) -> Result<Identified, QueryFailure> {
+    let (address, deadline) = (&to.address, Instant::now() + settings.request_timeout);
+    match Connection::open_limited(settings, address, RESPONSE_BYTES_MAX).await {
+        Ok(connection) => match Identified::check(connection, to).await {
+            Ok(checked) => checked,
+            Err(error) => Err(explain(settings, address, error).await),
+        },
         Err(error) if error.is_rejection || Instant::now() >= deadline => Err(error.into()),
-        Err(error) => Err(tls_mismatch(settings, to)
+        Err(error) => Err(tls_mismatch(settings, address)
             .await
             .unwrap_or_else(|| error.into())),
     }
 }
 
+async fn kept_or_new(
+    kept: &mut Option<Identified>,
+    settings: &PeerSettings,
+    to: &Recipient,
+) -> Result<Identified, QueryFailure> {
+    match kept.take().filter(|old| old.connection.is_logged_in()) {
+        Some(broker) => Ok(broker),
+        None => Box::pin(open(settings, to)).await,
+    }
+}
+
 /// Like [`query`], over the `kept` connection or a new one, which is kept if it has worked.
-/// A sample needs only DESCRIBE.
 ///
 /// # Errors
 /// Why the broker has answered for no partition.
 pub async fn query_over(
-    kept: &mut Option<Connection>,
+    kept: &mut Option<Identified>,
     settings: &PeerSettings,
-    to: &HostPort,
+    to: &Recipient,
     wanted: Wanted,
     partitions: &[QueriedPartition],
 ) -> LogEnds {
-    let mut connection = match kept.take().filter(Connection::is_logged_in) {
-        Some(connection) => connection,
-        None => Box::pin(open(settings, to)).await?,
-    };
+    let mut broker = kept_or_new(kept, settings, to).await?;
     let mut ends = Vec::with_capacity(partitions.len());
     for batch in partitions.chunks(BATCH_MAX) {
+        let connection = &mut broker.connection;
         let result = match wanted {
-            Wanted::Extents => query_batch(&mut connection, batch).await,
-            Wanted::Ends(_) => sample(&mut connection, batch, Edge::End).await,
-            Wanted::Watermarks(_) => sample(&mut connection, batch, Edge::HighWatermark).await,
+            Wanted::Extents => Box::pin(extents::read(&mut broker, batch)).await,
+            Wanted::Ends(_) => extents::sample(connection, batch, Edge::End).await,
+            Wanted::Watermarks(_) => extents::sample(connection, batch, Edge::HighWatermark).await,
         };
         match result {
+            Ok(found) if found.contains(&Err(NoLogEnd::Throttled)) => {
+                ends.extend(found);
+                ends.resize(partitions.len(), Err(NoLogEnd::Throttled));
+                return Ok(ends);
+            }
             Ok(found) => ends.extend(found),
-            Err(error) if error.fault != CallFault::Closed => return Err(error.into()),
             Err(error) => {
-                drop(connection);
-                return Err(Box::pin(missing_login(settings, to))
-                    .await
-                    .unwrap_or_else(|| error.into()));
+                drop(broker);
+                return Err(Box::pin(explain(settings, &to.address, error)).await);
             }
         }
     }
-    *kept = Some(connection);
+    *kept = Some(broker);
     Ok(ends)
 }
 
 /// The last offset of the broker's metadata, over a connection as in [`query_over`].
 pub(super) async fn metadata_offset(
-    kept: &mut Option<Connection>,
+    kept: &mut Option<Identified>,
     settings: &PeerSettings,
-    to: &HostPort,
+    to: &Recipient,
 ) -> Result<i64, QueryFailure> {
-    let mut connection = match kept.take().filter(Connection::is_logged_in) {
-        Some(connection) => connection,
-        None => Box::pin(open(settings, to)).await?,
-    };
-    let features = connection.describe_features().await?;
-    *kept = Some(connection);
+    let mut broker = kept_or_new(kept, settings, to).await?;
+    let features = broker.connection.describe_features().await?;
+    *kept = Some(broker);
     Ok(features.epoch)
+}
+
+/// The reason for a failed request.
+async fn explain(settings: &PeerSettings, to: &HostPort, error: PeerError) -> QueryFailure {
+    match error.fault {
+        CallFault::Closed => missing_login(settings, to).await,
+        _ => None,
+    }
+    .unwrap_or_else(|| error.into())
 }
 
 impl From<PeerError> for QueryFailure {
@@ -132,66 +148,4 @@ async fn missing_login(settings: &PeerSettings, to: &HostPort) -> Option<QueryFa
         "the listener needs a SASL login with {}: set security.protocol in the client's file",
         quote(&offered.join(" or "))
     )))
-}
-
-/// One edge of each log of a batch, in one round trip. Needs only DESCRIBE, and checks the leader
-/// epochs, but not the topic ids.
-async fn list_offsets(
-    connection: &mut Connection,
-    batch: &[QueriedPartition],
-    edge: Edge,
-) -> Result<Vec<Result<Listed, NoLogEnd>>, PeerError> {
-    let request = wire::list_offsets(batch, edge);
-    let response = connection.call(apis::LIST_OFFSETS, &request, &shapes::LIST_OFFSETS_RESPONSE);
-    Ok(wire::listed(batch, &response.await?))
-}
-
-async fn sample(
-    connection: &mut Connection,
-    batch: &[QueriedPartition],
-    edge: Edge,
-) -> Result<Vec<Result<LogEnd, NoLogEnd>>, PeerError> {
-    let log = |it: Listed| LogEnd {
-        end: it.offset,
-        ..LogEnd::default()
-    };
-    let listed = list_offsets(connection, batch, edge).await?;
-    Ok(listed.into_iter().map(|it| it.map(log)).collect())
-}
-
-async fn query_batch(
-    connection: &mut Connection,
-    batch: &[QueriedPartition],
-) -> Result<Vec<Result<LogEnd, NoLogEnd>>, PeerError> {
-    // In this order, the start of a growing log is never above its end.
-    let starts = list_offsets(connection, batch, Edge::Start).await?;
-    let ends = list_offsets(connection, batch, Edge::End).await?;
-    let edges = starts.into_iter().zip(ends).zip(batch);
-    let begun = edges.map(|(edges, partition)| match edges {
-        (Ok(start), Ok(end)) => Search::begin(start, end.offset, partition.leader_epoch),
-        (Err(why), _) | (_, Err(why)) => Progress::Done(Err(why)),
-    });
-    let mut steps = Vec::from_iter(begun.enumerate());
-    let mut results = vec![Err(NoLogEnd::Unavailable); batch.len()];
-    loop {
-        let mut open = Vec::new();
-        for (at, progress) in steps {
-            match progress {
-                Progress::Open(search) => open.push((at, search)),
-                Progress::Done(result) => results[at] = result,
-            }
-        }
-        if open.is_empty() {
-            return Ok(results);
-        }
-        let epochs = Vec::from_iter(open.iter().map(|(at, it)| (&batch[*at], it.epoch())));
-        let request = wire::fetch(&epochs);
-        let response = connection.call(apis::FETCH, &request, &shapes::FETCH_RESPONSE);
-        let answers = wire::epoch_ends(&epochs, &response.await?);
-        let answered = open.into_iter().zip(answers);
-        steps = Vec::from_iter(answered.map(|((at, search), answer)| match answer {
-            Ok(answer) => (at, search.step(answer)),
-            Err(why) => (at, Progress::Done(Err(why))),
-        }));
-    }
 }

@@ -3,8 +3,8 @@
 //! A broker only answers where a given epoch ends. The last record has the lowest epoch that
 //! reaches the end of the log. A higher one belongs to a leader that wrote nothing.
 
-use crate::types::log_end::{LogEnd, NoLogEnd};
-use crate::wire::log_ends::{EpochEnd, Listed};
+use crate::types::log_end::NoLogEnd;
+use crate::wire::log_ends::{Fetched, Listed};
 
 /// The last record is mostly of a recent epoch. After so many single steps, the search bisects.
 const SINGLE_STEPS: u8 = 3;
@@ -26,7 +26,8 @@ pub(super) struct Search {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Progress {
     Open(Search),
-    Done(Result<LogEnd, NoLogEnd>),
+    /// A log without records has no last epoch.
+    Done(Result<Option<i32>, NoLogEnd>),
 }
 
 const UNAVAILABLE: Progress = Progress::Done(Err(NoLogEnd::Unavailable));
@@ -35,7 +36,7 @@ impl Search {
     /// Even an empty log takes one step, which checks the topic id and the right to read.
     pub(super) fn begin(start: Listed, end: i64, leader_epoch: i32) -> Progress {
         let low = start.epoch.unwrap_or(0);
-        if start.offset > end || low > leader_epoch {
+        if low > leader_epoch {
             return UNAVAILABLE;
         }
         Progress::Open(Self {
@@ -63,15 +64,9 @@ impl Search {
     }
 
     /// `answer` is `None` if [`Self::epoch`] is above all epochs of the replica.
-    pub(super) fn step(mut self, answer: Option<EpochEnd>) -> Progress {
+    pub(super) fn step(mut self, answer: Option<Fetched>) -> Progress {
         let (start, end, requested) = (self.start, self.end, self.epoch());
-        let done = |last_epoch| {
-            Progress::Done(Ok(LogEnd {
-                start,
-                end,
-                last_epoch,
-            }))
-        };
+        let done = |last_epoch| Progress::Done(Ok(last_epoch));
         match answer {
             _ if start == end => return done(None),
             // Nonsense, or retention has just deleted the last record and its epoch.
@@ -111,12 +106,13 @@ mod tests {
         for steps in 0..40 {
             let search = match progress {
                 Progress::Open(search) => search,
-                Progress::Done(log) => return (log.map(|it| it.last_epoch), steps),
+                Progress::Done(last_epoch) => return (last_epoch, steps),
             };
-            progress = search.step(broker(search.epoch()).map(|(epoch, end)| EpochEnd {
+            progress = search.step(broker(search.epoch()).map(|(epoch, end)| Fetched {
                 epoch,
                 end,
                 log_start: 0,
+                watermark: 0,
             }));
         }
         panic!("the search does not end");

@@ -1,19 +1,47 @@
 //! Queries for log ends: the recorded traffic of Java brokers, and brokers that misbehave.
 
+use std::collections::BTreeMap;
+
 use kafka_protocol::protocol::Decodable as _;
 
 use super::*;
 use crate::config::HostPort;
 use crate::records::testing::hex;
+use crate::server::peer::log_ends::Recipient;
 use crate::types::PartitionId;
-use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure};
+use crate::types::cleanup::Cleanup;
+use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Questions};
 
-const BROKER: [(i16, i16, i16); 2] = [(1, 4, 17), (2, 1, 9)];
+const BROKER: [(i16, i16, i16); 3] = [(1, 4, 17), (2, 1, 9), (18, 0, 5)];
 
 impl Server {
-    async fn query(&self, settings: PeerSettings, partitions: &[QueriedPartition]) -> LogEnds {
+    async fn query_of(
+        &self,
+        broker: i32,
+        settings: PeerSettings,
+        partitions: &[QueriedPartition],
+    ) -> LogEnds {
         let (host, port) = (self.peer().host, self.address.port());
-        log_ends::query(&settings, &HostPort { host, port }, partitions).await
+        let to = Recipient {
+            cluster_id: "cluster".to_owned(),
+            broker: NodeId(broker),
+            address: HostPort { host, port },
+        };
+        log_ends::query(&settings, &to, partitions).await
+    }
+
+    async fn query(&self, settings: PeerSettings, partitions: &[QueriedPartition]) -> LogEnds {
+        self.query_of(1, settings, partitions).await
+    }
+}
+
+impl Serving {
+    /// The two ApiVersions with which a connection to a broker begins.
+    async fn greet(&mut self) {
+        self.versions(&BROKER).await;
+        let (header, _) = self.request().await;
+        self.reply(header.correlation_id, false, &[0, 0, 1, 0, 0, 0, 0, 0])
+            .await;
     }
 }
 
@@ -23,7 +51,25 @@ fn partitions(count: i32) -> Vec<QueriedPartition> {
         topic_id: Uuid::from_u128(7),
         index: PartitionId(index),
         leader_epoch: 3,
+        questions: None,
     }))
+}
+
+/// A line of the fixture has the topic, its id, the leader epoch, the settings and the result.
+fn recorded_partition(fields: &[&str]) -> QueriedPartition {
+    let mut settings = fields[3].split(' ').filter_map(|line| line.split_once('='));
+    let settings = BTreeMap::from_iter(&mut settings);
+    QueriedPartition {
+        topic: fields[0].into(),
+        topic_id: fields[1].parse().unwrap(),
+        index: PartitionId(0),
+        leader_epoch: fields[2].parse().unwrap(),
+        questions: Some(Box::new(Questions {
+            epochs: vec![0, 1],
+            wants_first_retained: true,
+            cleanup: Cleanup::of_topic(|key| settings.get(key).copied()),
+        })),
+    }
 }
 
 #[tokio::test]
@@ -34,23 +80,17 @@ async fn recorded_brokers_report_what_their_files_had() {
         for scene in text.unwrap().split("\n#") {
             let lines = |kind| scene.lines().filter_map(move |it| it.strip_prefix(kind));
             let logs = Vec::from_iter(lines("log\t").map(|it| Vec::from_iter(it.split('\t'))));
-            let partitions = Vec::from_iter(logs.iter().map(|it| QueriedPartition {
-                topic: it[0].into(),
-                topic_id: it[1].parse().unwrap(),
-                index: PartitionId(0),
-                leader_epoch: it[2].parse().unwrap(),
-            }));
+            let partitions = Vec::from_iter(logs.iter().map(|fields| recorded_partition(fields)));
+            let broker = lines("broker\t").next().unwrap().parse().unwrap();
             let server = Server::new().await;
             let replayed = replay(&server, lines(">\t").zip(lines("<\t")));
-            let (ends, ()) = tokio::join!(server.query(settings(), &partitions), replayed);
-            let ends = ends.unwrap().into_iter().map(|end| match end {
-                Ok(it) => format!("{} {} {}", it.start, it.end, it.last_epoch.unwrap_or(-1)),
-                Err(_) => "-".to_owned(),
-            });
-            assert_eq!(
-                Vec::from_iter(ends),
-                Vec::from_iter(logs.iter().map(|it| it[3]))
-            );
+            let (ends, ()) =
+                tokio::join!(server.query_of(broker, settings(), &partitions), replayed);
+            let found = match ends {
+                Ok(ends) => Vec::from_iter(ends.iter().map(|end| format!("{end:?}"))),
+                Err(why) => vec![why.to_string(); logs.len()],
+            };
+            assert_eq!(found, Vec::from_iter(logs.iter().map(|fields| fields[4])));
         }
     }
 }
@@ -65,8 +105,13 @@ async fn replay(server: &Server, exchanges: impl Iterator<Item = (&str, &str)>) 
             (header.api_key, header.version),
             (recorded.api_key, recorded.version)
         );
-        // ApiVersions names the release of kraftd.
-        assert!(header.api_key == 18 || rest == request, "record it again");
+        // ApiVersions names the release of kraftd, and ListOffsets can have the present time.
+        let is_equal = match header.api_key {
+            18 => true,
+            2 => rest.len() == request.len(),
+            _ => rest == request,
+        };
+        assert!(is_equal, "record it again");
         if header.api_key == 1 {
             let fetched =
                 m::FetchResponse::decode(&mut response.slice(5..), header.version).unwrap();
@@ -85,7 +130,7 @@ async fn omitted_partitions_are_unavailable_in_each_batch() {
     let (server, partitions) = (Server::new().await, partitions(4_001));
     let broker = async {
         let mut serving = server.accept().await;
-        serving.versions(&BROKER).await;
+        serving.greet().await;
         for _ in 0..6 {
             let (header, _) = serving.request().await;
             serving
@@ -100,7 +145,7 @@ async fn omitted_partitions_are_unavailable_in_each_batch() {
 #[tokio::test]
 async fn nonsense_and_silence_are_failures() {
     let (server, partitions) = (Server::new().await, partitions(1));
-    let huge_count = [0, 0, 0, 13, 0, 0, 0, 1, 0, 0, 0, 0, 0, 255, 255, 255, 127];
+    let huge_count = [0, 0, 0, 13, 0, 0, 0, 2, 0, 0, 0, 0, 0, 255, 255, 255, 127];
     for (bytes, words) in [
         (&[0, 32, 0, 0][..], "too large"),
         (&[0, 0, 0, 4, 0, 0, 0, 9], "without a request"),
@@ -108,7 +153,7 @@ async fn nonsense_and_silence_are_failures() {
     ] {
         let broker = async {
             let mut serving = server.accept().await;
-            serving.versions(&BROKER).await;
+            serving.greet().await;
             serving.request().await;
             serving.write(bytes).await;
         };

@@ -1,0 +1,39 @@
+//! Another replica than Kafka's choice leads only if one of the two proofs holds for the true logs.
+//! This law has no exception. It reads the messages, not the numbers in the brokers' answers.
+//!
+//! In return, a replica that plainly has all messages of the leader and more is not ignored.
+
+use kraftd::types::proof::Proof;
+
+use crate::shared::true_log::TrueLog;
+
+/// Returns an event to count. In an election that `is_unclean`, Kafka's choice is merely the first
+/// running replica.
+pub(crate) fn holds(
+    (leader, choice): (&TrueLog, &TrueLog),
+    proof: Proof,
+    is_unclean: bool,
+) -> &'static str {
+    law!(
+        leader.replaces(choice, proof) && (is_unclean || proof == Proof::Contains),
+        "{proof:?} does not let {leader:?} replace {choice:?}"
+    );
+    match proof {
+        Proof::Outdated => "comparison replaces an outdated log",
+        Proof::Contains if choice.entries.is_empty() => {
+            "comparison saves messages from an empty log"
+        }
+        Proof::Contains => "comparison saves messages from a short log",
+    }
+}
+
+/// `other` has answered in time, and has not been elected.
+pub(crate) fn is_no_better(other: &TrueLog, leader: &TrueLog) {
+    let is_plain = |log: &TrueLog| {
+        log.start == 0 && !log.is_compacted && log.entries.iter().all(|entry| !entry.is_unseen)
+    };
+    law!(
+        !(is_plain(other) && is_plain(leader) && other.replaces(leader, Proof::Contains)),
+        "{leader:?} leads, and erases messages of {other:?}"
+    );
+}

@@ -1,0 +1,111 @@
+//! The two proofs on random histories of one partition. A whole cluster needs many seeds for a
+//! log that compaction or retention has made look like a prefix; here it takes a moment.
+
+use kraftd::types::SplitMix;
+use kraftd::types::log_end::LogEnd;
+use kraftd::types::log_end::Questions;
+use kraftd::types::proof::{Open, Proof, damage, prove};
+
+use crate::brokers::replica::{Message, Replica};
+use crate::laws::{Counts, overrulings_proven};
+use crate::shared::true_log::TrueLog;
+
+const HISTORIES: usize = 3_000;
+
+/// Leaders follow each other in any order, as with unclean elections.
+fn history(rng: &mut SplitMix) -> [TrueLog; 3] {
+    let mut replicas: [Replica; 3] = Default::default();
+    let (mut next_id, is_compacted) = (0, rng.below(4) == 0);
+    for leader_epoch in 0..1 + rng.below(4) as i32 {
+        let leader = rng.below(3) as usize;
+        for _ in 0..rng.below(4) {
+            for _ in 0..1 + rng.below(2) {
+                next_id += 1;
+                replicas[leader].log.push(Message {
+                    leader_epoch,
+                    producer_id: next_id,
+                });
+            }
+            if rng.below(2) == 0 {
+                replicas[leader].high_watermark = replicas[leader].log.len();
+            }
+            if is_compacted {
+                replicas[leader].wear.cleaned =
+                    rng.below(replicas[leader].log.len() as u64) as usize;
+            }
+            if let Ok([follower, source]) =
+                replicas.get_disjoint_mut([rng.below(3) as usize, leader])
+            {
+                follower.copy(source);
+            }
+            let at = rng.below(3) as usize;
+            if rng.below(8) == 0 {
+                let end = rng.below(replicas[at].log.len() as u64 + 1);
+                replicas[at].truncate(end as usize);
+                // A crash of the leader ends its epoch.
+                if at == leader {
+                    break;
+                }
+            } else if rng.below(2) == 0 {
+                replicas[at].wear_out(rng, false, true);
+            }
+        }
+    }
+    replicas.map(|replica| TrueLog {
+        is_compacted,
+        ..replica.truth()
+    })
+}
+
+/// Answers the questions of `judge` until it has a result. `None` if a broker cannot answer.
+fn settle<T>(
+    logs: [&TrueLog; 2],
+    judge: impl Fn(&LogEnd, &LogEnd) -> Result<T, Open>,
+) -> Option<T> {
+    let mut questions: [Option<Questions>; 2] = [None, None];
+    for _ in 0..20 {
+        let [rival, choice] = [0, 1].map(|at| logs[at].answer(questions[at].as_ref()).ok());
+        let open = match judge(&rival?, &choice?) {
+            Ok(result) => return Some(result),
+            Err(open) => [open.rival, open.choice],
+        };
+        for (all, question) in questions.iter_mut().zip(open) {
+            question
+                .into_iter()
+                .for_each(|new| all.get_or_insert_default().add(new));
+        }
+    }
+    law!(false, "the questions about {logs:?} do not end");
+    None
+}
+
+pub(crate) fn check(rng: &mut SplitMix, counts: &mut Counts) {
+    for _ in 0..HISTORIES {
+        let logs = history(rng);
+        for (rival, choice) in [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)] {
+            let (rival, choice) = (&logs[rival], &logs[choice]);
+            for is_unclean in [false, true] {
+                match settle([rival, choice], |one, other| prove(one, other, is_unclean)) {
+                    Some(Some(proof)) => {
+                        let event = overrulings_proven::holds((rival, choice), proof, is_unclean);
+                        *counts.entry(event).or_default() += 1;
+                    }
+                    Some(None) => overrulings_proven::is_no_better(rival, choice),
+                    None => {}
+                }
+            }
+            // `kraftd elect` also takes an equal log.
+            let mut longer = rival.clone();
+            longer
+                .entries
+                .extend(rival.entries.last().or_else(|| choice.entries.last()));
+            let is_covered = rival.entries.is_empty() && choice.entries.is_empty()
+                || longer.replaces(choice, Proof::Contains)
+                || rival.replaces(choice, Proof::Outdated);
+            law!(
+                is_covered || settle([rival, choice], damage) != Some(None),
+                "elect sees no damage in {rival:?} for {choice:?}"
+            );
+        }
+    }
+}

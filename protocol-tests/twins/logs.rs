@@ -1,0 +1,98 @@
+//! The replicas of the model brokers, and their answers to queries.
+
+use kraftd::types::NodeId;
+use kraftd::types::log_end::{LogEnds, LogQuery, NoLogEnd, QueryFailure, Responder};
+
+use crate::broker::{Broker, Quirk};
+use crate::true_log::{Entry, TrueLog};
+
+/// A bit for each message.
+pub(crate) type Messages = u32;
+
+/// What all replicas of a partition have in common.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct History {
+    /// The leader epoch of each message.
+    pub epochs: [i32; Messages::BITS as usize],
+    pub expired: Messages,
+    /// Compaction has removed these from the leader's log.
+    pub cleaned: Messages,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Replica {
+    /// With the deleted ones.
+    pub log: Messages,
+    pub flushed: Messages,
+    /// Those below the log start.
+    pub deleted: Messages,
+    /// Those below the high watermark, and below its checkpoint.
+    pub committed: Messages,
+    pub checkpoint: Messages,
+    /// See [`Entry::is_unseen`].
+    pub unseen: Messages,
+}
+
+/// All but the newest one.
+pub(crate) fn older(messages: Messages) -> Messages {
+    messages
+        .checked_ilog2()
+        .map_or(0, |last| messages ^ 1 << last)
+}
+
+impl Replica {
+    pub(crate) const fn kept(&self) -> Messages {
+        self.log & !self.deleted
+    }
+
+    /// Truncates, appends, and adopts the leader's log start.
+    pub(crate) const fn follow(&mut self, leader: &Self, history: &History) {
+        self.unseen |= leader.log & !self.log & history.cleaned;
+        self.log = leader.log;
+        self.deleted |= leader.deleted;
+        self.committed = leader.committed;
+    }
+
+    pub(crate) fn truth(&self, history: &History) -> TrueLog {
+        let bits = (0..Messages::BITS).filter(|bit| self.log >> bit & 1 == 1);
+        let entries = bits.map(|bit| Entry {
+            epoch: history.epochs[bit as usize],
+            id: bit.into(),
+            is_expired: history.expired >> bit & 1 == 1,
+            is_unseen: self.unseen >> bit & 1 == 1,
+        });
+        TrueLog {
+            entries: entries.collect(),
+            start: (self.log & self.deleted).count_ones() as usize,
+            watermark: (self.log & self.committed).count_ones() as usize,
+            is_compacted: history.cleaned != 0,
+        }
+    }
+}
+
+/// `None` if the broker accepts the query and never answers.
+pub(crate) fn answer(
+    brokers: &[Broker; 3],
+    histories: &[History; 3],
+    query: &LogQuery,
+) -> Option<LogEnds> {
+    let at = query.broker.0 as usize - 1;
+    let broker = &brokers[(at + usize::from(brokers[at].quirk == Quirk::OtherAddress)) % 3];
+    if !broker.has_open_port() {
+        return Some(Err(QueryFailure::Failed(String::new())));
+    }
+    let detailed = query
+        .partitions
+        .iter()
+        .filter(|one| one.questions.is_some());
+    let is_throttled = broker.quirk == Quirk::Throttling && detailed.count() > 1;
+    let ends = query.partitions.iter().map(|partition| {
+        let at = partition.index.0 as usize;
+        match partition.questions.as_deref() {
+            Some(_) if is_throttled => Err(NoLogEnd::Throttled),
+            questions => broker.replicas[at].truth(&histories[at]).answer(questions),
+        }
+    });
+    let identity = Responder::Broker(NodeId(broker.id)).check(query.broker);
+    (broker.serves() && broker.quirk != Quirk::Mute).then(|| identity.map(|()| ends.collect()))
+}

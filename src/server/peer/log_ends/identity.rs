@@ -1,0 +1,94 @@
+//! Checks which broker answers on a connection.
+//!
+//! No query names its broker, and addresses move: two pods can exchange theirs. A replica would
+//! then be judged by the log of another one.
+
+use bytes::BytesMut;
+
+use crate::config::HostPort;
+use crate::records::rpc::{self, Message as _};
+use crate::server::peer::connection::Connection;
+use crate::server::peer::errors::PeerError;
+use crate::types::cleanup::{BROKER_KEYS, Cleanup};
+use crate::types::log_end::{QueryFailure, Responder};
+use crate::types::{ErrorCode, NodeId};
+use crate::wire::raft::client_requests as apis;
+use crate::wire::raft::client_responses::{self as responses, Garbage};
+use crate::wire::shapes;
+
+/// The broker that must answer a query.
+#[derive(Clone, Debug)]
+pub struct Recipient {
+    pub cluster_id: String,
+    pub broker: NodeId,
+    pub address: HostPort,
+}
+
+/// A connection on which the recipient has proven its id.
+pub struct Identified {
+    pub(super) connection: Connection,
+    broker: NodeId,
+    /// The broker's settings, once they were requested.
+    defaults: Option<Cleanup>,
+}
+
+impl Identified {
+    /// A broker of Kafka 4.4 checks its id in ApiVersions. An older one describes the configuration
+    /// only for its own id, which needs a right. The inner error says why there is no proof.
+    pub(super) async fn check(
+        mut connection: Connection,
+        to: &Recipient,
+    ) -> Result<Result<Self, QueryFailure>, PeerError> {
+        let broker = to.broker;
+        let failed = |api, code| Garbage(format!("{api} failed with {code}"));
+        let (responder, defaults) = match connection.supports(apis::IDENTIFY) {
+            true => match identify(&mut connection, to).await? {
+                ErrorCode::None => (Responder::Broker(broker), None),
+                ErrorCode::RebootstrapRequired => (Responder::Other, None),
+                code => return Err(failed("ApiVersions", code).into()),
+            },
+            false => match describe(&mut connection, broker).await? {
+                Ok((id, cleanup)) => (Responder::Broker(id), Some(cleanup)),
+                Err(ErrorCode::ClusterAuthorizationFailed) => (Responder::Unproven, None),
+                Err(code) => return Err(failed("DescribeConfigs", code).into()),
+            },
+        };
+        Ok(responder.check(broker).map(|()| Self {
+            connection,
+            broker,
+            defaults,
+        }))
+    }
+
+    /// The settings for topics without their own. They are unknown without DESCRIBE_CONFIGS.
+    pub(super) async fn defaults(&mut self) -> Result<Cleanup, PeerError> {
+        if let Some(known) = self.defaults {
+            return Ok(known);
+        }
+        let described = describe(&mut self.connection, self.broker).await?;
+        let cleanup = described.map(|(_, cleanup)| cleanup).unwrap_or_default();
+        Ok(*self.defaults.insert(cleanup))
+    }
+}
+
+async fn identify(connection: &mut Connection, to: &Recipient) -> Result<ErrorCode, PeerError> {
+    let body =
+        |version, out: &mut BytesMut| apis::identify(&to.cluster_id, to.broker.0, version, out);
+    let (version, body) = connection.send(apis::IDENTIFY, body).await?;
+    responses::check(&shapes::API_VERSIONS_RESPONSE, version, &body)?;
+    let response = rpc::ApiVersionsResponse::decode(&body, version);
+    let response = response.map_err(|fault| Garbage(fault.to_string()))?;
+    Ok(ErrorCode::of(response.error_code))
+}
+
+/// Returns the true id of the broker.
+async fn describe(
+    connection: &mut Connection,
+    broker: NodeId,
+) -> Result<Result<(NodeId, Cleanup), ErrorCode>, PeerError> {
+    let described = connection.describe_settings(broker, &BROKER_KEYS).await?;
+    Ok(described.map(|settings| {
+        let value = |key: &str| settings.values.get(key).map(String::as_str);
+        (settings.node, Cleanup::of_broker(value))
+    }))
+}

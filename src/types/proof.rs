@@ -1,0 +1,230 @@
+//! When another replica may lead instead of Kafka's choice. Any doubt elects Kafka's choice.
+//!
+//! One leader writes each epoch, so two logs with the same epoch at an offset are equal below that
+//! offset. Followers truncate to their leader, and adopt its log start. So the election of the
+//! *rival* can hurt the log of the *choice* at both ends.
+//!
+//! The functions read only what they need. If a fact is missing, they return the questions for the
+//! brokers, and the caller repeats the call with the answers.
+
+use std::ops::Range;
+
+use super::log_end::{Details, EpochEnd, LogEnd, Question};
+
+/// Two logs that have not met after so many epochs of each count as unrelated.
+const EPOCHS_MAX: usize = 8;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Proof {
+    /// The rival has all messages of the choice, and more.
+    Contains,
+    /// The rival has committed messages that the choice lacks. The other messages of the choice are
+    /// not known as committed, or the rival has deleted them.
+    Outdated,
+}
+
+impl Proof {
+    pub const ALL: [Self; 2] = [Self::Contains, Self::Outdated];
+
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Contains => "contains",
+            Self::Outdated => "outdated",
+        }
+    }
+}
+
+/// What the two brokers must answer next.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Open {
+    pub rival: Option<Question>,
+    pub choice: Option<Question>,
+}
+
+/// The proof with which `rival` replaces `choice`. In an election that `is_unclean`, the choice is
+/// merely the first running replica.
+///
+/// # Errors
+/// A fact is missing.
+pub fn prove(rival: &LogEnd, choice: &LogEnd, is_unclean: bool) -> Result<Option<Proof>, Open> {
+    let is_longer = rival.end > choice.end;
+    let may_be_outdated = is_unclean && rival.has_records() && choice.has_records();
+    if !is_longer && !may_be_outdated {
+        return Ok(None);
+    }
+    let pair = Pair::new(rival, choice)?;
+    Ok(if !pair.revived()?.is_empty() {
+        None
+    } else if is_longer && pair.is_prefix()? && pair.trimmed()?.is_empty() {
+        Some(Proof::Contains)
+    } else if may_be_outdated && pair.is_outdated()? {
+        Some(Proof::Outdated)
+    } else {
+        None
+    })
+}
+
+/// What the election of one replica does to the log of another one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Damage {
+    /// The offsets that the other replica truncates.
+    pub dropped: Range<i64>,
+    /// The offsets that it deletes, because the leader's log starts later.
+    pub trimmed: Range<i64>,
+    /// The offsets that it has deleted, and that consumers can read again.
+    pub revived: Range<i64>,
+}
+
+/// `None` if `rival` equals `choice`, or replaces it in an unclean election.
+///
+/// # Errors
+/// A fact is missing.
+pub fn damage(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
+    if prove(rival, choice, true)?.is_some() {
+        return Ok(None);
+    }
+    let pair = Pair::new(rival, choice)?;
+    let shared_end = match choice.end <= rival.end && pair.is_prefix()? {
+        true => choice.end,
+        false => pair.parting()?.unwrap_or(choice.start),
+    };
+    let damage = Damage {
+        dropped: shared_end.max(choice.start)..choice.end,
+        trimmed: pair.trimmed()?,
+        revived: pair.revived()?,
+    };
+    let ranges = [&damage.dropped, &damage.trimmed, &damage.revived];
+    let is_equal = rival.end == choice.end && ranges.into_iter().all(Range::is_empty);
+    Ok((!is_equal).then_some(damage))
+}
+
+#[derive(Clone, Copy)]
+struct Side<'a> {
+    log: &'a LogEnd,
+    details: &'a Details,
+    is_rival: bool,
+}
+
+impl Side<'_> {
+    fn open(self, question: Question) -> Open {
+        Open {
+            rival: self.is_rival.then_some(question),
+            choice: (!self.is_rival).then_some(question),
+        }
+    }
+
+    /// The messages below `limit` that retention would keep.
+    fn retained_below(self, limit: i64) -> Result<Range<i64>, Open> {
+        let all = self.log.start..limit.min(self.log.end);
+        match self.details.first_retained {
+            _ if all.is_empty() => Ok(all),
+            Some(first) => Ok(first.max(all.start)..all.end),
+            None => Err(self.open(Question::FirstRetained)),
+        }
+    }
+
+    fn end_of(self, requested: i32) -> Result<EpochEnd, Open> {
+        let last = self.details.last_epoch.filter(|last| *last <= requested);
+        let whole = last.map(|epoch| EpochEnd {
+            requested,
+            epoch,
+            end: self.log.end,
+        });
+        let mut known = self.details.epoch_ends.iter().copied();
+        whole
+            .or_else(|| known.find(|answer| answer.requested == requested))
+            .ok_or_else(|| self.open(Question::EpochEnd(requested)))
+    }
+}
+
+struct Pair<'a> {
+    rival: Side<'a>,
+    choice: Side<'a>,
+}
+
+impl<'a> Pair<'a> {
+    fn new(rival: &'a LogEnd, choice: &'a LogEnd) -> Result<Self, Open> {
+        let side = |log: &'a LogEnd, is_rival| {
+            let details = log.details.as_deref().ok_or(Question::Details)?;
+            Ok(Side {
+                log,
+                details,
+                is_rival,
+            })
+        };
+        match (side(rival, true), side(choice, false)) {
+            (Ok(rival), Ok(choice)) => Ok(Self { rival, choice }),
+            (rival, choice) => Err(Open {
+                rival: rival.err(),
+                choice: choice.err(),
+            }),
+        }
+    }
+
+    /// The messages of the rival that the choice has deleted.
+    fn revived(&self) -> Result<Range<i64>, Open> {
+        self.rival.retained_below(self.choice.log.start)
+    }
+
+    /// The messages of the choice that the rival has deleted.
+    fn trimmed(&self) -> Result<Range<i64>, Open> {
+        self.choice.retained_below(self.rival.log.start)
+    }
+
+    /// Whether the logs are equal wherever both have records. The rival is not the shorter one.
+    fn is_prefix(&self) -> Result<bool, Open> {
+        let (rival, choice) = (self.rival, self.choice);
+        if !choice.log.has_records() || rival.log.start >= choice.log.end {
+            return Ok(true);
+        }
+        let Some(last) = choice.details.last_epoch else {
+            return Ok(false);
+        };
+        if rival.details.last_epoch == Some(last) {
+            return Ok(true);
+        }
+        // A follower that has copied a compacted log lets each epoch end at the first surviving
+        // record of the next one. And a broker confirms any epoch below its first one.
+        let knows_epoch = rival.details.first_epoch.is_some_and(|first| first <= last);
+        if rival.details.may_be_compacted || !knows_epoch {
+            return Ok(false);
+        }
+        let answer = rival.end_of(last)?;
+        Ok(answer.epoch == last && answer.end >= choice.log.end)
+    }
+
+    fn is_outdated(&self) -> Result<bool, Open> {
+        let (rival, choice) = (self.rival, self.choice);
+        if rival.details.last_epoch < choice.details.last_epoch {
+            return Ok(false);
+        }
+        Ok(self.parting()?.is_some_and(|parting| {
+            let has_committed =
+                |side: Side<'_>| side.details.watermark > parting.max(side.log.start);
+            has_committed(rival) && !has_committed(choice)
+        }))
+    }
+
+    /// The offset from which the logs share no record, as a follower would find it (KIP-279).
+    /// Retention and compaction can hide an earlier one.
+    fn parting(&self) -> Result<Option<i64>, Open> {
+        let epochs = self
+            .rival
+            .details
+            .last_epoch
+            .and(self.choice.details.last_epoch);
+        let Some(mut epoch) = epochs else {
+            return Ok(None);
+        };
+        for _ in 0..EPOCHS_MAX {
+            let of_rival = self.rival.end_of(epoch)?;
+            let of_choice = self.choice.end_of(of_rival.epoch)?;
+            if of_choice.epoch == of_rival.epoch {
+                return Ok(Some(of_rival.end.min(of_choice.end)));
+            }
+            epoch = of_choice.epoch;
+        }
+        Ok(None)
+    }
+}
