@@ -246,3 +246,27 @@ fn empty_disk_waits_for_a_copied_one() {
         "{ours:?}"
     );
 }
+
+/// Without directory ids, the report of broker 2 tries an election too.
+#[test]
+fn replica_in_sync_needs_a_proof_also_when_it_reports_its_directory() {
+    let variant = Variant {
+        replicas: 3,
+        min_isr: 1,
+        has_elr: false,
+        allows_unclean: true,
+        has_directory_ids: false,
+    };
+    let scene = [
+        (Crash, 1),
+        LATER,
+        (Crash, 2),
+        (Crash, 3),
+        LATER,
+        (StartOnEmptyDisk, 2),
+        (Stop, 2),
+    ];
+    let judge = Judge::new();
+    let verdict = judge.verdict(&Stage::new(variant, &judge.java), &steps(&scene));
+    assert!(!matches!(verdict, Verdict::Worse(_)), "{verdict:?}");
+}

@@ -5,10 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::controller::Settings;
+use crate::controller::configs::topic::effective_value;
 use crate::image::{Broker, FoundPartition, Image};
 use crate::keys::BROKER_CLIENT_LISTENER;
 use crate::records::Endpoint;
 use crate::types::{BrokerEpoch, Instant, NodeId, PartitionId, SecurityProtocol, Uuid};
+
+const UNCLEAN: &str = "unclean.leader.election.enable";
 
 pub(in crate::controller) type Key = (Uuid, PartitionId);
 
@@ -88,12 +91,19 @@ impl Doubts<'_> {
         image: &Image,
         found: FoundPartition<'_>,
         Choice { broker, claim }: Choice,
+        has_running_rival: impl Fn() -> bool,
     ) -> bool {
         let may_lack_end = || {
             found.2.isr().contains(&broker) && self.known.shutdowns.contains_key(&NodeId(broker))
         };
+        // Java has elected that rival, so the replica needs a proof.
+        let is_late = || {
+            let allowed = || effective_value(image, self.settings, found.0.name(), UNCLEAN);
+            has_running_rival() && allowed().is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        };
         claim != Claim::Member
-            || (found.2.leader() < 0 && (may_lack_end() || image.is_blank(found, broker)))
+            || (found.2.leader() < 0
+                && (may_lack_end() || image.is_blank(found, broker) || is_late()))
     }
 
     /// Notes the election for a comparison. Returns false if there is nothing to compare.

@@ -382,15 +382,12 @@ impl<'a> Change<'a> {
             .rules
             .doubts
             .filter(|_| choice.broker != self.old.leader());
-        // An election of the other replica waits. A replica that returns meanwhile needs a proof.
-        let is_late = || {
+        let has_running_rival = || {
             let mut others = self.replicas.iter().filter(|id| **id != choice.broker);
-            self.old.leader() == NO_LEADER
-                && matches!(self.election, Election::Unclean | Election::Preferred)
-                && others.any(|id| self.rules.may_lead(self.old, *id))
+            others.any(|id| self.rules.may_lead(self.old, *id))
         };
         doubts.is_some_and(|gate| {
-            (gate.is_doubtful(image, found, choice) || is_late())
+            gate.is_doubtful(image, found, choice, has_running_rival)
                 && gate.defer(image, found, choice)
         })
     }

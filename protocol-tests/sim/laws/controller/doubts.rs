@@ -59,6 +59,8 @@ pub(super) struct Wait {
     /// The time of that change, until the controller must have noticed it.
     pub unnoticed: Option<u64>,
     pub is_inherited: bool,
+    /// Two replicas have run, with unclean elections. The wait outlasts one of them by a check.
+    pub has_had_rival: bool,
     /// A request has allowed an unclean election.
     pub is_requested: bool,
     /// When another replica has last seemed to run, and when one has last been loading while the
@@ -173,11 +175,12 @@ impl Doubts {
         let is_suspect = self.suspects.contains_key(&id) && found.old.isr.contains(&id);
         // Java has elected the other replica, and this one needs a proof.
         let mut others = found.old.replicas.iter().filter(|other| **other != id);
-        let has_choice = |wait: &Wait| !wait.choices.is_empty();
-        let is_late = others.any(|other| found.may_lead(*other))
-            && (found.allows_unclean()
-                || !self.requests.is_empty()
-                || self.waits.get(&found.key).is_some_and(has_choice));
+        let is_late = others.any(|other| found.may_lead(*other)) && found.allows_unclean();
+        let is_late = is_late
+            || self
+                .waits
+                .get(&found.key)
+                .is_some_and(|wait| wait.has_had_rival);
         if is_unclean || self.cut.contains(&replica) || self.blank.contains(&replica) {
             Waiting::Required
         } else if found.old.leader == NO_LEADER && (is_suspect || is_late || found.is_blank(id)) {

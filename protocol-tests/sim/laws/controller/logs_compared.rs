@@ -113,6 +113,7 @@ impl Wait {
             self.rival_seen = now;
         }
         let running = replicas.clone().filter(|id| found.may_lead(*id)).count();
+        self.has_had_rival |= running > 1 && found.allows_unclean();
         let is_loading = replicas.clone().any(|id| !is_active(id) && is_alive(id));
         if is_loading && running < found.min_isr() && !found.allows_unclean() {
             self.loading_seen = Some(now);
@@ -384,6 +385,11 @@ pub(super) fn may_wait(doubts: &mut Doubts, found: &Found<'_>, due: &Due) -> boo
         .choice()
         .is_some_and(|it| doubts.doubt(found, it) != Waiting::Forbidden);
     let wait = doubts.waits.get_mut(&found.key);
+    // The choice has just stopped. The next check of the wait elects its successor.
+    let is_ending = |wait: &&mut Wait| wait.unnoticed.is_some() && !wait.choices.is_empty();
+    if !is_doubtful && wait.as_ref().is_some_and(is_ending) {
+        return true;
+    }
     let wait = wait.filter(|it| is_doubtful && !it.choices.is_empty());
     wait.map(|it| it.is_due = true).is_some()
 }
