@@ -18,26 +18,36 @@ use crate::clients::remedies;
 use crate::laws::advice_followed;
 use crate::world::World;
 
-struct Command<'a>(&'a mut World, &'a Action);
+struct Command<'a> {
+    world: &'a mut World,
+    action: &'a Action,
+    /// The state for which the command has made its plan.
+    planned: Image,
+}
 
 impl Command<'_> {
-    /// A refusal breaks a law.
+    /// A refusal breaks a law, unless a broker has changed since the plan.
     fn send(&mut self, request: (i16, Request)) -> Option<String> {
-        let answer = self.0.send_and_wait(request)?;
-        advice_followed::accepted(self.1, &answer);
+        let answer = self.world.send_and_wait(request)?;
+        match self.planned.brokers() == self.world.laws.images.newest().brokers() {
+            true => advice_followed::accepted(self.action, &answer),
+            false => self
+                .world
+                .count("excused: a broker has changed during elect"),
+        }
         None
     }
 }
 
 impl Admin for Command<'_> {
     fn read(&mut self) -> Result<Image, Failure> {
-        Ok(self.0.laws.images.newest().clone())
+        Ok(self.world.laws.images.newest().clone())
     }
 
     fn save(&mut self, lists: &[Reorder]) -> Result<(), Failure> {
         lists
             .iter()
-            .for_each(|_| self.0.count("elect reorders replicas"));
+            .for_each(|_| self.world.count("elect reorders replicas"));
         Ok(())
     }
 
@@ -109,8 +119,17 @@ impl World {
             }))
         });
         let (then, mut restored) = (self.laws.images.newest().clone(), Restored::default());
-        execute(&mut Command(self, action), &then, &mut cases, &mut restored)
-            .expect("no request fails");
+        execute(
+            &mut Command {
+                planned: self.laws.images.newest().clone(),
+                world: self,
+                action,
+            },
+            &then,
+            &mut cases,
+            &mut restored,
+        )
+        .expect("no request fails");
         advice_followed::elected(&cases, &restored);
         // The command names this remedy itself.
         let is_demoted = |it: &Case| matches!(it.outcome, Outcome::Skipped(Obstacle::Demoted(_)));
