@@ -86,9 +86,13 @@ pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
         Proof::Contains => "was shorter, as after a power cut or with a write in flight",
         Proof::Outdated => "was outdated",
     };
+    let consequence = match found.iter().any(|one| one.election.is_unclean) {
+        true => " An unclean one may so have lost messages: tell the owners of the topics.",
+        false => "",
+    };
     let advice = format!(
         "`kraftd history --topic {topic}` lists them. The log of broker {} {cause}. A rescue \
-         cannot keep a message that none of the answering replicas had.",
+         cannot keep a message that none of the answering replicas had.{consequence}",
         rescue.choice.broker
     );
     let finding = Finding::advice(Check::RecentRescue, text, &advice);

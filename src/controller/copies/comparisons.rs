@@ -399,7 +399,9 @@ fn rescue(
     proof: Proof,
 ) -> Rescue {
     let (name, choice) = (topic.name(), copies.choice.broker);
-    tracing::warn!("Electing broker {leader} instead of {choice} for {name}-{index}: {copies}");
+    tracing::warn!(
+        "Electing broker {leader} instead of {choice} for {name}-{index} in a rescue: {copies}"
+    );
     let candidate = |broker| {
         let is_own = |replica: &&Replica<'_>| replica.broker == broker;
         let log = copies.all().find(is_own).and_then(|replica| replica.log);

@@ -179,6 +179,9 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
     fields.sort_by_key(|it| !matches!(it, F::Leader | F::LeaderEpoch));
     let list = |name: &str, old: &[i32], new: &[i32]| field(name, numbers(old), numbers(new));
     let how = match &change.rescue {
+        Some(rescue) if rescue.is_unclean => {
+            format!(" in an unclean election with a rescue ({})", rescue.ends())
+        }
         Some(rescue) => format!(" in a rescue ({})", rescue.ends()),
         None if change.is_unclean => " in an unclean election".to_owned(),
         None => String::new(),
