@@ -245,7 +245,8 @@ impl Sickness {
         self.relapses.retain(|_, it| it.1 > now);
         let listener = |it| logins.listener(view, it).filter(|_| action != Action::Off);
         self.queries.extend(self.watch.round(image, now, listener));
-        let mut all = self.watch.diagnoses(image, now);
+        let pattern = Pattern::new(&self.watch, image, now);
+        let (mut all, mut cut_off) = (pattern.diagnoses(), pattern.cut_off());
         all.retain(|_| action != Action::Off);
         for (&broker, probation) in &self.probations {
             let pulse = self
@@ -274,10 +275,10 @@ impl Sickness {
                 tracing::warn!("Verdict on broker {id}: {illness}; stalls with brokers [{peers}]");
             }
         }
-        let is_cut_off = |it: &&Diagnosis| it.illness == Illness::Unknown && it.peers.len() > 1;
+        let is_explained = |own: &&Diagnosis| own.illness != Illness::Unknown;
+        cut_off.retain(|id| !all.iter().filter(is_explained).any(|own| own.broker == *id));
         self.cut_off.retain(|_, last| now.since(*last) < times.long);
-        self.cut_off
-            .extend(all.iter().filter(is_cut_off).map(|it| (it.broker, now)));
+        self.cut_off.extend(cut_off.into_iter().map(|id| (id, now)));
         self.diagnoses = all;
     }
 

@@ -106,6 +106,12 @@ impl<'a> Pattern<'a> {
         }
     }
 
+    /// The followers whose stalls have at least begun behind several leaders.
+    pub(super) fn cut_off(&self) -> Vec<NodeId> {
+        let slow = self.slow_behind.iter();
+        ids(slow.filter_map(|(id, leaders)| (leaders.len() > 1).then_some(*id)))
+    }
+
     /// The stalls of this follower.
     pub(super) fn of(&self, id: NodeId) -> impl Iterator<Item = &Pair<'a>> + Clone {
         self.pairs.iter().filter(move |it| it.follower.id == id)
