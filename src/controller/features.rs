@@ -181,7 +181,8 @@ fn check_support(view: &View<'_>, name: &str, level: i16) -> Result<(), String> 
         }
     }
     let known = |id: &&NodeId| **id == own || view.image.controllers().contains_key(*id);
-    match view.settings.static_voters.iter().find(|id| !known(id)) {
+    let mut voters = view.settings.static_voters.iter().chain(view.voters);
+    match voters.find(|id| !known(id)) {
         Some(id) => Err(format!(
             "controller {id} has not registered, and may not support this feature"
         )),
@@ -394,6 +395,9 @@ mod tests {
         assert!(error.contains("Controller 3 does not support"), "{error}");
         world.replay(&Record::RegisterController(controller(3, 1)).at(0));
         assert!(update(&mut world, &up).is_ok());
+        world.voters = vec![NodeId(4)];
+        let error = update(&mut world, &up).unwrap_err();
+        assert!(error.contains("controller 4 has not registered"), "{error}");
     }
 
     /// KIP-853: the quorum stores the level; the controller writes only a NoOp record.
