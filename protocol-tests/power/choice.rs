@@ -2,7 +2,7 @@
 
 use kraftd::disk::Command;
 use kraftd::raft::{Loss, QuorumState};
-use kraftd::types::split::Split;
+use kraftd::types::split::{Reach, Split};
 use kraftd::types::{NodeId, Offset, SplitMix, Timestamp, Token};
 
 use super::laws::segments;
@@ -19,6 +19,7 @@ fn frozen(seed: u64) -> (Memory, Split) {
     let vote = life.process.state.vote.clone();
     let split = Split {
         kept: None,
+        reach: Reach::Quorum,
         epoch: vote.epoch,
         found: Timestamp(7),
         sides: [1, 2].map(NodeId),

@@ -474,20 +474,45 @@ fn stopped_leader_in_a_pod_names_its_successor() {
 }
 
 impl Quorum {
-    /// The only voter commits a broker. Two new voters start without it, and commit another.
-    fn with_two_histories() -> (Self, [Broker; 2]) {
+    /// Commits a broker that runs, with a topic.
+    fn register_with_topic(&self, id: i32) -> Broker {
+        let (broker @ (_, epoch), name) = (self.register(id), format!("on-{id}"));
+        let topic = m::create_topics_request::CreatableTopic::default()
+            .with_name(m::TopicName(name.into()))
+            .with_num_partitions(1)
+            .with_replication_factor(1);
+        let creation = m::CreateTopicsRequest::default()
+            .with_topics(vec![topic])
+            .with_timeout_ms(10_000);
+        let created = [0, ErrorCode::TopicAlreadyExists.code()];
+        self.until("a topic", || {
+            self.call_all(1, &heartbeat(id, epoch)).for_each(drop);
+            let mut responses = self.call_all(7, &creation);
+            responses.find(|response| created.contains(&response.topics[0].error_code))
+        });
+        broker
+    }
+
+    /// The only voter commits broker 7 with a topic. Two new voters start without it, and commit
+    /// the broker `joined` with another topic.
+    fn with_old_voter(joined: i32) -> (Self, [Broker; 2]) {
         let mut quorum = Self::configure(3, |ports| static_voters(1, ports));
         (1..=3).for_each(|id| quorum.format(id, &[]));
         quorum.nodes[&1].configure_as(1, &static_voters(1, &[quorum.nodes[&1].port]));
         quorum.start(&[1], &[]);
-        let old = quorum.register(7);
+        let old = quorum.register_with_topic(7);
         quorum.kill(&[1]);
         quorum.start(&[2, 3], &[]);
-        let new = quorum.register(8);
+        let new = quorum.register_with_topic(joined);
         quorum.nodes[&1].configure_as(1, &quorum.lines);
         quorum.start(&[1], &[]);
-        (1..=3).for_each(|id| quorum.await_line(id, "have different histories"));
         (quorum, [old, new])
+    }
+
+    fn with_two_histories() -> (Self, [Broker; 2]) {
+        let (quorum, brokers) = Self::with_old_voter(8);
+        (1..=3).for_each(|id| quorum.await_line(id, "until you choose one"));
+        (quorum, brokers)
     }
 
     /// The values of `--keep-history` that a command prints, once all voters know them.
@@ -500,7 +525,7 @@ impl Quorum {
                 .filter_map(|it| it.strip_prefix("kraftd start SERVER_PROPERTIES --keep-history "));
             let values = Vec::from_iter(values.map(str::to_owned));
             let is_known = values.len() == 2 && (1..=3).all(|id| self.log(id).contains(&values[0]));
-            let has_sides = ended.out.matches("has 0 topics").count() >= 2;
+            let has_sides = ended.out.matches("has 1 topic ").count() >= 2;
             (is_known && has_sides && ended.code == Some(2)).then_some(values)
         })
     }
@@ -543,4 +568,32 @@ fn variable_keeps_the_new_history_and_may_stay_set() {
     }
     let aside = |number| quorum.nodes[&1].path(format!("__cluster_metadata-0/damaged-{number}"));
     assert!(aside(1).exists() && !aside(2).exists());
+}
+
+#[test]
+fn old_voter_stops_alone_if_its_brokers_have_joined_the_others() {
+    let (mut quorum, [_, new @ (_, epoch)]) = Quorum::with_old_voter(7);
+    let at = format!("--bootstrap-controller={HOST}:{}", quorum.nodes[&3].port);
+    for _ in 0..2 {
+        quorum.until("the decision", || {
+            quorum.call_all(1, &heartbeat(7, epoch)).for_each(drop);
+            quorum.log(1).find("other voters continue")
+        });
+        quorum.block(new);
+        for command in ["quorum", "status"] {
+            quorum.until("the finding", || {
+                let report = output(&[command, &at]).out;
+                let is_lost = report.contains("metadata is lost");
+                (report.contains("Voter 1 has stopped") && !is_lost).then_some(())
+            });
+        }
+        quorum.kill(&[1, 2, 3]);
+        quorum.start(&[1, 2, 3], &[]);
+    }
+    quorum.kill(&[1]);
+    let node = &quorum.nodes[&1];
+    fs::rename(node.path("__cluster_metadata-0"), node.path("moved")).unwrap();
+    quorum.start(&[1], &[]);
+    quorum.await_voters(3);
+    quorum.block(new);
 }

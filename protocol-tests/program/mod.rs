@@ -24,3 +24,4 @@ mod startup_errors;
 mod streams;
 mod two_leaders;
 mod unreadable;
+mod voter_mistakes;

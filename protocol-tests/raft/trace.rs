@@ -319,6 +319,7 @@ fn plain(output: &Output) -> String {
         Output::TwoLeaders { epoch, leaders } => {
             format!("stop: {} and {} lead epoch {epoch}", leaders[0], leaders[1])
         }
+        Output::OtherQuorum { member } => format!("stop: {member} has another quorum"),
         Output::MayStop => "may stop".to_owned(),
     }
 }
@@ -354,6 +355,8 @@ pub(crate) fn input(input: &Input) -> String {
         Input::PreferLeading(is_on) => format!("prefer {is_on}"),
         Input::CaughtUp => "caught up".to_owned(),
         Input::AvoidLeading(is_on) => format!("avoid {is_on}"),
+        Input::HasTopics => "has topics".to_owned(),
+        Input::Holders(holders) => format!("{} holders", holders.len()),
         Input::Resign => "resign".to_owned(),
         Input::Shutdown => "shutdown".to_owned(),
     }

@@ -263,7 +263,7 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
         return Some(slow_disk("this node", ms));
     }
     if let Some(split) = status.split {
-        return Some(format!("{split}. `kraftd quorum` shows the choices."));
+        return Some(format!("{split}. `kraftd quorum` shows what to do."));
     }
     // A rolling restart must wait for it: the quorum has one voter less.
     let recovering = status

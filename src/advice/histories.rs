@@ -4,7 +4,7 @@ use super::check::Check;
 use super::finding::{Finding, Severity};
 use super::remedy::Action;
 use crate::types::format::{count, number};
-use crate::types::split::{Choice, Split};
+use crate::types::split::{Choice, Reach, Split};
 use crate::types::{NodeId, Offset};
 
 /// What a voter reports of its history.
@@ -12,6 +12,35 @@ use crate::types::{NodeId, Offset};
 pub struct Side {
     pub log_end: Offset,
     pub topics: Option<usize>,
+}
+
+/// The voter `id` has a mark that the others do not adopt.
+pub fn stopped_voter(split: Split, id: NodeId, topics: Option<usize>) -> Option<Finding> {
+    let advice = match split.reach {
+        Reach::Quorum => return None,
+        Reach::Undecided => "Within seconds, it decides whether the other voters must stop too.",
+        Reach::Voter if topics == Some(0) => {
+            "No broker has replicas in that history, so the other voters continue. If you do not \
+             need it either, stop the voter, move its __cluster_metadata-0 away, and start it: the \
+             leader refills it. `kraftd state DIR` shows what you give up."
+        }
+        Reach::Voter => {
+            "Its brokers have started in the leader's history, and have renamed the partitions \
+             that it lacks to *-stray, so the other voters continue. This log may be the only \
+             copy of their metadata: compare it with `kraftd diff DIR DIR`. To keep it, follow \
+             \"Lost majority\" in docs/runbooks.md with this directory as the source. To give it \
+             up, stop the voter, move its __cluster_metadata-0 away, and start it."
+        }
+    };
+    let topics = topics.map(|topics| format!(" with {}", count(topics, "topic")));
+    let topics = topics.unwrap_or_default();
+    let text = format!("{split}. Voter {id} has stopped, and keeps its log{topics}.");
+    Some(Finding::new(
+        Check::TwoHistories,
+        Severity::Degraded,
+        text,
+        advice,
+    ))
 }
 
 /// Once a voter has a choice in its mark, only that choice remains.

@@ -99,9 +99,9 @@ pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Findin
             log_end: status.log_end,
             topics: status.topics,
         };
-        return vec![histories::finding(split, |id| {
-            (id == status.node_id).then_some(own)
-        })];
+        let of_quorum = || histories::finding(split, |id| (id == status.node_id).then_some(own));
+        let stopped = histories::stopped_voter(split, status.node_id, status.topics);
+        return vec![stopped.unwrap_or_else(of_quorum)];
     }
     let mut found = Vec::new();
     if let Some(ms) = status

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::disk::{DiskQueue, ReadRange, Reading};
+use super::histories::{self, other_quorum};
 use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request, RequestMeta};
 use super::leader::activation::Activation;
 use super::leader::audit::AuditLog;
@@ -349,6 +350,9 @@ impl Node {
         for setting in leadership_inputs(&self.raft, self.published(), &self.settings, is_active) {
             self.raft.handle(now, setting, &mut outputs);
         }
+        if let Some(facts) = histories::input(&self.raft, self.newest_image()) {
+            self.raft.handle(now, facts, &mut outputs);
+        }
         self.raft.handle(now, input, &mut outputs);
         self.execute(now, outputs, effects);
     }
@@ -411,6 +415,9 @@ impl Node {
                 Output::TwoLeaders { epoch, leaders } => {
                     return self.halt(two_leaders(epoch, leaders), None, effects);
                 }
+                Output::OtherQuorum { member } => {
+                    return self.halt(other_quorum(member), None, effects);
+                }
                 Output::MayStop => {
                     effects.push(Effect::Disk(Command::Close));
                     effects.push(Effect::Stopped);
@@ -431,6 +438,11 @@ impl Node {
         {
             own.notes = self.notes(now);
             own.topics = self.topics_of_split();
+        }
+        if let Response::Vote(vote) = &mut response
+            && let Some(own) = &mut vote.own
+        {
+            own.members = histories::members(&self.leading, self.metadata.committed().image());
         }
         self.audit.raft_responded(ticket);
         let answer = Answer::Raft(response);

@@ -23,6 +23,7 @@
 mod core;
 mod disk;
 mod elections;
+mod histories;
 mod interface;
 mod leader;
 mod leadership;

@@ -35,6 +35,25 @@ pub struct Boot {
     pub recovery: Option<RecoveryOptions>,
 }
 
+impl Boot {
+    /// The duration of each leadership of `node` since the newest snapshot, the oldest first.
+    pub(super) fn terms_ms(&self, node: NodeId) -> Vec<u64> {
+        let leaders = self.control.iter().filter_map(|(_, record)| match record {
+            ControlRecord::LeaderChange { leader, .. } => Some(*leader),
+            _ => None,
+        });
+        // Both lists end with the last leader change of the log.
+        let (mut end, mut terms) = (self.written, Vec::new());
+        for (leader, (_, birth)) in leaders.rev().zip(self.births.iter().rev()) {
+            let ms = u64::try_from(end.0.saturating_sub(birth.0)).unwrap_or(0);
+            terms.extend((leader == node).then_some(ms));
+            end = *birth;
+        }
+        terms.reverse();
+        terms
+    }
+}
+
 /// Selects the first role.
 pub(super) struct Start<'a> {
     pub(super) own: ReplicaKey,

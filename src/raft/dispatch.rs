@@ -45,7 +45,6 @@ impl Raft {
                 self.transition(step, Transition::Resigned { preferred }, why);
             }
             Some(Resignation::Handover(successor)) => self.hand_over(successor, step),
-            Some(Resignation::TwoHistories(voter)) => self.prove_loss(voter, step),
             None => {}
         }
     }
@@ -105,6 +104,8 @@ impl Raft {
             Input::AvoidLeading(is_on) => self.avoidance.is_on = is_on,
             Input::PreferLeading(is_on) => self.preference.is_on = is_on,
             Input::CaughtUp => self.preference.is_ready = true,
+            Input::HasTopics => self.note_topics(),
+            Input::Holders(holders) => self.recovery.holders = Some(holders),
             Input::Resign => self.lead(step, |it, step| it.resign_without_successor(step)),
             Input::Shutdown => self.shut_down(step),
         }
@@ -114,6 +115,7 @@ impl Raft {
         let leads = self.is_leader();
         let mut response = match request {
             _ if let Some(refusal) = self.refusal(&request) => refusal,
+            _ if let Some(refusal) = self.refuse_other_quorum(&request, step) => refusal,
             Request::Vote(vote) => Response::Vote(self.vote(&listener, vote, step)),
             Request::Survey(vote) => Response::Vote(self.answer_survey(&listener, &vote, step)),
             Request::BeginQuorumEpoch(begin) => {

@@ -13,7 +13,7 @@ use super::input::Input;
 use super::leader::state::Leader;
 use super::log::Log;
 use super::messages::{LeaderHint, Response, UNKNOWN_DIRECTORY};
-use super::output::{Output, QuorumState};
+use super::output::{Output, Peer, QuorumState};
 use super::recovery::state::Recovery;
 use super::roles::{Role, Unattached};
 use super::step::Step;
@@ -41,6 +41,8 @@ pub struct Raft {
     pub(super) elections: FailedElections,
     pub(super) avoidance: Avoidance,
     pub(super) preference: Preference,
+    /// See `newcomer.rs`.
+    pub(super) newcomer: Option<Newcomer>,
     /// The last epoch whose leader has connected to this process, and named it as a voter.
     pub(super) announced_in: Option<Epoch>,
     /// Rejected claims of leadership.
@@ -71,6 +73,16 @@ pub(super) struct SlowRounds {
     pub(super) late_vote: Option<(Epoch, Instant)>,
 }
 
+/// A sole voter, which may have been formatted by mistake.
+#[derive(Debug)]
+pub(super) struct Newcomer {
+    /// The bootstrap servers that have not answered yet.
+    pub(super) waiting: Vec<Peer>,
+    /// The node stands at this time at the latest. `None` once it has stood.
+    pub(super) deadline: Option<Instant>,
+    pub(super) has_topics: bool,
+}
+
 /// The shutdown of the process.
 #[derive(Debug)]
 pub(super) struct Shutdown {
@@ -86,6 +98,8 @@ impl Raft {
     /// `next_wakeup` returns `now` until the first [`Self::handle`].
     pub fn new(config: RaftConfig, boot: Boot, now: Instant) -> Self {
         let log = Log::open(&boot, config.seed.cast_signed());
+        let mut preference = Preference::default();
+        preference.past_terms_ms = boot.terms_ms(config.node.id);
         let loss = boot.quorum_state.as_ref().and_then(|state| state.loss);
         let recover = |options| Recovery::new(loss, options, log.end(), now);
         let mut recovery = boot.recovery.map(recover).unwrap_or_default();
@@ -110,13 +124,15 @@ impl Raft {
             calls: Calls::default(),
             elections: FailedElections::default(),
             avoidance: Avoidance::default(),
-            preference: Preference::default(),
+            preference,
+            newcomer: None,
             announced_in: None,
             false_leaders: 0,
             shutdown: None,
             invariants: Invariants::default(),
         };
         raft.resume(boot.quorum_state.unwrap_or_default(), now);
+        raft.note_newcomer();
         raft
     }
 
@@ -188,6 +204,7 @@ impl Raft {
             .min(self.leadership().map_or(Instant::NEVER, handover))
             .min(self.avoidance.deadline())
             .min(self.preference.deadline())
+            .min(self.look_deadline())
             .min(shutdown)
     }
 
@@ -213,11 +230,18 @@ impl Raft {
         quorum_changed
     }
 
-    /// The only voter starts an election at once.
     fn start(&mut self, step: &mut Step) {
         self.log_split("this node has stored the proof");
         self.pause_after_crash(step.now.instant);
         self.check_recovery(step);
+        self.begin_look(step.now.instant);
+        if !self.looks_around() {
+            self.stand_if_alone(step);
+        }
+    }
+
+    /// The only voter needs no election timeout.
+    pub(super) fn stand_if_alone(&mut self, step: &mut Step) {
         let is_alone = self.is_eligible() && self.voters.is_only(self.config.node);
         if is_alone && !matches!(self.role, Role::Candidate(_)) {
             self.start_election(step, "started as the only voter");
@@ -257,6 +281,10 @@ impl Raft {
         }
         if !self.log.writes().is_saving() && self.is_state_saved() {
             self.check_takeover(step);
+        }
+        if !self.log.writes().is_saving() {
+            self.continue_look(step);
+            self.decide_reach(None, step);
         }
         self.count_pre_votes(step);
         self.check_search(step);

@@ -8,7 +8,7 @@ use super::recovery::loss::Mark;
 use super::role_name::RoleName;
 use crate::types::BrokerNote;
 use crate::types::report::NodeReport;
-use crate::types::split::Split;
+use crate::types::split::{Member, Split};
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
 /// Listener name, host and port.
@@ -401,6 +401,8 @@ pub struct OwnView {
     pub split: Option<Split>,
     /// The number of topics in its log, while it has that mark. The node adds it.
     pub topics: Option<usize>,
+    /// Only in the answer of the active controller to a survey. The node adds them.
+    pub members: Option<Vec<Member>>,
     /// The shell adds it.
     pub report: NodeReport,
 }

@@ -86,6 +86,11 @@ pub enum Output {
         epoch: Epoch,
         leaders: [NodeId; 2],
     },
+    /// This sole voter has no topics, and another quorum of its cluster has this member. The
+    /// process must stop, without the outputs after this one.
+    OtherQuorum {
+        member: NodeId,
+    },
     /// The process may exit after [`super::Input::Shutdown`].
     MayStop,
 }

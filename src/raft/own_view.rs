@@ -83,6 +83,7 @@ impl Raft {
             voters: voters.collect(),
             split: self.split(),
             topics: None,
+            members: None,
             report: Default::default(),
             notes: Vec::new(),
             disk_overdue_ms: self.disk_overdue_ms(step.now.instant),

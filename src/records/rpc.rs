@@ -178,6 +178,20 @@ message! {
         refusals: Vec<ViewedRefusal>, 0+, tag 9;
         /// What its page finds wrong with the node itself.
         findings: Vec<ViewedFinding>, 0+, tag 10;
+        /// Whether it reports `members`, as the active controller does in a survey.
+        has_members: bool, 0+, tag 11;
+        /// Its registered brokers.
+        members: Vec<ViewedMember>, 0+, tag 12;
+    }
+
+    /// A registered broker in [`OwnView`].
+    pub struct ViewedMember {
+        /// The broker.
+        id: i32, 0+;
+        /// Its process.
+        incarnation_id: Uuid, 0+;
+        /// Whether the active controller has had a heartbeat.
+        is_heard: bool, 0+;
     }
 
     /// A series of refusals in [`OwnView`].
@@ -232,6 +246,8 @@ message! {
         kept: i32, 0+;
         /// The number of topics in the log of the responding node, or -1.
         topics: i32, 0+;
+        /// Which voters stop: 0 all, 1 only this one, 2 undecided.
+        reach: i8, 0+, tag 0;
     }
 
     /// kraftd's own tagged field in the response to Fetch. Further fields must be tagged.

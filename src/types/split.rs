@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::{Epoch, NodeId, Timestamp};
+use super::{Epoch, NodeId, Timestamp, Uuid};
 
 /// Two voters have logs that cannot become one without the loss of committed records. Voters that
 /// find different proofs agree on the greatest mark.
@@ -11,12 +11,64 @@ use super::{Epoch, NodeId, Timestamp};
 pub struct Split {
     /// The one of `sides` whose log the operator has chosen on this node.
     pub kept: Option<NodeId>,
+    pub reach: Reach,
     /// The epoch of the proof.
     pub epoch: Epoch,
     /// The time of the proof, which names the incident.
     pub found: Timestamp,
     /// A voter of each history, ascending.
     pub sides: [NodeId; 2],
+}
+
+/// Which voters stop because of a mark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reach {
+    /// The voter with the proof has stopped, and does not know the leader's brokers yet.
+    Undecided,
+    /// Only that voter stops.
+    Voter,
+    /// All voters stop until the operator chooses.
+    Quorum,
+}
+
+/// One process of a broker. The incarnation is nil if the log has replicas of an unknown broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Registration {
+    pub broker: NodeId,
+    pub incarnation: Uuid,
+}
+
+/// A broker of the history that leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Member {
+    pub registration: Registration,
+    /// The active controller has had a heartbeat. An older history has other incarnations too.
+    pub is_heard: bool,
+}
+
+impl Reach {
+    /// A broker sets its unknown partitions aside when it starts. So the stop of the quorum saves
+    /// nothing once all `holders` of replicas in the stopped history have started in the other one.
+    pub fn of(holders: &[Registration], members: Option<&[Member]>) -> Self {
+        let of_holder = |holder: &Registration| {
+            let Some(members) = members else {
+                return Self::Undecided;
+            };
+            let is_successor = |member: &&Member| {
+                member.registration.broker == holder.broker && member.registration != *holder
+            };
+            match members.iter().find(is_successor) {
+                Some(member) if member.is_heard => Self::Voter,
+                Some(_) => Self::Undecided,
+                None => Self::Quorum,
+            }
+        };
+        let all = Vec::from_iter(holders.iter().map(of_holder));
+        let mut reaches = [Self::Quorum, Self::Undecided].into_iter();
+        reaches
+            .find(|reach| all.contains(reach))
+            .unwrap_or(Self::Voter)
+    }
 }
 
 impl Split {

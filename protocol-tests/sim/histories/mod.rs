@@ -1,11 +1,14 @@
 //! A static quorum grows from one voter, or all voters but one are formatted again. The empty ones
-//! start first. The laws of `world` assume one history, so this story has its own small network,
-//! without brokers and snapshots.
+//! start first. The laws of `world` assume one history, so these stories have their own small
+//! network, without snapshots and messages.
 
+mod stakes;
+mod standalone;
 mod voters;
 
-use kraftd::types::split::{Choice, Split};
+use kraftd::types::split::{Choice, Reach, Split};
 
+use self::stakes::Stakes;
 use self::voters::Voters;
 use crate::chance::pick;
 use crate::config::Config;
@@ -17,10 +20,16 @@ pub(crate) fn run(config: &Config, seed: u64) {
     config.unknown_name = false;
     let count = config.voters;
     let mut it = Voters::new(config, seed);
+    if it.config.kraft_version > 0 && it.rng.below(3) == 0 {
+        return it.format_one_as_standalone();
+    }
+    it.advertises_in_vain = it.config.kraft_version == 0 && it.rng.below(3) == 0;
+    let stakes = pick(&mut it.rng, &Stakes::ALL);
     let grows = it.config.kraft_version == 0 && it.rng.below(3) > 0;
     let before = if grows { 1 } else { count };
     (it.config.voters, it.config.listed) = (before, before);
     it.make_history(&Vec::from_iter(0..before));
+    it.fill_old_history(stakes);
     (0..count).for_each(|at| it.kill(at));
     for host in &mut it.hosts[1..] {
         host.disk.memory = formatted(host.key, &it.config);
@@ -28,6 +37,15 @@ pub(crate) fn run(config: &Config, seed: u64) {
     (it.config.voters, it.config.listed) = (count, count);
     it.wait(600);
     it.make_history(&Vec::from_iter(1..count));
+    it.fill_new_history(stakes);
+    if !stakes.stop_the_quorum() {
+        if !it.old_voter_wins() {
+            return it.go_on_without_the_old_voter();
+        }
+        it.until("the others stop too", |voters| {
+            voters.common_mark().is_some()
+        });
+    }
     // Of five voters, one may miss the split and the choice.
     let running = count - usize::from(count > 3 && it.rng.below(2) == 0);
     (running..count).for_each(|at| it.kill(at));
@@ -94,7 +112,7 @@ impl Voters {
             .filter_map(Host::raft)
             .map(|it| it.split());
         let first = marks.next()?;
-        first.filter(|_| marks.all(|it| it == first))
+        first.filter(|own| own.reach == Reach::Quorum && marks.all(|it| it == first))
     }
 
     fn restart_with(&mut self, at: usize, choice: Choice) {

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::controller::Settings;
+use kraftd::controller::{Request, Settings};
 use kraftd::disk::Command;
 use kraftd::image::Image;
 use kraftd::node::{self, Answer, Effect, Event, PeerAnswer};
 use kraftd::raft::{CallFault, PeerRequest, RecoveryOptions};
-use kraftd::types::{CallId, Now, Offset, SplitMix, Ticket, Timestamp};
+use kraftd::records::rpc::BrokerHeartbeatRequest;
+use kraftd::types::{CallId, NodeId, Now, Offset, SplitMix, Ticket, Timestamp};
 
+use crate::brokers::broker::Broker;
 use crate::config::Config;
 use crate::host::{Host, LISTENER, resolve};
 use crate::laws::{histories_apart, liveness};
@@ -16,6 +18,7 @@ use crate::process::{Clock, Process, Start};
 
 const CLOCK: Clock = Clock { base: 1, drift: 0 };
 const TICK_MS: u64 = 5;
+const HEARTBEAT_MS: u64 = 200;
 const PROGRESS_MS: u64 = 60_000;
 
 pub(super) struct Voters {
@@ -23,6 +26,12 @@ pub(super) struct Voters {
     pub hosts: Vec<Host<()>>,
     pub rng: SplitMix,
     pub law: histories_apart::Law,
+    /// Each of these brokers registers with any active controller, and sends heartbeats.
+    pub brokers: Vec<Broker>,
+    /// In a static quorum, all voters advertise an address that does not work.
+    pub advertises_in_vain: bool,
+    /// The node that may stop its process, and whether it has.
+    pub may_halt: Option<(usize, bool)>,
     now: u64,
     /// Each with its time, its node and the life of that node.
     events: Vec<(u64, usize, u64, Event)>,
@@ -39,6 +48,9 @@ impl Voters {
             config,
             rng: SplitMix::new(seed),
             law: histories_apart::Law::default(),
+            brokers: Vec::new(),
+            advertises_in_vain: false,
+            may_halt: None,
             now: 0,
             events: Vec::new(),
             callers: BTreeMap::new(),
@@ -71,11 +83,15 @@ impl Voters {
             .open(&host.disk.memory, false)
             .expect("a usable directory");
         host.lives += 1;
+        let mut raft = host.raft_config(&self.config, self.rng.next_u64());
+        if self.advertises_in_vain {
+            raft.endpoints[0].1 = "localhost".into();
+        }
         let start = Start {
             life: host.lives,
             now: self.now,
             clock: CLOCK,
-            raft: host.raft_config(&self.config, self.rng.next_u64()),
+            raft,
             recovery: Some(RecoveryOptions::default()),
             settings: Settings {
                 node_id: host.key.id,
@@ -128,19 +144,56 @@ impl Voters {
                 self.input(at, Event::WakeUp);
             }
             if self.hosts[at].is_active() && self.rng.below(100) == 0 {
-                let (context, request) = (Box::default(), crate::clients::write(now, 1));
-                self.request(
-                    at,
-                    node::Request::Controller {
-                        version: 1,
-                        context,
-                        request,
-                    },
-                );
+                self.call(at, 1, crate::clients::write(now, 1));
+            }
+            if self.hosts[at].is_active() && now.is_multiple_of(HEARTBEAT_MS) {
+                self.call_as_brokers(at);
             }
             if self.rng.below(2) == 0 {
                 self.write(at);
             }
+        }
+    }
+
+    pub(super) fn image(&self, at: usize) -> Option<&Image> {
+        let process = self.hosts[at].process.as_ref()?;
+        Some(&process.node.published().image)
+    }
+
+    pub(super) fn call(&mut self, to: usize, version: i16, request: Request) {
+        let context = Box::default();
+        self.request(
+            to,
+            node::Request::Controller {
+                version,
+                context,
+                request,
+            },
+        );
+    }
+
+    fn call_as_brokers(&mut self, at: usize) {
+        let settings = self.config.cluster.settings();
+        let image = self.image(at).expect("a process");
+        let calls = Vec::from_iter(self.brokers.iter().map(|broker| {
+            let Request::BrokerRegistration(registration) = broker.registration(&settings) else {
+                unreachable!("a registration");
+            };
+            match image.broker(NodeId(broker.id)) {
+                Some(known) if known.incarnation == registration.incarnation_id => {
+                    let heartbeat = BrokerHeartbeatRequest {
+                        broker_id: broker.id,
+                        broker_epoch: known.epoch.0,
+                        current_metadata_offset: i64::MAX / 2,
+                        ..BrokerHeartbeatRequest::default()
+                    };
+                    (1, Request::BrokerHeartbeat(heartbeat))
+                }
+                _ => (4, Request::BrokerRegistration(registration)),
+            }
+        }));
+        for (version, request) in calls {
+            self.call(at, version, request);
         }
     }
 
@@ -209,7 +262,14 @@ impl Voters {
                 let outcome = Ok(PeerAnswer::Raft(response));
                 self.deliver(to, life, Event::Answered { call, outcome });
             }
-            Effect::Halt { reason, .. } => liveness::halts(at, false, &reason),
+            Effect::Halt { reason, .. } => {
+                liveness::halts(
+                    at,
+                    self.may_halt.is_some_and(|(node, _)| node == at),
+                    &reason,
+                );
+                self.may_halt = Some((at, true));
+            }
             _ => {}
         }
     }

@@ -97,6 +97,14 @@ impl Sessions {
         }
     }
 
+    /// Whether a heartbeat has told this controller the broker's offset. A fencing erases that.
+    #[must_use]
+    pub fn is_heard(&self, id: NodeId) -> bool {
+        self.states
+            .get(&id)
+            .is_some_and(|state| state.metadata_offset >= 0)
+    }
+
     /// The time of the last heartbeat of this registration.
     #[must_use]
     pub fn last_contact(&self, id: NodeId, epoch: BrokerEpoch) -> Option<Instant> {

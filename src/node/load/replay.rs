@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::replayer::NodeImage;
 use crate::disk::Command;
+use crate::image::Image;
 use crate::node::core::Node;
 use crate::node::disk::{ReadRange, Reading};
 use crate::node::interface::Effect;
@@ -49,13 +50,15 @@ impl Node {
     }
 
     /// After a start, only the check of the log has replayed the records after the snapshot.
-    pub(in crate::node) fn topics_of_split(&self) -> Option<usize> {
-        let checked = self.start_check.image();
+    pub(in crate::node) fn newest_image(&self) -> &Image {
         let committed = self.metadata.committed();
-        let newest = checked
-            .filter(|it| it.end() > committed.end())
-            .unwrap_or(committed);
-        self.raft.split().map(|_| newest.image().topic_count())
+        let checked = self.start_check.image();
+        let checked = checked.filter(|checked| checked.end() > committed.end());
+        checked.unwrap_or(committed).image()
+    }
+
+    pub(in crate::node) fn topics_of_split(&self) -> Option<usize> {
+        self.raft.split().map(|_| self.newest_image().topic_count())
     }
 
     /// All records below `end` are committed.

@@ -50,6 +50,8 @@ pub(super) enum Probe {
     Acknowledged,
     /// Which mark of two histories a voter has.
     Split,
+    /// Whether a bootstrap server belongs to another quorum of the cluster.
+    OtherQuorum,
 }
 
 /// An open request.

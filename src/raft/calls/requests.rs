@@ -21,7 +21,7 @@ impl Raft {
     pub(in crate::raft) fn send_requests(&mut self, step: &mut Step) {
         match &self.role {
             Role::Resigned(_) => self.send_end_quorum_epoch(step),
-            _ if self.is_stopping() => {}
+            _ if self.is_stopping() || self.looks_around() => {}
             Role::Unattached(_) => self.find_leader(step),
             Role::Prospective(role) if role.start_at.is_some() => {}
             Role::Prospective(_) => self.request_votes(CallKind::PreVote, step),
@@ -306,7 +306,7 @@ impl Raft {
             return false;
         }
         let before = (self.epoch, std::mem::discriminant(&self.role));
-        self.adopt_leader(call.peer, hint, step);
+        self.adopt_leader(hint, step);
         if self.is_frozen() || before != (self.epoch, std::mem::discriminant(&self.role)) {
             // The next request may go to the same node: no backoff.
             return false;
@@ -352,7 +352,7 @@ impl Raft {
         );
     }
 
-    fn adopt_leader(&mut self, from: PeerName, hint: &LeaderHint, step: &mut Step) {
+    fn adopt_leader(&mut self, hint: &LeaderHint, step: &mut Step) {
         // A node that this node chose to contact may be far ahead, but no election could follow
         // `Epoch::END`.
         if hint.epoch < self.epoch || hint.epoch >= Epoch::END {
@@ -364,9 +364,7 @@ impl Raft {
                 let listener = self.config.peer_listener().to_owned();
                 let endpoint = hint.endpoint.clone();
                 let endpoint = endpoint.map(|(host, port)| (listener, host, port));
-                // A response has no directory id, which a voter of a dynamic quorum needs.
-                let is_of_voter = matches!(from, PeerName::Node(_)) && self.kraft_version() == 0;
-                self.check_second_leader((hint.epoch, leader), is_of_voter, step);
+                self.check_second_leader((hint.epoch, leader), false, step);
                 let _ = self.learn_leader(hint.epoch, leader, endpoint.into_iter().collect(), step);
             }
             None if hint.epoch > self.epoch => {

@@ -3,6 +3,7 @@
 mod avoid;
 pub(super) mod avoidance;
 mod lost_leader;
+mod newcomer;
 mod prefer;
 pub(super) mod preference;
 pub(super) mod silent_leader;
@@ -19,6 +20,7 @@ use super::messages::{
 use super::roles::{LeaderState, Role};
 use super::step::Step;
 use super::transition::Transition;
+use super::voters::Source;
 use crate::types::{Epoch, ErrorCode, Instant, NodeId, Offset, ReplicaKey};
 
 /// After a lost election the next pre-votes start within this time; it doubles with each lost
@@ -115,7 +117,7 @@ impl Raft {
     ) -> SimpleResponse {
         let (epoch, leader) = (request.epoch, request.leader_id);
         let result = self
-            .check_announcement(request.cluster_id.as_deref(), (epoch, leader), step)
+            .check_announcement(request.cluster_id.as_deref(), (epoch, leader), true, step)
             .and_then(|()| self.learn_leader(epoch, leader, request.endpoints, step))
             .and_then(|()| self.check_receiver(request.voter));
         if result.is_ok() && request.cluster_id.is_some() {
@@ -135,7 +137,7 @@ impl Raft {
     ) -> SimpleResponse {
         let (epoch, leader) = (request.epoch, request.leader_id);
         let result = self
-            .check_announcement(request.cluster_id.as_deref(), (epoch, leader), step)
+            .check_announcement(request.cluster_id.as_deref(), (epoch, leader), false, step)
             .and_then(|()| self.learn_leader(epoch, leader, Vec::new(), step));
         // A node below its bar must not start an election.
         if result.is_ok() && self.is_eligible() {
@@ -161,12 +163,13 @@ impl Raft {
         &mut self,
         cluster_id: Option<&str>,
         (epoch, leader): (Epoch, NodeId),
+        still_leads: bool,
         step: &mut Step,
     ) -> Result<(), RaftError> {
         self.config.check_cluster(cluster_id)?;
         self.check_epoch_and_id(epoch, leader)?;
         if cluster_id.is_some() {
-            self.check_second_leader((epoch, leader), true, step);
+            self.check_second_leader((epoch, leader), still_leads, step);
         }
         // Java's controller would exit after INVALID_REQUEST.
         if self.is_frozen() {
@@ -205,8 +208,11 @@ impl Raft {
         if leader == own {
             return Ok(());
         }
-        let endpoints = match endpoints.is_empty() {
-            true => self.voters.endpoints(leader).to_vec(),
+        // Votes use `controller.quorum.voters`, so nothing has tested an advertised address.
+        let listed = self.voters.endpoints(leader);
+        let is_static = self.voters.source() == Source::Static && !listed.is_empty();
+        let endpoints = match endpoints.is_empty() || is_static {
+            true => listed.to_vec(),
             false => endpoints,
         };
         let worth = |it: &[Endpoint]| (self.peer_at(leader, it).is_some(), it.len());

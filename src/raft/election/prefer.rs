@@ -32,6 +32,9 @@ const LASTING_TIMEOUTS: u64 = 15;
 /// The pause between attempts grows to `2^n` fetch timeouts.
 const DOUBLINGS_MAX: u32 = 8;
 
+/// The pause after a start grows to `2^n` lasting leaderships.
+const RESTART_DOUBLINGS_MAX: usize = 2;
+
 impl Raft {
     /// See [`crate::raft::Input::PreferLeading`].
     pub const fn prefers_leading(&self) -> bool {
@@ -43,10 +46,16 @@ impl Raft {
         self.preference.is_ready
     }
 
-    /// A process that crashes whenever it leads must not take over after each restart.
+    /// A process that crashes whenever it leads must not take over after each restart. The log
+    /// shows its short leaderships, so the pause outlasts any number of restarts.
     pub(in crate::raft) fn pause_after_crash(&mut self, now: Instant) {
-        if matches!(self.role, Role::Resigned(_)) {
-            self.preference.not_before = now.plus_ms(self.lasting_ms());
+        let terms = std::mem::take(&mut self.preference.past_terms_ms);
+        let is_short = |ms: &&u64| **ms < self.lasting_ms();
+        let crashes = terms.iter().rev().take_while(is_short).count();
+        let crashes = crashes.max(matches!(self.role, Role::Resigned(_)).into());
+        if let Some(doublings) = crashes.checked_sub(1) {
+            let pause_ms = self.lasting_ms() << doublings.min(RESTART_DOUBLINGS_MAX);
+            self.preference.not_before = now.plus_ms(pause_ms);
         }
     }
 

@@ -14,6 +14,8 @@ pub(in crate::raft) struct Preference {
     pub(super) tries: u32,
     pub(super) not_before: Instant,
     pub(super) leads_since: Option<Instant>,
+    /// How long this node has led each time before this start, as far as its log shows.
+    pub(in crate::raft) past_terms_ms: Vec<u64>,
 }
 
 /// An attempt to replace the leader of `epoch`.

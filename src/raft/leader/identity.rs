@@ -64,20 +64,6 @@ impl AsLeader<'_> {
             && !claim.is_some_and(|it| it.counts() && it.directory == key.directory)
     }
 
-    /// Whether `key` is certainly another voter: unlike for a commit, no presumption counts.
-    pub(in crate::raft) fn is_confirmed(&self, key: ReplicaKey) -> bool {
-        let Some(voter) = self.voters.find(key) else {
-            return false;
-        };
-        let claim = self.state.identities.0.get(&key.id);
-        let is_at_address =
-            claim.is_some_and(|it| it.is_confirmed && it.directory == key.directory);
-        // Any controller confirms a missing directory id.
-        key.id != self.config.node.id
-            && !key.directory.is_nil()
-            && (voter.key == key || is_at_address)
-    }
-
     /// To voters that do not fetch, or whose directory id needs a confirmation.
     pub(in crate::raft) fn send_begin_quorum_epoch(&mut self, step: &mut Step) {
         let now = step.now.instant;

@@ -150,11 +150,11 @@ impl AsLeader<'_> {
         let offset = Offset(request.fetch_offset);
         match self.log.compare(offset, Epoch(request.last_fetched_epoch)) {
             Comparison::Diverging(end) => {
-                self.check_for_loss(request, end.offset, step)?;
+                self.check_for_loss(request, end.offset);
                 Ok(Found::Diverging(end))
             }
             Comparison::Snapshot(id) => {
-                self.check_for_loss(request, self.log.end(), step)?;
+                self.check_for_loss(request, self.log.end());
                 Ok(Found::Snapshot(id))
             }
             Comparison::Prefix => {

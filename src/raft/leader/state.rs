@@ -47,8 +47,6 @@ pub(in crate::raft) enum Resignation {
     },
     /// This node avoids leading, and this voter has caught up.
     Handover(ReplicaKey),
-    /// This voter has committed records that the leader lacks.
-    TwoHistories(NodeId),
 }
 
 impl Leader {
@@ -108,6 +106,11 @@ impl Leader {
             self.proven_loss = Some(loss);
         }
         is_largest
+    }
+
+    /// The records of this replica belong to another history.
+    pub(in crate::raft) fn forget_loss_of(&mut self, replica: NodeId) {
+        self.proven_loss.take_if(|loss| loss.replica == replica);
     }
 
     /// A request other than a fetch proves that a voter follows this leader.

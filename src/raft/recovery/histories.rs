@@ -1,11 +1,14 @@
 //! Two histories with one cluster id, as after a majority of empty voters has started a cluster.
 //!
-//! 1. **Proof.** An epoch has two leaders, or two first records; or a leader lacks committed
-//!    records of a replica. The other node must be a known voter. A jump of the epoch since the
-//!    replica's last record means that the loss was accepted: that replica only rejects the leader.
+//! 1. **Proof.** A voter finds that a leader contradicts its log: the epoch had another leader or
+//!    another first record, or the leader lacks committed records. The leader must be a known
+//!    voter. A jump of the epoch since the voter's last record means that the loss was accepted:
+//!    that voter only rejects the leader.
 //! 2. **Mark.** The voter stores a [`Split`] with its vote. From then on it is *frozen*: it does
-//!    not vote, lead, fetch or serve. Its refusals carry the mark, and the other voters adopt it.
-//! 3. **Choice.** The operator names one voter. At their next start, all others set their logs
+//!    not vote, lead, fetch or serve. Its refusals carry the mark.
+//! 3. **Reach.** The other voters adopt the mark only if their stop saves partitions. The frozen
+//!    voter decides that once, from the brokers that the leader reports ([`Reach::of`]).
+//! 4. **Choice.** The operator names one voter. At their next start, all others set their logs
 //!    aside. The usual recovery follows, as with `--accept-lost-log`, but until its end a node
 //!    supports only the chosen log and what continues that log after the jump.
 
@@ -17,11 +20,14 @@ use crate::raft::output::{Output, PeerName};
 use crate::raft::roles::Role;
 use crate::raft::step::Step;
 use crate::raft::transition::Transition;
-use crate::types::split::{Choice, Split};
+use crate::types::split::{Choice, Member, Reach, Split};
 use crate::types::{Epoch, NodeId, Offset};
 
 /// The time between two comparisons of the marks of frozen voters.
 const COMPARE_MS: u64 = 250;
+
+/// Brokers have so many fetch timeouts to reach a new leader. Java's leader reports none.
+const UNDECIDED_TIMEOUTS: u64 = 5;
 
 impl Raft {
     /// The mark of this node, until the recovery after the operator's choice has ended.
@@ -50,12 +56,12 @@ impl Raft {
     }
 
     /// A controller of this cluster names the leader of an epoch. If a node that is no voter is
-    /// involved, only this process stops. A voter that leads will announce itself, so hearsay of
-    /// one is only rejected.
+    /// involved, only this process stops. Among voters, the one without a working leader freezes
+    /// when the other `still_leads`. Any other claim is only rejected.
     pub(in crate::raft) fn check_second_leader(
         &mut self,
         (epoch, leader): (Epoch, NodeId),
-        is_of_voter: bool,
+        still_leads: bool,
         step: &mut Step,
     ) {
         let known = self
@@ -70,8 +76,8 @@ impl Raft {
             .all(|id| self.voters.has_both(self.config.node, *id))
         {
             step.local.push(Output::TwoLeaders { epoch, leaders });
-        } else if is_of_voter {
-            self.prove_split(leaders, "both have led this epoch", step);
+        } else if still_leads && !self.has_live_leader(step.now.instant) {
+            self.prove_split(leader, "this epoch has had another leader", step);
         }
     }
 
@@ -117,25 +123,81 @@ impl Raft {
                 .recovery
                 .is_new_split(self.log.last_epoch(), self.epoch)
         {
-            self.prove_loss(leader, step);
+            self.prove_split(
+                leader,
+                "the leader lacks committed records of this node",
+                step,
+            );
         }
     }
 
-    /// Of this voter and the voter `other`, the leader lacks commits of the follower.
-    pub(in crate::raft) fn prove_loss(&mut self, other: NodeId, step: &mut Step) {
-        let proof = "the leader lacks committed records of the other";
-        self.prove_split([self.config.node.id, other], proof, step);
-    }
-
-    fn prove_split(&mut self, mut sides: [NodeId; 2], proof: &str, step: &mut Step) {
+    fn prove_split(&mut self, leader: NodeId, proof: &str, step: &mut Step) {
+        let mut sides = [self.config.node.id, leader];
         sides.sort_unstable();
         let split = Split {
             kept: None,
+            reach: Reach::Undecided,
             epoch: self.epoch,
             found: step.now.wall,
             sides,
         };
         self.freeze(split, proof, step);
+    }
+
+    /// Whether this node waits for [`crate::raft::Input::Holders`].
+    pub fn needs_holders(&self) -> bool {
+        self.is_undecided() && self.recovery.holders.is_none()
+    }
+
+    fn is_undecided(&self) -> bool {
+        self.split()
+            .is_some_and(|split| split.reach == Reach::Undecided)
+    }
+
+    /// `members` are the brokers of the active controller, if it has just reported them.
+    pub(in crate::raft) fn decide_reach(&mut self, members: Option<&[Member]>, step: &mut Step) {
+        if !self.is_undecided() {
+            return;
+        }
+        let (recovery, now) = (&mut self.recovery, step.now.instant);
+        let waited_ms = now.since(*recovery.undecided_since.get_or_insert(now));
+        let holders = recovery.holders.as_deref();
+        let reach = match holders.map_or(Reach::Undecided, |holders| Reach::of(holders, members)) {
+            Reach::Undecided if waited_ms < UNDECIDED_TIMEOUTS * self.config.fetch_timeout_ms => {
+                return;
+            }
+            Reach::Undecided => Reach::Quorum,
+            reach => reach,
+        };
+        self.set_reach(reach, "this node has compared the brokers of both", step);
+    }
+
+    fn set_reach(&mut self, reach: Reach, why: &str, step: &mut Step) {
+        self.recovery.split = self.split().map(|split| Split { reach, ..split });
+        step.quorum_changed = true;
+        self.log_split(why);
+    }
+
+    /// If the voters that have stopped one by one leave no majority, the operator must choose.
+    fn note_stopped(&mut self, view: &OwnView, step: &mut Step) {
+        let (id, stopped) = (view.key.id, &mut self.recovery.stopped_voters);
+        stopped.retain(|other| *other != id);
+        if view.split.is_none_or(|split| split.kept.is_some()) {
+            return;
+        }
+        stopped.push(id);
+        let all = [&stopped[..], &[self.config.node.id]].concat();
+        if let Role::Leader(leader) = &mut self.role {
+            leader.forget_loss_of(id);
+        }
+        let is_alone = |split: Split| split.reach != Reach::Quorum;
+        if self.split().is_some_and(is_alone) && self.voters.cannot_win(&all) {
+            self.set_reach(
+                Reach::Quorum,
+                "too few voters are left for a majority",
+                step,
+            );
+        }
     }
 
     fn freeze(&mut self, split: Split, proof: &str, step: &mut Step) {
@@ -155,16 +217,28 @@ impl Raft {
     }
 
     pub(in crate::raft) fn log_split(&self, proof: &str) {
-        if let Some(split) = self.split().filter(|_| self.is_frozen()) {
-            let ([first, second], variable) = (split.choices(), Choice::VARIABLE);
-            tracing::error!(
-                epoch = split.epoch.0,
-                "{split}: {proof}. This node neither votes nor serves until you choose one. \
-                 Compare them with `kraftd quorum`, then restart all voters with --keep-history \
-                 or {variable} set to {first} or {second}; see \"Two histories\" in \
-                 docs/recovery.md"
-            );
-        }
+        let Some(split) = self.split().filter(|_| self.is_frozen()) else {
+            return;
+        };
+        let ([first, second], variable) = (split.choices(), Choice::VARIABLE);
+        let consequence = match split.reach {
+            Reach::Undecided => {
+                "This node has stopped, and checks whether the quorum must stop too".to_owned()
+            }
+            Reach::Voter => "A stop of the quorum would save no partition, so the other voters \
+                             continue. This node keeps its log, and neither votes nor serves; \
+                             `kraftd quorum` shows what to do"
+                .to_owned(),
+            Reach::Quorum => format!(
+                "This node neither votes nor serves until you choose one. Compare them with \
+                 `kraftd quorum`, then restart all voters with --keep-history or {variable} set \
+                 to {first} or {second}"
+            ),
+        };
+        tracing::error!(
+            epoch = split.epoch.0,
+            "{split}: {proof}. {consequence}; see \"Two histories\" in docs/recovery.md"
+        );
     }
 
     /// Adopts the mark in the response of a voter. A choice counts only from the own operator.
@@ -181,9 +255,17 @@ impl Raft {
             ) => it.own.as_deref(),
             _ => None,
         };
+        let view = view.filter(|view| {
+            view.cluster_id == self.config.cluster_id && call.peer == PeerName::Node(view.key.id)
+        });
+        if let Some(members) = view.and_then(|view| view.members.as_deref()) {
+            self.decide_reach(Some(members), step);
+        }
+        if let Some(view) = view {
+            self.note_stopped(view, step);
+        }
         if let Some((view, split)) = view.and_then(|it| Some((it, it.split?)))
-            && view.cluster_id == self.config.cluster_id
-            && call.peer == PeerName::Node(view.key.id)
+            && split.reach == Reach::Quorum
             && [view.key, self.config.node]
                 .iter()
                 .all(|it| self.voters.find(*it).is_some())

@@ -108,6 +108,9 @@ impl Raft {
             (Probe::Survey(round), _, Response::Vote(response)) => {
                 self.survey_answered(round, call, response, step);
             }
+            (Probe::OtherQuorum, peer, Response::Vote(response)) => {
+                self.look_answered(peer, &response, step);
+            }
             (Probe::Empty, PeerName::Node(id), Response::Vote(response)) => {
                 self.empty_probe_answered(call, id, &response, step);
             }
@@ -145,6 +148,7 @@ impl Raft {
                     self.calls.end_backoff(peer);
                 }
             }
+            (Probe::OtherQuorum, _) => self.look_ended(peer),
             (Probe::Empty, PeerName::Node(id)) => self.empty_probe_failed(id, fault, step),
             (Probe::Acknowledged, _) if fault == CallFault::Unsupported => {
                 self.compare_acknowledged(None, step);

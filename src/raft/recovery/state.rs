@@ -9,7 +9,7 @@ use crate::raft::calls::Probe;
 use crate::raft::log::Log;
 use crate::raft::messages::{VoteRequest, VoterNode};
 use crate::raft::output::{Peer, PeerName};
-use crate::types::split::Split;
+use crate::types::split::{Registration, Split};
 use crate::types::{Epoch, Instant, NodeId, Offset, ReplicaKey};
 
 /// The loss, and the evidence that this process has collected.
@@ -18,6 +18,12 @@ pub(in crate::raft) struct Recovery {
     pub(in crate::raft) loss: Option<Loss>,
     /// See `histories.rs`.
     pub(in crate::raft) split: Option<Split>,
+    /// See [`crate::raft::Input::Holders`].
+    pub(in crate::raft) holders: Option<Vec<Registration>>,
+    /// The other voters whose last answer had a mark.
+    pub(super) stopped_voters: Vec<NodeId>,
+    /// Since when this process has had a mark without a reach.
+    pub(super) undecided_since: Option<Instant>,
     pub(super) options: RecoveryOptions,
     /// See [`crate::raft::Boot::former_voters`]. Empty after the recovery.
     pub(in crate::raft) former_voters: Vec<VoterNode>,

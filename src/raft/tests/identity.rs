@@ -320,48 +320,19 @@ fn snapshot_download_is_contact_only_for_the_voter() {
 }
 
 #[test]
-fn only_a_confirmed_voter_freezes_the_leader_with_lost_commits() {
-    let with_directory = |id| ReplicaKey {
-        directory: Uuid::from_u128(id),
-        ..key(2)
+fn leader_reports_the_lost_commits_of_a_voter_and_keeps_leading() {
+    let mut leader = Leader::of(&[1, 2, 3]);
+    let fetch = FetchRequest {
+        cluster_id: Some("cluster".into()),
+        fetch_offset: 50,
+        last_fetched_epoch: 1,
+        high_watermark: 50,
+        ..leader.fetch_request(key(2))
     };
-    for (case, replica, has_jumped, freezes) in [
-        ("a voter", key(2), false, true),
-        ("a voter from before an accepted loss", key(2), true, false),
-        ("a broker", key(7), false, false),
-        (
-            "a broker with the id of a voter",
-            with_directory(7),
-            false,
-            false,
-        ),
-        (
-            "such a broker before Kafka 3.9",
-            with_directory(0),
-            false,
-            false,
-        ),
-    ] {
-        let mut leader = Leader::of(&[1, 2, 3]);
-        if has_jumped {
-            leader.input(request(1, vote(3, Epoch::JUMP.0)));
-            leader.elect();
-        }
-        let fetch = FetchRequest {
-            cluster_id: Some("cluster".into()),
-            fetch_offset: 50,
-            last_fetched_epoch: 1,
-            high_watermark: 50,
-            ..leader.fetch_request(replica)
-        };
-        for _ in 0..2 {
-            leader.input(request(1, Request::Fetch(fetch.clone())));
-        }
-        let raft = &leader.rig.raft;
-        assert_eq!(
-            (raft.is_frozen(), raft.is_leader()),
-            (freezes, !freezes),
-            "{case}"
-        );
+    for _ in 0..2 {
+        leader.input(request(1, Request::Fetch(fetch.clone())));
     }
+    let raft = &leader.rig.raft;
+    assert!(raft.is_leader() && !raft.is_frozen());
+    assert_eq!(raft.proven_loss().map(|loss| loss.replica), Some(NodeId(2)));
 }

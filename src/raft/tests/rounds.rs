@@ -38,6 +38,7 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
         disk_overdue_ms: None,
         split: None,
         topics: None,
+        members: None,
         report: Default::default(),
         cluster_id: "cluster".into(),
         key: key(id),

@@ -272,7 +272,7 @@ fn second_leader_of_an_epoch_stops_the_node() {
             node.second_leader(),
         )
     };
-    assert_eq!(announce(Some("cluster"), 3, 5), (Some([2, 3]), None));
+    assert_eq!(announce(Some("cluster"), 3, 5), (Some([1, 3]), None));
     assert_eq!(
         announce(Some("cluster"), 9, 5),
         (None, Some([2, 9])),
@@ -291,7 +291,7 @@ fn second_leader_of_an_epoch_stops_the_node() {
 }
 
 #[test]
-fn response_that_names_a_second_leader_stops_the_node() {
+fn response_that_names_a_second_leader_is_only_rejected() {
     let mut node = Node::start(30, &[(1, 0)]);
     node.fetched(FetchAnswer::default());
     node.wait(2_000);
@@ -306,5 +306,6 @@ fn response_that_names_a_second_leader_stops_the_node() {
         own: None,
     };
     node.answer(call, PeerResponse::Response(Response::Vote(response)));
-    assert_eq!(node.rig.raft.split().unwrap().sides, [2, 3].map(NodeId));
+    assert_eq!((node.rig.raft.split(), node.second_leader()), (None, None));
+    assert_eq!(node.rig.raft.leader(), Some(NodeId(2)));
 }

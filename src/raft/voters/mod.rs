@@ -164,6 +164,11 @@ impl Voters {
         self.nodes().len() == 1 && self.find(key).is_some()
     }
 
+    /// Whether each voter set that the log still has consists of one voter.
+    pub(super) fn has_never_grown(&self) -> bool {
+        self.sets.iter().all(|(_, nodes)| nodes.len() == 1)
+    }
+
     /// Empty if there is no such voter.
     pub(super) fn endpoints(&self, id: NodeId) -> &[(String, String, u16)] {
         self.nodes()

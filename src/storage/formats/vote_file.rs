@@ -1,6 +1,6 @@
 //! The `kraftd-vote` file: a second copy of `quorum-state`, which start scripts delete, and the
-//! loss that the node is recovering from. Version 2 adds the mark of two histories. A node without
-//! that mark writes version 1, which older releases read.
+//! loss that the node is recovering from. Version 2 adds the mark of two histories, and version 3
+//! a mark that stops only this node. A node writes the lowest version that can hold its state.
 //!
 //! The file contains its own inode number and time of creation, so a start recognizes a copy of the
 //! directory. Each process creates it anew and then updates it in place.
@@ -14,7 +14,7 @@ use crate::raft::{Loss, QuorumState};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, atomic};
 use crate::types::ids::{base64url, parse_base64url};
-use crate::types::split::Split;
+use crate::types::split::{Reach, Split};
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
 /// Its name in the partition's directory.
@@ -37,7 +37,7 @@ pub(crate) struct VoteCopy {
 /// Reads the file in the partition's directory; `None` if it does not exist.
 pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
     let path = dir.join(VOTE_FILE);
-    let Some(slots) = slots::read(&path, 2)? else {
+    let Some(slots) = slots::read(&path, 3)? else {
         return Ok(None);
     };
     let own = File::open(&path).and_then(|file| Identity::of(&file, dir));
@@ -176,7 +176,11 @@ fn encode(sequence: u64, identity: &str, state: &QuorumState) -> Vec<u8> {
     let ([first, second], kept) = (split.sides, split.kept.unwrap_or(NodeId::NONE));
     let (epoch, found) = (split.epoch, split.found.0);
     let value = format!("{value} split {epoch} {found} {first} {second} {kept}");
-    slots::encode(2, sequence, &value)
+    match split.reach {
+        Reach::Quorum => slots::encode(2, sequence, &value),
+        Reach::Voter => slots::encode(3, sequence, &format!("{value} voter")),
+        Reach::Undecided => slots::encode(3, sequence, &format!("{value} undecided")),
+    }
 }
 
 fn decode(value: &str) -> Option<(&str, QuorumState)> {
@@ -185,10 +189,16 @@ fn decode(value: &str) -> Option<(&str, QuorumState)> {
         return None;
     };
     let node = |id: i32| (id >= 0).then_some(NodeId(id));
+    let (loss, reach) = match loss {
+        [rest @ .., "voter"] if rest.contains(&"split") => (rest, Reach::Voter),
+        [rest @ .., "undecided"] if rest.contains(&"split") => (rest, Reach::Undecided),
+        rest => (rest, Reach::Quorum),
+    };
     let (loss, split) = match loss {
         [loss @ .., "split", epoch, found, first, second, kept] => {
             let split = Split {
                 kept: node(kept.parse().ok()?),
+                reach,
                 epoch: Epoch(epoch.parse().ok()?),
                 found: Timestamp(found.parse().ok()?),
                 sides: [NodeId(first.parse().ok()?), NodeId(second.parse().ok()?)],

@@ -9,18 +9,25 @@ use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::vote_file::VoteFile;
 use crate::storage::fs::File;
 use crate::storage::log::segment::log_path;
-use crate::types::split::{Choice, Split};
+use crate::types::split::{Choice, Reach, Split};
 use crate::types::{Offset, OffsetAndEpoch};
 
 impl Plan {
     /// Returns whether the directory has changed.
     pub(super) fn choose(&self, choice: Choice) -> Result<bool> {
         let old = &self.vote.state;
-        let is_open = |it: &Split| it.kept.is_none() && it.choices().contains(&choice);
-        let Some(split) = old.split.filter(is_open) else {
-            tracing::info!(
-                "The choice of history {choice} has no effect: this node waits for no such choice"
-            );
+        let is_open = |split: &Split| split.choices().contains(&choice);
+        let waits = |split: &Split| split.kept.is_none() && split.reach == Reach::Quorum;
+        let Some(split) = old.split.filter(waits).filter(is_open) else {
+            match old.split.filter(waits).map(Split::choices) {
+                Some([first, second]) => tracing::warn!(
+                    "The choice of history {choice} has no effect: this node waits for {first} or \
+                     {second}. Use a value from `kraftd quorum`"
+                ),
+                None => tracing::info!(
+                    "The choice of history {choice} has no effect: this node waits for no choice"
+                ),
+            }
             return Ok(false);
         };
         self.make_durable()?;

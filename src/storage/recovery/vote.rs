@@ -92,8 +92,8 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
     }
     if let Some(split) = copy.state.split.filter(|it| it.kept.is_none()) {
         let what = format!("{split}, as {shown} records.");
-        let advice = "Do not start Java's controller on the directory. `kraftd quorum` shows how \
-                      to choose a history.";
+        let advice = "Do not start Java's controller on the directory. `kraftd quorum` shows \
+                      what to do.";
         return Some(Finding::new(Severity::Wrong, "vote-copy", path, what).advise(advice));
     }
     // A copied directory is not a finding: operators often run `fsck` on copies.

@@ -9,6 +9,7 @@ use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;
 use crate::types::ids::base64url;
+use crate::types::split::{Reach, Split};
 use crate::types::{NodeId, Offset, ReplicaKey, counted, majority};
 
 /// A running replica fetches at least every 500 ms.
@@ -40,7 +41,8 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
     all.extend(split);
     for member in &quorum.members {
         // Report only the first reason why a voter does not replicate.
-        let replication = other_directory(quorum, member)
+        let replication = other_history(member)
+            .or_else(|| other_directory(quorum, member))
             .or_else(|| slow_disk(member))
             .or_else(|| recovering(member))
             .or_else(|| other_leader(quorum, member))
@@ -66,8 +68,9 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
 
 fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
     let views = || quorum.views.iter().filter_map(|(_, it)| it.own.as_ref());
+    let stops_all = |split: Split| split.kept.is_none() && split.reach == Reach::Quorum;
     let frozen = views()
-        .find(|it| it.split.is_some_and(|it| it.kept.is_none()))?
+        .find(|view| view.split.is_some_and(stops_all))?
         .key
         .id;
     let split = views().filter_map(|it| it.split).max()?;
@@ -90,6 +93,11 @@ fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
         controller: Some(frozen.0),
         ..found
     })
+}
+
+fn other_history(member: &Controller<'_>) -> Option<Finding> {
+    let own = member.view?.own.as_ref()?;
+    histories::stopped_voter(own.split?, member.id, own.topics)
 }
 
 /// The address for Kafka's tools: the leader's, if there is one.
@@ -348,10 +356,17 @@ fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
     );
     let advice = match own.iter().all(|it| it.key.directory.is_nil()) {
         true => "Set the same controller.quorum.voters on all nodes, and restart the changed ones.",
-        false => {
+        false if own.len() == 1 => {
             "It gets the voters from the leader: list the current ones in its \
              controller.quorum.bootstrap.servers. If it was formatted as a quorum of its own, move \
-             its directory away and format it with --no-initial-controllers."
+             its directory away and format it with --no-initial-controllers. That gives up its \
+             metadata, so check with `kraftd state DIR` that no broker needs its topics."
+        }
+        false => {
+            "It gets the voters from the leader: list the current ones in its \
+             controller.quorum.bootstrap.servers. If the leader was formatted with --standalone \
+             by mistake, stop the leader instead. `kraftd diff DIR DIR` shows which log has the \
+             topics."
         }
     };
     Some(finding(Check::StaleVoterSet, what, advice))

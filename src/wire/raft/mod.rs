@@ -11,6 +11,7 @@ mod own_view;
 mod report;
 pub(crate) mod requests;
 pub(crate) mod responses;
+mod split;
 pub(crate) mod voters;
 
 use kafka_protocol::messages::TopicName;

@@ -7,11 +7,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::report;
+use super::{report, split};
 use crate::raft::{LeaderHint, LeaderNote, Mark, OwnView, RoleName, VoterView};
 use crate::records::rpc;
 use crate::records::wire::{Format, Reader, Wire as _};
-use crate::types::split::Split;
 use crate::types::{BrokerNote, Epoch, NodeId, NoteKind, ReplicaKey, Timestamp, Uuid};
 
 /// "kr" in ASCII. Kafka numbers its tags from 0.
@@ -93,15 +92,6 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         sentence: it.sentence.clone(),
         ..Default::default()
     };
-    let split = view.split.map(|it| rpc::ViewedSplit {
-        epoch: it.epoch.0,
-        found_ms: it.found.0,
-        first: it.sides[0].0,
-        second: it.sides[1].0,
-        kept: it.kept.unwrap_or(NodeId::NONE).0,
-        topics: view.topics.and_then(|it| it.try_into().ok()).unwrap_or(-1),
-        ..Default::default()
-    });
     let leader = view.hint.leader.unwrap_or(NodeId::NONE);
     let message = rpc::OwnView {
         cluster_id: view.cluster_id.clone(),
@@ -116,7 +106,9 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         mark: view.mark as i8,
         is_unproven: view.is_unproven,
         stamp: view.stamp,
-        splits: split.into_iter().collect(),
+        splits: split::encode(view),
+        has_members: view.members.is_some(),
+        members: split::encode_members(view),
         wall_ms: view.wall.0,
         voters: view.voters.iter().map(voter).collect(),
         holds: view.notes.iter().filter(is_hold).map(hold).collect(),
@@ -138,7 +130,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
 fn decode(bytes: &[u8]) -> Option<OwnView> {
     let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
     let message = rpc::OwnView::take(&mut reader, FORMAT).ok()?;
-    let report = report::decode(&message);
+    let (report, members) = (report::decode(&message), split::decode_members(&message));
     let node = |it: rpc::ViewedNode| VoterView {
         key: ReplicaKey {
             id: NodeId(it.id),
@@ -161,12 +153,8 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
     let split = message.splits.first();
     Some(OwnView {
         report,
-        split: split.map(|it| Split {
-            kept: (it.kept >= 0).then_some(NodeId(it.kept)),
-            epoch: Epoch(it.epoch),
-            found: Timestamp(it.found_ms),
-            sides: [it.first, it.second].map(NodeId),
-        }),
+        split: split.map(split::decode),
+        members,
         topics: split.and_then(|it| it.topics.try_into().ok()),
         cluster_id: message.cluster_id,
         key: node(message.node).key,

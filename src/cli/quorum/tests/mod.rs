@@ -237,6 +237,7 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
         disk_overdue_ms: None,
         split: None,
         topics: None,
+        members: None,
         report: Default::default(),
         last_epoch: Epoch(0),
         cluster_id: "c".to_owned(),

@@ -137,6 +137,19 @@ fn recorded_directory_with_version_1_of_own_files_opens() {
 }
 
 #[test]
+fn recorded_mark_of_one_voter_opens_and_accepts_no_choice() {
+    let dir = fixture("kraftd/vote-v3");
+    let mut options = options(dir.path());
+    let before = open(&options).unwrap().1;
+    let split = before.quorum_state.unwrap().split.unwrap();
+    assert_eq!(split.reach, crate::types::split::Reach::Voter);
+    options.repair.keep_history = Some(split.choices()[1]);
+    let after = open(&options).unwrap().1;
+    assert_eq!(after.log_end, before.log_end);
+    assert_eq!(after.quorum_state.unwrap().split, Some(split));
+}
+
+#[test]
 fn recorded_mark_of_two_histories_opens_and_accepts_each_choice() {
     for side in 0..2 {
         let dir = fixture("kraftd/vote-v2");

@@ -1,0 +1,53 @@
+//! What raft must know of the metadata when a cluster has two histories or two quorums.
+
+use std::collections::BTreeSet;
+
+use super::leader::leading::Leading;
+use crate::image::Image;
+use crate::raft::{Input, Raft};
+use crate::types::split::{Member, Registration};
+use crate::types::{NodeId, Uuid};
+
+/// The input that raft waits for, if any. `image` is the newest one of the log.
+pub(super) fn input(raft: &Raft, image: &Image) -> Option<Input> {
+    if raft.needs_holders() {
+        let replicas = image
+            .partitions()
+            .flat_map(|(.., partition)| partition.replicas());
+        let ids: BTreeSet<NodeId> = replicas.copied().map(NodeId).collect();
+        let holders = ids.into_iter().map(|broker| Registration {
+            broker,
+            incarnation: image
+                .broker(broker)
+                .map_or(Uuid::nil(), |known| known.incarnation),
+        });
+        return Some(Input::Holders(holders.collect()));
+    }
+    (raft.is_newcomer() && image.topic_count() > 0).then_some(Input::HasTopics)
+}
+
+/// `None` unless this node is the active controller.
+pub(super) fn members(leading: &Leading, committed: &Image) -> Option<Vec<Member>> {
+    let Leading::Active { soft, .. } = leading else {
+        return None;
+    };
+    Some(Vec::from_iter(committed.brokers().values().map(|broker| {
+        Member {
+            registration: Registration {
+                broker: broker.id,
+                incarnation: broker.incarnation,
+            },
+            is_heard: soft.brokers.is_heard(broker.id),
+        }
+    })))
+}
+
+pub(super) fn other_quorum(member: NodeId) -> String {
+    format!(
+        "This node is the only voter of a quorum without topics, but node {member} belongs to \
+         another quorum of the same cluster. One of them was formatted with --standalone by \
+         mistake; `kraftd diff DIR DIR` shows what each has. If that is node {member}, stop it and \
+         start this node again. Otherwise move this node's directory away, format it with \
+         --no-initial-controllers and the cluster's id, start it, and follow `kraftd quorum`"
+    )
+}

@@ -1,0 +1,63 @@
+//! The parts of a node's own view that concern two histories.
+
+use crate::raft::OwnView;
+use crate::records::rpc;
+use crate::types::split::{Member, Reach, Registration, Split};
+use crate::types::{Epoch, NodeId, Timestamp};
+
+pub(super) fn encode(view: &OwnView) -> Vec<rpc::ViewedSplit> {
+    let topics = view.topics.and_then(|count| count.try_into().ok());
+    Vec::from_iter(view.split.map(|split| rpc::ViewedSplit {
+        epoch: split.epoch.0,
+        found_ms: split.found.0,
+        first: split.sides[0].0,
+        second: split.sides[1].0,
+        kept: split.kept.unwrap_or(NodeId::NONE).0,
+        topics: topics.unwrap_or(-1),
+        reach: match split.reach {
+            Reach::Quorum => 0,
+            Reach::Voter => 1,
+            Reach::Undecided => 2,
+        },
+        ..Default::default()
+    }))
+}
+
+pub(super) fn decode(split: &rpc::ViewedSplit) -> Split {
+    Split {
+        kept: (split.kept >= 0).then_some(NodeId(split.kept)),
+        reach: match split.reach {
+            0 => Reach::Quorum,
+            1 => Reach::Voter,
+            _ => Reach::Undecided,
+        },
+        epoch: Epoch(split.epoch),
+        found: Timestamp(split.found_ms),
+        sides: [split.first, split.second].map(NodeId),
+    }
+}
+
+pub(super) fn encode_members(view: &OwnView) -> Vec<rpc::ViewedMember> {
+    Vec::from_iter(
+        view.members
+            .iter()
+            .flatten()
+            .map(|member| rpc::ViewedMember {
+                id: member.registration.broker.0,
+                incarnation_id: member.registration.incarnation,
+                is_heard: member.is_heard,
+                ..Default::default()
+            }),
+    )
+}
+
+pub(super) fn decode_members(view: &rpc::OwnView) -> Option<Vec<Member>> {
+    let members = view.members.iter().map(|member| Member {
+        registration: Registration {
+            broker: NodeId(member.id),
+            incarnation: member.incarnation_id,
+        },
+        is_heard: member.is_heard,
+    });
+    view.has_members.then(|| members.collect())
+}
