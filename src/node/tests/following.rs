@@ -132,7 +132,11 @@ fn follower_registers_until_the_log_contains_it() {
     bench.output(Output::Committed(log[log.len() - 1].1));
     let receivers = bench.registrations.clone();
     assert_eq!(receivers.len(), 1);
-    assert_eq!((receivers[0].host.as_str(), receivers[0].port), ("nine", 9));
+    // The address in `controller.quorum.voters`, and not the advertised one.
+    assert_eq!(
+        (receivers[0].host.as_str(), receivers[0].port),
+        ("localhost", 9093)
+    );
 
     // The pause doubles with each failure.
     let mut pauses = Vec::new();

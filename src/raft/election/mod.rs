@@ -210,7 +210,8 @@ impl Raft {
         }
         // Votes use `controller.quorum.voters`, so nothing has tested an advertised address.
         let listed = self.voters.endpoints(leader);
-        let is_static = self.voters.source() == Source::Static && !listed.is_empty();
+        let is_static =
+            self.voters.source() == Source::Static && self.peer_at(leader, listed).is_some();
         let endpoints = match endpoints.is_empty() || is_static {
             true => listed.to_vec(),
             false => endpoints,

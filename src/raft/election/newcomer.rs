@@ -144,7 +144,10 @@ impl Raft {
     ) -> Option<Response> {
         let own = self.config.node;
         let (cluster, epoch, sender, receiver) = match request {
-            Request::Vote(vote) => (&vote.cluster_id, vote.epoch, vote.candidate.id, vote.voter),
+            // A candidate without records has no quorum behind it.
+            Request::Vote(vote) if vote.last_offset > Offset::ZERO => {
+                (&vote.cluster_id, vote.epoch, vote.candidate.id, vote.voter)
+            }
             Request::BeginQuorumEpoch(begin) => {
                 (&begin.cluster_id, begin.epoch, begin.leader_id, begin.voter)
             }
@@ -160,6 +163,7 @@ impl Raft {
             _ => return None,
         };
         let is_for_former_voter = receiver.is_some_and(|key| key.id == own.id && !key.names(own))
+            && sender != own.id
             && cluster.as_ref() == Some(&self.config.cluster_id);
         if !is_for_former_voter || !self.is_unrelated(epoch) {
             return None;
