@@ -375,6 +375,12 @@ impl Play<'_> {
         fate.outage += usize::from(leader.is_none());
         let waits = partition.leader() < 0 && self.is_comparing(at);
         fate.compared += usize::from(waits);
+        // A broker that hangs fails in the eyes of the controller only when its session ends.
+        let is_unnoticed = |broker: &Broker| {
+            let registered = image.broker(NodeId(broker.id));
+            broker.process == Process::Silent && registered.is_some_and(|known| !known.fenced)
+        };
+        fate.is_interrupted |= waits && replicas().any(is_unnoticed);
         fate.expired = self.histories[at].expired;
         if let Some(new) = leader
             .map(|it| it.id as u64)

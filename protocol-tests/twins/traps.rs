@@ -270,3 +270,20 @@ fn replica_in_sync_needs_a_proof_also_when_it_reports_its_directory() {
     let verdict = judge.verdict(&Stage::new(variant, &judge.java), &steps(&scene));
     assert!(!matches!(verdict, Verdict::Worse(_)), "{verdict:?}");
 }
+
+/// Kafka's choice hangs just before the wait. Under Java it has replaced the trimmed broker 3.
+#[test]
+fn choice_that_hangs_before_the_wait_is_a_listed_exception() {
+    let power_cut = [(Crash, 1), LATER, (Crash, 2), (Crash, 3)];
+    let starts = [
+        (StartWithoutTail, 1),
+        (Silence, 1),
+        (StartTrimmed, 3),
+        (StartWithoutTail, 2),
+    ];
+    let [(.., verdict), _] = fates_with(3, 2, true, &[power_cut, starts].concat());
+    assert_eq!(
+        verdict,
+        Verdict::Excepted(Harm::LostMessages, Exception::FailureDuringWait)
+    );
+}
