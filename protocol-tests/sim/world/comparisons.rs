@@ -183,7 +183,12 @@ impl World {
         self.replica(third).wear.start = 0;
         self.queries.exchanged = [second, third].map(|at| self.brokers[at].id);
         self.start_in_turn(&[third, second, first]);
-        self.until_leading(first);
+        self.until_cluster("a leader", |world| world.partition().1.leader() >= 0);
+        let leader = self.partition().1.leader();
+        law!(
+            leader == self.brokers[first].id,
+            "{leader} leads with another broker's answer"
+        );
         self.queries.exchanged = [0; 2];
         self.until_in_sync();
     }
