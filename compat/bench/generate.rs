@@ -303,6 +303,7 @@ fn write_state(
     let state = QuorumState {
         loss: None,
         split: None,
+        history_of: None,
         epoch: EPOCH,
         leader: None,
         voted,

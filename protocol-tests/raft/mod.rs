@@ -52,6 +52,7 @@ fn quorum_state(text: &str, kraft_version: u16, voters: &[VoterNode]) -> QuorumS
         },
         kraft_version,
         split: None,
+        history_of: None,
         loss: fields
             .get("lost")
             .map(|it| Loss::Records(end(it).epoch, end(it).offset)),

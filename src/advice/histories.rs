@@ -14,23 +14,37 @@ pub struct Side {
     pub topics: Option<usize>,
 }
 
-/// The voter `id` has a mark that the others do not adopt.
-pub fn stopped_voter(split: Split, id: NodeId, topics: Option<usize>) -> Option<Finding> {
+/// The voter `id` has a mark that the others do not adopt. Java adopts no mark and no choice.
+pub fn stopped_voter(
+    split: Split,
+    id: NodeId,
+    topics: Option<usize>,
+    has_java_voter: bool,
+) -> Option<Finding> {
+    let choice = "Compare this log with those of the leader and of a broker, with `kraftd diff DIR \
+                  DIR`. To keep it, follow \"Lost majority\" in docs/runbooks.md with this \
+                  directory as the source; the leader's history is then lost. To give it up, stop \
+                  the voter, move its __cluster_metadata-0 away, and start it.";
     let advice = match split.reach {
+        Reach::Quorum if has_java_voter => format!(
+            "Java voters do not stop for that. Restart no broker now: a broker that starts renames \
+             the partitions that the leader lacks to *-stray, and this log may be the only copy of \
+             their metadata. {choice}"
+        ),
         Reach::Quorum => return None,
-        Reach::Undecided => "Within seconds, it decides whether the other voters must stop too.",
-        Reach::Voter if topics == Some(0) => {
+        Reach::Undecided => {
+            "Within seconds, it decides whether the other voters must stop too.".to_owned()
+        }
+        Reach::Voter if topics == Some(0) => String::from(
             "No broker has replicas in that history, so the other voters continue. If you do not \
              need it either, stop the voter, move its __cluster_metadata-0 away, and start it: the \
-             leader refills it. `kraftd state DIR` shows what you give up."
-        }
-        Reach::Voter => {
-            "Its brokers have started in the leader's history, and have renamed the partitions \
-             that it lacks to *-stray, so the other voters continue. This log may be the only \
-             copy of their metadata: compare it with `kraftd diff DIR DIR`. To keep it, follow \
-             \"Lost majority\" in docs/runbooks.md with this directory as the source. To give it \
-             up, stop the voter, move its __cluster_metadata-0 away, and start it."
-        }
+             leader refills it. `kraftd state DIR` shows what you give up.",
+        ),
+        Reach::Voter => format!(
+            "Its brokers have started in the leader's history, so the other voters continue. A \
+             broker that starts renames the partitions that the leader lacks to *-stray, and this \
+             log may be the only copy of their metadata. {choice}"
+        ),
     };
     let topics = topics.map(|topics| format!(" with {}", count(topics, "topic")));
     let topics = topics.unwrap_or_default();
@@ -60,9 +74,10 @@ pub fn finding(split: Split, side: impl Fn(NodeId) -> Option<Side>) -> Finding {
             .to_owned(),
     };
     let advice = format!(
-        "{start} Read \"Two histories\" in docs/recovery.md, for the brokers. Then \
-         restart every voter with the same value, which begins with the id of that voter, in {} \
-         or in this option:",
+        "{start} A broker that follows the lost history must stop first, and loses the partitions \
+         that the chosen one lacks: see \"Two histories\" in docs/recovery.md. Then, if all voters \
+         run kraftd, restart each with the same value, which begins with the id of the chosen \
+         voter, in {} or in this option:",
         Choice::VARIABLE
     );
     let choices = split.choices().into_iter();

@@ -100,7 +100,8 @@ pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Findin
             topics: status.topics,
         };
         let of_quorum = || histories::finding(split, |id| (id == status.node_id).then_some(own));
-        let stopped = histories::stopped_voter(split, status.node_id, status.topics);
+        let has_java = !quorum_view(status).java_voters.is_empty();
+        let stopped = histories::stopped_voter(split, status.node_id, status.topics, has_java);
         return vec![stopped.unwrap_or_else(of_quorum)];
     }
     let mut found = Vec::new();

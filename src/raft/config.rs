@@ -1,8 +1,8 @@
 //! The settings of a node, and what follows from them alone.
 
-use super::messages::{Endpoint, LeaderHint, RaftError, VoterNode};
+use super::messages::{Endpoint, RaftError, VoterNode};
 use super::output::{Peer, PeerName};
-use crate::types::{Epoch, ErrorCode, ReplicaKey};
+use crate::types::{ErrorCode, ReplicaKey};
 
 /// Settings of a node.
 #[derive(Clone, Debug)]
@@ -98,11 +98,6 @@ impl RaftConfig {
         entry.key == self.node
             && entry.kraft_versions == self.kraft_versions
             && (entry.endpoints == *endpoints || sorted(&entry.endpoints) == sorted(endpoints))
-    }
-
-    /// Names this node as the leader of `epoch`.
-    pub(super) fn hint_as_leader(&self, epoch: Epoch, listener: &str) -> LeaderHint {
-        LeaderHint::new(Some(self.node.id), epoch, &self.endpoints, listener)
     }
 }
 

@@ -104,6 +104,10 @@ impl Raft {
         let recover = |options| Recovery::new(loss, options, log.end(), now);
         let mut recovery = boot.recovery.map(recover).unwrap_or_default();
         recovery.split = boot.quorum_state.as_ref().and_then(|state| state.split);
+        recovery.history_of = boot
+            .quorum_state
+            .as_ref()
+            .and_then(|state| state.history_of);
         recovery.former_voters = boot.former_voters;
         recovery.clocks.written = boot.written;
         let mut raft = Self {
@@ -392,6 +396,7 @@ impl Raft {
             kraft_version,
             loss: self.recovery.loss,
             split: self.recovery.split,
+            history_of: self.recovery.history_of,
         }
     }
 
@@ -400,7 +405,11 @@ impl Raft {
         let own = self.config.node.id;
         let leader = self.role.leader(own);
         let endpoints = match leader {
-            Some(id) if id == own => &self.config.endpoints[..],
+            Some(id) if id == own => {
+                return self
+                    .voters
+                    .hint_as_leader(&self.config, self.epoch, listener);
+            }
             Some(id) => match self.role.leader_endpoints() {
                 [] => self.voters.endpoints(id),
                 known => known,

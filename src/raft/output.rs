@@ -170,4 +170,6 @@ pub struct QuorumState {
     pub loss: Option<Loss>,
     /// Only there, too.
     pub split: Option<Split>,
+    /// While the node waits for a choice: the voter of `split` whose history this log has too.
+    pub history_of: Option<NodeId>,
 }

@@ -82,6 +82,7 @@ impl Raft {
             last_epoch: self.log.last_epoch(),
             voters: voters.collect(),
             split: self.split(),
+            lineage: self.lineage(),
             topics: None,
             members: None,
             report: Default::default(),

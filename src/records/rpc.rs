@@ -248,6 +248,10 @@ message! {
         topics: i32, 0+;
         /// Which voters stop: 0 all, 1 only this one, 2 undecided.
         reach: i8, 0+, tag 0;
+        /// When the last epoch of its log began, in milliseconds since 1970, or 0.
+        birth_ms: i64, 0+, tag 1;
+        /// The highest commit offset that it has known.
+        committed: i64, 0+, tag 2;
     }
 
     /// kraftd's own tagged field in the response to Fetch. Further fields must be tagged.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::{Epoch, NodeId, Timestamp, Uuid};
+use super::{Epoch, NodeId, Offset, Timestamp, Uuid};
 
 /// Two voters have logs that cannot become one without the loss of committed records. Voters that
 /// find different proofs agree on the greatest mark.
@@ -29,6 +29,14 @@ pub enum Reach {
     Voter,
     /// All voters stop until the operator chooses.
     Quorum,
+}
+
+/// What another voter needs to tell whether it has the history of this log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lineage {
+    /// The time of the first record of the last epoch.
+    pub birth: Timestamp,
+    pub committed: Offset,
 }
 
 /// One process of a broker. The incarnation is nil if the log has replicas of an unknown broker.
@@ -72,6 +80,11 @@ impl Reach {
 }
 
 impl Split {
+    /// Whether all voters wait for the operator.
+    pub fn awaits_choice(self) -> bool {
+        self.kept.is_none() && self.reach == Reach::Quorum
+    }
+
     pub fn choices(self) -> [Choice; 2] {
         let found = self.found;
         self.sides.map(|node| Choice { node, found })

@@ -2,17 +2,20 @@
 //! start first. The laws of `world` assume one history, so these stories have their own small
 //! network, without snapshots and messages.
 
+mod forks;
 mod stakes;
 mod standalone;
 mod voters;
 
 use kraftd::types::split::{Choice, Reach, Split};
+use kraftd::types::{Epoch, Offset};
 
 use self::stakes::Stakes;
 use self::voters::Voters;
 use crate::chance::pick;
 use crate::config::Config;
 use crate::host::{Host, formatted};
+use crate::laws::histories_apart;
 
 pub(crate) fn run(config: &Config, seed: u64) {
     let mut config = config.clone();
@@ -24,6 +27,10 @@ pub(crate) fn run(config: &Config, seed: u64) {
         return it.format_one_as_standalone();
     }
     it.advertises_in_vain = it.config.kraft_version == 0 && it.rng.below(3) == 0;
+    if it.rng.below(4) == 0 {
+        let old = it.roll_back_a_majority();
+        return it.meet_and_choose(old);
+    }
     let stakes = pick(&mut it.rng, &Stakes::ALL);
     let grows = it.config.kraft_version == 0 && it.rng.below(3) > 0;
     let before = if grows { 1 } else { count };
@@ -46,26 +53,40 @@ pub(crate) fn run(config: &Config, seed: u64) {
             voters.common_mark().is_some()
         });
     }
-    // Of five voters, one may miss the split and the choice.
-    let running = count - usize::from(count > 3 && it.rng.below(2) == 0);
-    (running..count).for_each(|at| it.kill(at));
-    it.restart(0);
-    for _ in 0..2 {
-        it.restart_some(running);
-        it.until("all voters have one mark", |it| it.common_mark().is_some());
-    }
-    it.wait(100);
-    let choices = it.common_mark().expect("a mark that stays").choices();
-    let choices = Vec::from_iter(
-        choices
-            .into_iter()
-            .filter(|it| it.node.0 as usize <= running),
-    );
-    let choice = pick(&mut it.rng, &choices);
-    it.choose(choice, running);
+    it.meet_and_choose(1);
 }
 
 impl Voters {
+    /// The first `old` voters have one history, and the others have the other one.
+    fn meet_and_choose(&mut self, old: usize) {
+        // Of five voters, one may miss the split and the choice.
+        let count = self.hosts.len();
+        let running = count - usize::from(count > 3 && old == 1 && self.rng.below(2) == 0);
+        (running..count).for_each(|at| self.kill(at));
+        (0..old).for_each(|at| self.restart(at));
+        for _ in 0..2 {
+            self.restart_some(running);
+            self.until("all voters have one mark", |voters| {
+                voters.common_mark().is_some()
+            });
+        }
+        // The voters compare their logs.
+        self.wait(3_000);
+        let mut choices = self
+            .common_mark()
+            .expect("a mark that stays")
+            .choices()
+            .to_vec();
+        choices.retain(|choice| choice.node.0 as usize <= running);
+        let choice = pick(&mut self.rng, &choices);
+        self.choose(choice, running, old);
+    }
+
+    fn position(&self, at: usize) -> (Epoch, Offset) {
+        let raft = self.hosts[at].raft().expect("a process");
+        (raft.epoch_of(raft.log_end().prev()), raft.log_end())
+    }
+
     /// With one to three leaders, so that either history can be the longer or the later one.
     fn make_history(&mut self, nodes: &[usize]) {
         for _ in 0..=self.rng.below(3) {
@@ -122,9 +143,11 @@ impl Voters {
     }
 
     /// The option stays set. One voter may be down meanwhile, and return without the option.
-    fn choose(&mut self, choice: Choice, running: usize) {
+    fn choose(&mut self, choice: Choice, running: usize, old: usize) {
         let kept = choice.node.0 as usize - 1;
         let history = self.law.histories[&kept];
+        let logs = Vec::from_iter((0..running).map(|at| self.position(at)));
+        let is_holder = |at: usize| (at < old) == (kept < old);
         let first = self.rng.below(running as u64) as usize;
         let late = Some(first).filter(|at| *at != kept && self.rng.below(2) == 0);
         late.into_iter().for_each(|at| self.kill(at));
@@ -133,6 +156,12 @@ impl Voters {
         let order = (0..running).map(|step| (first + step) % running);
         for at in order.filter(|at| Some(*at) != late) {
             self.restart_with(at, choice);
+            histories_apart::choice_applied(
+                is_holder(at),
+                logs[kept].0,
+                logs[at],
+                self.position(at),
+            );
             if is_away && at == kept {
                 self.kill(at);
             }
@@ -152,8 +181,16 @@ impl Voters {
             self.kill(at);
             self.until_all_commit("commits after an old voter has returned");
         }
-        late.into_iter()
-            .for_each(|at| self.restart_with(at, choice));
+        if let Some(at) = late {
+            self.restart_with(at, choice);
+            // The quorum may have gone on without the last commits of this voter, which then keeps them.
+            if is_holder(at) && logs[at] > logs[kept] {
+                self.wait(3_000);
+                self.kill(at);
+                self.hosts[at].disk.memory = formatted(self.hosts[at].key, &self.config);
+                self.restart(at);
+            }
+        }
         self.until_all_commit("commits on the late voter");
         let has_it = (0..running).all(|at| self.law.histories[&at] == history);
         law!(

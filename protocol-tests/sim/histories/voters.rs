@@ -6,7 +6,7 @@ use kraftd::controller::{Request, Settings};
 use kraftd::disk::Command;
 use kraftd::image::Image;
 use kraftd::node::{self, Answer, Effect, Event, PeerAnswer};
-use kraftd::raft::{CallFault, PeerRequest, RecoveryOptions};
+use kraftd::raft::{self, CallFault, PeerRequest, RecoveryOptions};
 use kraftd::records::rpc::BrokerHeartbeatRequest;
 use kraftd::types::{CallId, NodeId, Now, Offset, SplitMix, Ticket, Timestamp};
 
@@ -17,6 +17,7 @@ use crate::laws::{histories_apart, liveness};
 use crate::process::{Clock, Process, Start};
 
 const CLOCK: Clock = Clock { base: 1, drift: 0 };
+const USELESS_HOST: &str = "localhost";
 const TICK_MS: u64 = 5;
 const HEARTBEAT_MS: u64 = 200;
 const PROGRESS_MS: u64 = 60_000;
@@ -85,7 +86,7 @@ impl Voters {
         host.lives += 1;
         let mut raft = host.raft_config(&self.config, self.rng.next_u64());
         if self.advertises_in_vain {
-            raft.endpoints[0].1 = "localhost".into();
+            raft.endpoints[0].1 = USELESS_HOST.into();
         }
         let start = Start {
             life: host.lives,
@@ -228,8 +229,11 @@ impl Voters {
         };
         let mut effects = Vec::new();
         process.node.step(now, event, &mut effects);
-        for effect in effects {
+        for mut effect in effects {
             self.law.effect(at, &effect);
+            if self.advertises_in_vain {
+                check_addresses(&mut effect);
+            }
             self.execute(at, effect);
         }
     }
@@ -311,4 +315,27 @@ impl Voters {
         done.into_iter()
             .for_each(|it| self.input(at, Event::Disk(it)));
     }
+}
+
+/// Java's brokers and voters connect to the address that a leader names. Afterwards the request
+/// gets the advertised address, which a Java leader sends.
+fn check_addresses(effect: &mut Effect) {
+    let host = match effect {
+        Effect::Reply {
+            answer: Answer::Raft(raft::Response::Fetch(fetch)),
+            ..
+        } => fetch.hint.endpoint.clone().map(|(host, _)| host),
+        Effect::Send {
+            request: PeerRequest::Raft(raft::Request::BeginQuorumEpoch(begin)),
+            ..
+        } => {
+            let first = begin.endpoints.first_mut();
+            first.map(|(_, host, _)| std::mem::replace(host, USELESS_HOST.into()))
+        }
+        _ => None,
+    };
+    law!(
+        host.as_deref() != Some(USELESS_HOST),
+        "a leader has an address that does not work"
+    );
 }

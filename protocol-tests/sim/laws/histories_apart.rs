@@ -7,6 +7,25 @@ use kraftd::disk::Command;
 use kraftd::node::{Answer, Effect};
 use kraftd::raft::{PeerRequest, RaftError, Request, Response};
 use kraftd::records::batch::Batch;
+use kraftd::types::{Epoch, Offset};
+
+/// A voter has started with the choice. A holder whose log ends in the same epoch as the chosen
+/// one keeps its log. No voter keeps the other history.
+pub(crate) fn choice_applied(
+    is_holder: bool,
+    chosen_epoch: Epoch,
+    before @ (epoch, _): (Epoch, Offset),
+    after @ (_, end): (Epoch, Offset),
+) {
+    let is_right = match is_holder {
+        true => after == before || epoch != chosen_epoch,
+        false => end == Offset::ZERO,
+    };
+    law!(
+        is_right,
+        "the choice turns the log {before:?} into {after:?}; holder: {is_holder}"
+    );
+}
 
 #[derive(Default)]
 pub(crate) struct Law {

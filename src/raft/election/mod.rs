@@ -73,7 +73,7 @@ impl Raft {
         // A vote for another node with this node's id would look like a vote for this node after a
         // restart, and this node would lead an epoch without a majority.
         let granted = self.recovery.allows_vote(log, request.pre_vote)
-            && self.is_chosen(request.candidate.id, request.last_epoch)
+            && self.has_chosen_log(request.candidate.id, request.last_epoch)
             && request.candidate.id != self.config.node.id
             && vote::is_granted(state, request.pre_vote, request.candidate, up_to_date)
             && !(request.pre_vote && self.awaits_winner(request.candidate.id, now));

@@ -12,7 +12,7 @@
 
 use crate::raft::calls::{CallKind, Probe};
 use crate::raft::machine::{Newcomer, Raft};
-use crate::raft::messages::{OwnView, RaftError, Request, Response, VoteRequest, VoteResponse};
+use crate::raft::messages::{OwnView, RaftError, Request, Response, VoteResponse};
 use crate::raft::output::{Output, PeerName};
 use crate::raft::step::Step;
 use crate::types::{Epoch, Instant, NodeId, Offset, ReplicaKey};
@@ -63,7 +63,6 @@ impl Raft {
         }
     }
 
-    /// In epoch 0, a survey changes nothing on Java's controller, which answers with its leader.
     /// Kafka 3.9 has no pre-vote, so only its own requests reveal its quorum.
     pub(in crate::raft) fn continue_look(&mut self, step: &mut Step) {
         let (now, deadline) = (step.now.instant, self.look_deadline());
@@ -76,15 +75,7 @@ impl Raft {
         }
         for peer in look.waiting.clone() {
             if self.calls.is_free(peer.name, now) {
-                let request = Request::Survey(VoteRequest {
-                    cluster_id: self.config.request_cluster_id(),
-                    voter: None,
-                    candidate: VoteRequest::NO_CANDIDATE,
-                    epoch: Epoch(0),
-                    last_epoch: Epoch(0),
-                    last_offset: Offset::ZERO,
-                    pre_vote: true,
-                });
+                let request = self.idle_survey(None);
                 self.send(
                     peer,
                     CallKind::Probe(Probe::OtherQuorum),

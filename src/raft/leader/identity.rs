@@ -86,7 +86,7 @@ impl AsLeader<'_> {
                 voter: Some(voter),
                 leader_id: self.config.node.id,
                 epoch: self.epoch,
-                endpoints: self.config.endpoints.clone(),
+                endpoints: self.voters.own_endpoints(self.config).cloned().collect(),
             });
             self.send(peer, CallKind::BeginQuorumEpoch, request.into(), step);
         }

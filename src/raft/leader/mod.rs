@@ -147,7 +147,8 @@ impl AsLeader<'_> {
 
     /// This leader, with its endpoint on `listener`.
     pub(super) fn hint(&self, listener: &str) -> LeaderHint {
-        self.config.hint_as_leader(self.epoch, listener)
+        self.voters
+            .hint_as_leader(self.config, self.epoch, listener)
     }
 
     pub(super) fn peer_at(&self, id: NodeId, endpoints: &[Endpoint]) -> Option<Peer> {

@@ -41,7 +41,10 @@ impl AsLeader<'_> {
     /// The first resignation counts.
     pub(in crate::raft) fn resign_with(&mut self, resignation: Resignation, step: &mut Step) {
         self.state.resignation.get_or_insert(resignation);
-        let hint = |listener: &str| self.config.hint_as_leader(self.epoch, listener);
+        let hint = |listener: &str| {
+            self.voters
+                .hint_as_leader(self.config, self.epoch, listener)
+        };
         self.state.reject_waiting(hint, self.log, step);
     }
 

@@ -8,9 +8,12 @@
 //!    not vote, lead, fetch or serve. Its refusals carry the mark.
 //! 3. **Reach.** The other voters adopt the mark only if their stop saves partitions. The frozen
 //!    voter decides that once, from the brokers that the leader reports ([`Reach::of`]).
-//! 4. **Choice.** The operator names one voter. At their next start, all others set their logs
-//!    aside. The usual recovery follows, as with `--accept-lost-log`, but until its end a node
-//!    supports only the chosen log and what continues that log after the jump.
+//! 4. **Holders.** The mark names one voter of each history. Each other voter compares its log with
+//!    theirs, and stores whose history it has.
+//! 5. **Choice.** The operator names one of the two. At their next start, the voters that are not
+//!    known to have that history set their logs aside. The usual recovery follows, as with
+//!    `--accept-lost-log`, so the longest log leads. Until its end, a node supports only the logs
+//!    that have outlasted the choice, and what continues them after the jump.
 
 use crate::raft::calls::{Call, CallKind, Probe};
 use crate::raft::follower::rejection::Rejection;
@@ -20,8 +23,8 @@ use crate::raft::output::{Output, PeerName};
 use crate::raft::roles::Role;
 use crate::raft::step::Step;
 use crate::raft::transition::Transition;
-use crate::types::split::{Choice, Member, Reach, Split};
-use crate::types::{Epoch, NodeId, Offset};
+use crate::types::split::{Choice, Lineage, Member, Reach, Split};
+use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 /// The time between two comparisons of the marks of frozen voters.
 const COMPARE_MS: u64 = 250;
@@ -44,6 +47,60 @@ impl Raft {
     pub(in crate::raft) fn is_chosen(&self, node: NodeId, epoch: Epoch) -> bool {
         let is_chosen = |it: Split| it.kept == Some(node) || epoch >= it.epoch.least_jump();
         self.split().is_none_or(is_chosen)
+    }
+
+    /// Whether a candidate's log, which ends in `epoch`, has the chosen history. A survey has only
+    /// the answers of nodes that have carried the choice out.
+    pub(in crate::raft) fn has_chosen_log(&self, node: NodeId, epoch: Epoch) -> bool {
+        let mut answers = self
+            .recovery
+            .rounds
+            .last
+            .iter()
+            .flat_map(|round| &round.answers);
+        self.is_chosen(node, epoch)
+            || answers.any(|answer| answer.key.id == node && answer.log.0 == epoch)
+    }
+
+    pub(in crate::raft) fn lineage(&self) -> Option<Lineage> {
+        Some(Lineage {
+            birth: self
+                .split()
+                .and_then(|_| self.log.birth(self.log.last_epoch()))?,
+            committed: self.log.committed_floor(),
+        })
+    }
+
+    /// One leader has written an epoch with one birth. If both logs end there, one is the start of
+    /// the other. If this log goes on, it must have all that the other voter knows as committed.
+    fn has_history_of(&self, view: &OwnView) -> bool {
+        let end = OffsetAndEpoch {
+            offset: Offset(view.log_end),
+            epoch: view.last_epoch,
+        };
+        view.lineage.is_some_and(|lineage| {
+            self.log.birth(end.epoch) == Some(lineage.birth)
+                && (self.log.last_epoch() == end.epoch
+                    || self.log.truncation_point(end) >= lineage.committed)
+        })
+    }
+
+    /// Both logs are frozen, so the result stays true.
+    fn note_history(&mut self, view: &OwnView, step: &mut Step) {
+        let Some(split) = self.split().filter(|split| split.awaits_choice()) else {
+            return;
+        };
+        let is_side = |id: NodeId| split.sides.contains(&id);
+        if view.split == Some(split)
+            && is_side(view.key.id)
+            && !is_side(self.config.node.id)
+            && self.recovery.history_of.is_none()
+            && self.has_history_of(view)
+        {
+            self.recovery.history_of = Some(view.key.id);
+            step.quorum_changed = true;
+            tracing::info!("This node has the history of voter {}", view.key.id);
+        }
     }
 
     /// Whether a survey may count the log of this controller.
@@ -201,7 +258,7 @@ impl Raft {
     }
 
     fn freeze(&mut self, split: Split, proof: &str, step: &mut Step) {
-        self.recovery.split = Some(split);
+        (self.recovery.split, self.recovery.history_of) = (Some(split), None);
         self.log_split(proof);
         let to = match self.role {
             Role::Resigned(_) => return,
@@ -231,8 +288,8 @@ impl Raft {
                 .to_owned(),
             Reach::Quorum => format!(
                 "This node neither votes nor serves until you choose one. Compare them with \
-                 `kraftd quorum`, then restart all voters with --keep-history or {variable} set \
-                 to {first} or {second}"
+                 `kraftd quorum`. If all voters run kraftd, then restart them with \
+                 --keep-history or {variable} set to {first} or {second}"
             ),
         };
         tracing::error!(
@@ -286,24 +343,32 @@ impl Raft {
                 );
             }
         }
+        if let Some(view) = view {
+            self.note_history(view, step);
+        }
         if self.is_frozen() {
             self.calls.back_off(call.peer, step.now.instant, COMPARE_MS);
         }
     }
 
-    /// The only requests of a frozen node. With epoch 0 they change nothing on Java's voters.
+    /// In epoch 0, a survey changes nothing on Java's controller, which answers with its leader.
+    pub(in crate::raft) fn idle_survey(&self, voter: Option<ReplicaKey>) -> Request {
+        Request::Survey(VoteRequest {
+            cluster_id: self.config.request_cluster_id(),
+            voter,
+            candidate: VoteRequest::NO_CANDIDATE,
+            epoch: Epoch(0),
+            last_epoch: Epoch(0),
+            last_offset: Offset::ZERO,
+            pre_vote: true,
+        })
+    }
+
+    /// The only requests of a frozen node.
     pub(in crate::raft) fn request_marks(&mut self, step: &mut Step) {
         for (node, peer) in self.voters.peers(&self.config) {
             if self.calls.is_free(peer.name, step.now.instant) && !self.is_stopping() {
-                let request = Request::Survey(VoteRequest {
-                    cluster_id: self.config.request_cluster_id(),
-                    voter: Some(node.key),
-                    candidate: VoteRequest::NO_CANDIDATE,
-                    epoch: Epoch(0),
-                    last_epoch: Epoch(0),
-                    last_offset: Offset::ZERO,
-                    pre_vote: true,
-                });
+                let request = self.idle_survey(Some(node.key));
                 self.send(peer, CallKind::Probe(Probe::Split), request.into(), step);
             }
         }

@@ -18,6 +18,8 @@ pub(in crate::raft) struct Recovery {
     pub(in crate::raft) loss: Option<Loss>,
     /// See `histories.rs`.
     pub(in crate::raft) split: Option<Split>,
+    /// See [`crate::raft::QuorumState::history_of`].
+    pub(in crate::raft) history_of: Option<NodeId>,
     /// See [`crate::raft::Input::Holders`].
     pub(in crate::raft) holders: Option<Vec<Registration>>,
     /// The other voters whose last answer had a mark.

@@ -46,6 +46,7 @@ impl Node {
             kraft_version: 0,
             loss: None,
             split: None,
+            history_of: None,
         });
         let mut node = Self {
             rig: Rig::new(&[1, 2, 3], boot),

@@ -1,13 +1,51 @@
-//! The addresses at which this node reaches the voters.
+//! The addresses at which this node reaches the voters, and at which they reach this node.
 
-use super::Voters;
+use super::endpoints::is_local;
+use super::{Source, Voters};
 use crate::raft::config::RaftConfig;
-use crate::raft::messages::{Endpoint, VoterNode};
+use crate::raft::messages::{Endpoint, LeaderHint, VoterNode};
 use crate::raft::output::{Peer, PeerName};
 use crate::raft::roles::Follower;
-use crate::types::NodeId;
+use crate::types::{Epoch, NodeId};
 
 impl Voters {
+    /// The endpoints that this node names as the leader. In a static quorum, the election has
+    /// tested the listed address, and nothing has tested the advertised one. A listed `localhost`
+    /// would not serve the brokers of a single controller.
+    pub(in crate::raft) fn own_endpoints<'a>(
+        &'a self,
+        config: &'a RaftConfig,
+    ) -> impl Iterator<Item = &'a Endpoint> {
+        let listed = match self.source() {
+            Source::Static => self.endpoints(config.node.id),
+            _ => &[],
+        };
+        config
+            .endpoints
+            .iter()
+            .map(move |advertised @ (listener, ..)| {
+                let same = listed
+                    .iter()
+                    .find(|(name, host, _)| name == listener && !is_local(host));
+                same.unwrap_or(advertised)
+            })
+    }
+
+    /// Names this node as the leader of `epoch`.
+    pub(in crate::raft) fn hint_as_leader(
+        &self,
+        config: &RaftConfig,
+        epoch: Epoch,
+        listener: &str,
+    ) -> LeaderHint {
+        LeaderHint::new(
+            Some(config.node.id),
+            epoch,
+            self.own_endpoints(config),
+            listener,
+        )
+    }
+
     /// The one of a node's `endpoints` that this node connects to.
     pub(in crate::raft) fn peer_at(
         &self,

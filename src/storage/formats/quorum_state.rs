@@ -95,6 +95,7 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         kraft_version: u16::from(version == 1),
         loss: None,
         split: None,
+        history_of: None,
     })
 }
 
@@ -227,6 +228,7 @@ mod tests {
         let state = QuorumState {
             loss: None,
             split: None,
+            history_of: None,
             epoch: Epoch(7),
             leader: None,
             voted: Some(ReplicaKey {

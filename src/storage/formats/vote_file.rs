@@ -1,6 +1,7 @@
 //! The `kraftd-vote` file: a second copy of `quorum-state`, which start scripts delete, and the
-//! loss that the node is recovering from. Version 2 adds the mark of two histories, and version 3
-//! a mark that stops only this node. A node writes the lowest version that can hold its state.
+//! loss that the node is recovering from. Version 2 adds the mark of two histories, version 3 a
+//! mark that stops only this node, and version 4 the voter whose history this node shares. A node
+//! writes the lowest version that can hold its state.
 //!
 //! The file contains its own inode number and time of creation, so a start recognizes a copy of the
 //! directory. Each process creates it anew and then updates it in place.
@@ -37,7 +38,7 @@ pub(crate) struct VoteCopy {
 /// Reads the file in the partition's directory; `None` if it does not exist.
 pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
     let path = dir.join(VOTE_FILE);
-    let Some(slots) = slots::read(&path, 3)? else {
+    let Some(slots) = slots::read(&path, 4)? else {
         return Ok(None);
     };
     let own = File::open(&path).and_then(|file| Identity::of(&file, dir));
@@ -177,7 +178,10 @@ fn encode(sequence: u64, identity: &str, state: &QuorumState) -> Vec<u8> {
     let (epoch, found) = (split.epoch, split.found.0);
     let value = format!("{value} split {epoch} {found} {first} {second} {kept}");
     match split.reach {
-        Reach::Quorum => slots::encode(2, sequence, &value),
+        Reach::Quorum => match state.history_of {
+            Some(voter) => slots::encode(4, sequence, &format!("{value} shares {voter}")),
+            None => slots::encode(2, sequence, &value),
+        },
         Reach::Voter => slots::encode(3, sequence, &format!("{value} voter")),
         Reach::Undecided => slots::encode(3, sequence, &format!("{value} undecided")),
     }
@@ -189,6 +193,12 @@ fn decode(value: &str) -> Option<(&str, QuorumState)> {
         return None;
     };
     let node = |id: i32| (id >= 0).then_some(NodeId(id));
+    let (loss, history_of) = match loss {
+        [rest @ .., "shares", voter] if rest.contains(&"split") => {
+            (rest, node(voter.parse().ok()?))
+        }
+        rest => (rest, None),
+    };
     let (loss, reach) = match loss {
         [rest @ .., "voter"] if rest.contains(&"split") => (rest, Reach::Voter),
         [rest @ .., "undecided"] if rest.contains(&"split") => (rest, Reach::Undecided),
@@ -226,6 +236,7 @@ fn decode(value: &str) -> Option<(&str, QuorumState)> {
         voted: node(voted.parse().ok()?).map(|id| ReplicaKey { id, directory }),
         loss,
         split,
+        history_of,
         ..QuorumState::default()
     };
     Some((identity, state))

@@ -9,7 +9,7 @@ use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::vote_file::VoteFile;
 use crate::storage::fs::File;
 use crate::storage::log::segment::log_path;
-use crate::types::split::{Choice, Reach, Split};
+use crate::types::split::{Choice, Split};
 use crate::types::{Offset, OffsetAndEpoch};
 
 impl Plan {
@@ -17,7 +17,7 @@ impl Plan {
     pub(super) fn choose(&self, choice: Choice) -> Result<bool> {
         let old = &self.vote.state;
         let is_open = |split: &Split| split.choices().contains(&choice);
-        let waits = |split: &Split| split.kept.is_none() && split.reach == Reach::Quorum;
+        let waits = |split: &Split| split.awaits_choice();
         let Some(split) = old.split.filter(waits).filter(is_open) else {
             match old.split.filter(waits).map(Split::choices) {
                 Some([first, second]) => tracing::warn!(
@@ -31,7 +31,7 @@ impl Plan {
             return Ok(false);
         };
         self.make_durable()?;
-        let loss = match self.node_id == Some(choice.node) {
+        let loss = match [self.node_id, old.history_of].contains(&Some(choice.node)) {
             true => Loss::Copied.after(old.loss),
             false => self.set_log_aside()?,
         };

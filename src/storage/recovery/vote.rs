@@ -80,7 +80,7 @@ fn newer(mut file: QuorumState, copy: &QuorumState) -> QuorumState {
         file.leader = copy.leader.or(file.leader);
         file.voted = copy.voted.or(file.voted);
     }
-    (file.loss, file.split) = (copy.loss, copy.split);
+    (file.loss, file.split, file.history_of) = (copy.loss, copy.split, copy.history_of);
     file
 }
 

@@ -9,7 +9,7 @@ use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;
 use crate::types::ids::base64url;
-use crate::types::split::{Reach, Split};
+use crate::types::split::Split;
 use crate::types::{NodeId, Offset, ReplicaKey, counted, majority};
 
 /// A running replica fetches at least every 500 ms.
@@ -28,7 +28,8 @@ fn finding(check: Check, text: String, advice: &str) -> Finding {
 }
 
 pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
-    let split = two_histories(quorum);
+    let has_java = !quorum.java_voters().is_empty();
+    let split = two_histories(quorum).filter(|_| !has_java);
     // The usual advice for a quorum without a leader would mislead.
     if split.is_some() && quorum.leader().is_none() {
         let members = quorum.members.iter().filter(|_| !quorum.is_outside);
@@ -41,7 +42,7 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
     all.extend(split);
     for member in &quorum.members {
         // Report only the first reason why a voter does not replicate.
-        let replication = other_history(member)
+        let replication = other_history(member, has_java)
             .or_else(|| other_directory(quorum, member))
             .or_else(|| slow_disk(member))
             .or_else(|| recovering(member))
@@ -68,9 +69,8 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
 
 fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
     let views = || quorum.views.iter().filter_map(|(_, it)| it.own.as_ref());
-    let stops_all = |split: Split| split.kept.is_none() && split.reach == Reach::Quorum;
     let frozen = views()
-        .find(|view| view.split.is_some_and(stops_all))?
+        .find(|view| view.split.is_some_and(Split::awaits_choice))?
         .key
         .id;
     let split = views().filter_map(|it| it.split).max()?;
@@ -95,9 +95,9 @@ fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
     })
 }
 
-fn other_history(member: &Controller<'_>) -> Option<Finding> {
+fn other_history(member: &Controller<'_>, has_java: bool) -> Option<Finding> {
     let own = member.view?.own.as_ref()?;
-    histories::stopped_voter(own.split?, member.id, own.topics)
+    histories::stopped_voter(own.split?, member.id, own.topics, has_java)
 }
 
 /// The address for Kafka's tools: the leader's, if there is one.
@@ -218,7 +218,9 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
     let mut advice = "Start it, or repair the network, its host name or the login.".to_owned();
     if quorum.leader().is_none() {
-        advice += " If the disks of a majority are lost, see `kraftd help recover`.";
+        advice += " If the disks of a majority are lost, see `kraftd help recover`. If it ran Java \
+                   and has ended with a fatal fault, its start can drop committed metadata: first \
+                   read \"Java voters\" in docs/recovery.md.";
     }
     Some(finding(Check::Unreachable, what, &advice))
 }
@@ -244,6 +246,14 @@ fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
         found
             .remedies
             .push(Action::UnregisterController(tool_address(quorum), id).into());
+    }
+    if quorum
+        .voters
+        .iter()
+        .all(|voter| voter.key.directory.is_nil())
+    {
+        let first = "If it should be a voter, correct the leader's controller.quorum.voters.";
+        found.advice = format!("{first} {}", found.advice);
     }
     found
 }

@@ -9,7 +9,7 @@ use crate::config::HostPort;
 use crate::node::Replica;
 use crate::raft::{DescribeQuorumResponse, ReplicaState, RoleName, VoterView};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
-use crate::types::{NodeId, Offset, Timestamp, Uuid};
+use crate::types::{Epoch, NodeId, Offset, Timestamp, Uuid, majority};
 
 pub(crate) struct Quorum<'a> {
     pub(crate) answers: &'a [Answer],
@@ -66,6 +66,8 @@ impl<'a> Quorum<'a> {
         views.sort_by_key(|(_, it)| {
             std::cmp::Reverse((it.replication.is_some(), it.epoch(), it.high_watermark()))
         });
+        let all = views.clone();
+        views.sort_by_key(|(_, view)| is_apart(view, &all));
         let mut sets = views.iter().map(|(_, it)| &it.voters[..]);
         let mut quorum = Self {
             answers,
@@ -101,6 +103,14 @@ impl<'a> Quorum<'a> {
     /// The view of the leader, if it responded as such.
     pub(crate) fn leader(&self) -> Option<&'a View> {
         self.newest().filter(|it| it.replication.is_some())
+    }
+
+    /// Those that have responded.
+    pub(crate) fn java_voters(&self) -> Vec<NodeId> {
+        let java = self.members.iter().filter(|member| {
+            member.voter.and(member.view).and_then(View::implementation) == Some("Java")
+        });
+        Vec::from_iter(java.map(|member| member.id))
     }
 
     /// The cluster of a node that does not belong to this one.
@@ -167,6 +177,19 @@ impl<'a> Quorum<'a> {
             _ => RoleName::Follower,
         })
     }
+}
+
+/// Whether a node is its own only voter beside a larger quorum that works without it. Its epoch
+/// then says nothing, unless it shows the jump of `kraftd recover`.
+fn is_apart(view: &View, all: &[(&HostPort, &View)]) -> bool {
+    let works = |other: &View| {
+        let size = other.voters.len();
+        let agreeing = all.iter().filter(|(_, third)| third.voters.len() == size);
+        size > 1
+            && (other.replication.is_some() || agreeing.count() >= majority(size))
+            && view.epoch() < other.epoch().map(|epoch| Epoch(epoch).least_jump().0)
+    };
+    view.voters.len() == 1 && all.iter().any(|(_, other)| works(other))
 }
 
 fn is_outside(answers: &[Answer], views: &[(&HostPort, &View)]) -> bool {

@@ -1,7 +1,7 @@
 //! A quorum in the terms of [`crate::advice`], for `kraftd status`.
 
 use super::findings;
-use super::members::{Controller, Quorum};
+use super::members::Quorum;
 use super::view::View;
 use crate::advice::quorum::Member;
 use crate::advice::{Check, Finding, QuorumView, Severity, node, refusals};
@@ -61,12 +61,6 @@ impl Outline {
         let reported = reported(views, &refusals)
             .into_iter()
             .filter(|it| !has(it.check));
-        let is_java = |it: &&Controller<'_>| it.view.and_then(View::implementation) == Some("Java");
-        let java_voters = quorum
-            .members
-            .iter()
-            .filter(|it| it.voter.is_some())
-            .filter(is_java);
         let leader = quorum.leader().and_then(View::leader);
         let voters = counted(quorum.voters.len(), "voter");
         let leader = leader.map(|id| format!("Controller {id} leads. {voters}, "));
@@ -101,7 +95,7 @@ impl Outline {
                 is_whole: quorum.leader().is_some(),
                 notes,
                 refused: refusals.iter().filter_map(Refusal::excluded_node).collect(),
-                java_voters: java_voters.map(|it| it.id).collect(),
+                java_voters: quorum.java_voters(),
                 ..QuorumView::new(id, voters.collect(), observers.copied())
             },
         }

@@ -154,6 +154,7 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
     Some(OwnView {
         report,
         split: split.map(split::decode),
+        lineage: split.and_then(split::decode_lineage),
         members,
         topics: split.and_then(|it| it.topics.try_into().ok()),
         cluster_id: message.cluster_id,

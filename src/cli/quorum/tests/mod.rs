@@ -236,6 +236,7 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
         notes: Vec::new(),
         disk_overdue_ms: None,
         split: None,
+        lineage: None,
         topics: None,
         members: None,
         report: Default::default(),
@@ -314,5 +315,22 @@ fn timeout_needs_a_unit_and_a_limit() {
     assert_eq!(parse_timeout("500ms"), Ok(Duration::from_millis(500)));
     for wrong in ["3", "0s", "-1s", "2h", ""] {
         assert!(parse_timeout(wrong).is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn voter_that_leads_only_itself_is_not_the_quorum_unless_it_has_jumped() {
+    for (epoch, leader) in [(9, 0), (20_000, 2)] {
+        let mut survey = Survey::healthy();
+        let replication = survey.view(0).replication.clone();
+        let alone = survey.view(2);
+        alone.voters.drain(..2);
+        alone.replication = replication;
+        let hint = alone.hint.as_mut().unwrap();
+        (hint.epoch.0, hint.leader) = (epoch, Some(NodeId(2)));
+        assert_eq!(
+            Quorum::new(&survey.0).leader().unwrap().id,
+            Some(NodeId(leader))
+        );
     }
 }

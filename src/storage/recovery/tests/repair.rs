@@ -165,3 +165,19 @@ fn recorded_mark_of_two_histories_opens_and_accepts_each_choice() {
         assert_eq!(kept, Some(split.sides[side]));
     }
 }
+
+#[test]
+fn recorded_holder_keeps_its_log_only_for_the_history_that_it_shares() {
+    for side in 0..2 {
+        let dir = fixture("kraftd/vote-v4");
+        let mut options = options(dir.path());
+        let before = open(&options).unwrap().1;
+        let state = before.quorum_state.unwrap();
+        let choices = state.split.unwrap().choices();
+        assert_eq!(state.history_of, Some(choices[1].node));
+        options.repair.keep_history = Some(choices[side]);
+        let after = open(&options).unwrap().1;
+        assert_eq!(after.log_end, [Offset::ZERO, before.log_end][side]);
+        assert_eq!(after.quorum_state.unwrap().history_of, None);
+    }
+}

@@ -30,7 +30,8 @@ fn dropped_metadata_versions_are_reported_by_level() {
 fn java_directories_have_no_findings_and_stay_unchanged() {
     let mut checkpoints = 0;
     let readable = recorded().into_iter();
-    let has_two_histories = |name: &str| ["kraftd/vote-v2", "kraftd/vote-v3"].contains(&name);
+    let has_two_histories =
+        |name: &str| ["kraftd/vote-v2", "kraftd/vote-v3", "kraftd/vote-v4"].contains(&name);
     for name in readable.filter(|it| !it.contains("/old-levels/") && !has_two_histories(it)) {
         let dir = fixture(&name);
         let before = contents(dir.path());
