@@ -57,7 +57,7 @@ ALL := test rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 dif
   page package deployments
 SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick observer drills \
   drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2 \
-  outages:COMPAT=full outages:COMPAT=full:KAFKA=3.9.2
+  quorum-twins:KAFKA=3.9.2 outages:COMPAT=full outages:COMPAT=full:KAFKA=3.9.2
 
 .PHONY: test-all
 test-all: $(LINTING) ## make test, then each other test once; continues where it stopped (FRESH=1 starts anew)
@@ -112,8 +112,17 @@ model-twins: cargo ## all scenes of up to STEPS=5 failures of model brokers, und
 	TWIN_STEPS=$(or $(STEPS),5) $(OPTIMISING) test --test twins -- --nocapture
 
 .PHONY: twins
-twins: cargo java ## failures and everyday operations of Java brokers, under both controllers (T=part of a name)
-	cargo test --test compat -- --test-threads=1 --nocapture twins::$(T)
+twins: cargo java $(if $(T),,quorum-twins) ## quorum-twins, then failures and everyday operations of Java brokers, under both controllers (T=part of a name)
+	cargo test --test compat -- --test-threads=1 --nocapture --skip mistakes::twins twins::$(T)
+
+.PHONY: quorum-twins
+quorum-twins: cargo java ## mistakes on a voter and in the files, beside Java's recorded outcomes, and their remedies (SCENES="parts of names" KAFKA=3.9.2 JOBS=6)
+	@unshare --map-root-user --net ip link add switch type bridge 2>/dev/null \
+	  || { echo "This target needs Linux with user namespaces, 'unshare' and iproute2." >&2; exit 1; }
+	compat/classes.sh $(KAFKA)
+	cargo test --test compat --no-run
+	unshare --map-root-user --mount sh -ec 'mount --bind compat/mistakes/hosts.txt /etc/hosts; \
+	  cargo test --test compat -- --nocapture mistakes::twins'
 
 .PHONY: sim-fixed
 sim-fixed: cargo ## the simulation: 240 seeds and each script twice, which must show every expected event (HASHES=1)
@@ -356,7 +365,7 @@ mutants: cargo cargo-mutants python ## the share of random mutants that tests wi
 	  {caught,missed,timeout,unviable}.txt
 
 .PHONY: fixtures
-fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|manifest)
+fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|mistakes|manifest)
 	compat/record.sh $(WHAT)
 
 # The two halves of `make test`. Each has a job beside it, so that no core is idle.

@@ -9,6 +9,7 @@ mod commands;
 mod differential;
 mod files;
 mod harness;
+mod mistakes;
 mod platforms;
 mod quorum;
 mod secure;

@@ -16,6 +16,7 @@
 #   compat/record.sh oauth       only the results of OAUTHBEARER logins
 #   compat/record.sh secure      only what Java answers to logins on secure listeners
 #   compat/record.sh log-ends    only what brokers answer about the ends of their logs
+#   compat/record.sh mistakes    only what mistakes on a voter do to Java's quorum
 #   compat/record.sh tls         only the chains and stores that Java accepts (needs openssl 3)
 #   compat/record.sh manifest    only the manifest
 set -euo pipefail
@@ -118,6 +119,11 @@ if [ "$what" = all ] || [ "$what" = log-ends ]; then
   COMPAT=full LOG_ENDS=record cargo test --test compat -- log_ends::files
 fi
 
+if [ "$what" = all ] || [ "$what" = mistakes ]; then
+  MISTAKES=record make quorum-twins KAFKA=4.4.0
+  MISTAKES=record make quorum-twins KAFKA=3.9.2
+fi
+
 if [ "$what" = all ] || [ "$what" = tls ]; then
   compat/jars.sh bouncycastle
   path="$classes:$jars/4.4.0/*:$jars/bouncycastle/*"
@@ -139,6 +145,7 @@ made_by() {
     */tls/*) echo "SslFactory of kafka-clients, called by tls.TlsRecorder" ;;
     */secure/*) echo "kafka.Kafka as the controller, asked by compat/secure/cases" ;;
     */log-ends.tsv) echo "kafka.Kafka as brokers, asked by compat/brokers/log_ends" ;;
+    */quorum-mistakes.tsv) echo "kafka.Kafka as controllers and brokers, watched by compat/mistakes" ;;
     */levels/*) echo "controllers formatted at each metadata.version, asked by kraftd.compat.LevelRecorder" ;;
     */batches/*) echo "org.apache.kafka.common.record.internal.MemoryRecords, by kraftd.compat.BatchRecorder" ;;
     */traffic/*) echo "kafka.Kafka as controllers and brokers, through kraftd.compat.TrafficRecorder" ;;

@@ -42,12 +42,15 @@ pub(crate) struct Login {
 
 /// The view of the node on this port; `None` if it does not respond or is not the leader.
 pub(crate) fn describe_quorum(port: u16, login: Option<&Login>) -> Option<View> {
+    describe_quorum_on(&mut connect(port, login).ok()?)
+}
+
+pub(crate) fn describe_quorum_on(stream: &mut TcpStream) -> Option<View> {
     let topic = TopicData::default()
         .with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")))
         .with_partitions(vec![PartitionData::default()]);
     let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let mut stream = connect(port, login).ok()?;
-    let answer = call(&mut stream, VERSION, &request).ok()?;
+    let answer = call(stream, VERSION, &request).ok()?;
     let partition = answer.topics.first()?.partitions.first()?;
     if answer.error_code != 0 || partition.error_code != 0 {
         return None;

@@ -24,7 +24,9 @@ pub(crate) mod tls;
 mod tokens;
 mod wait;
 
-pub(crate) use client::{Login, call, connect, describe_quorum, read_frame};
+pub(crate) use client::{
+    Login, View, call, connect, describe_quorum, describe_quorum_on, read_frame,
+};
 pub(crate) use cluster::{
     Broker, CLUSTER_ID, Controller, Kind, Release, SHUTDOWN_GRANTED, SMALL_LOG, Setup, kraftd,
 };

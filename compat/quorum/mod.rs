@@ -8,7 +8,6 @@
 mod adoption;
 pub(crate) mod audit;
 pub(crate) mod faults;
-mod histories;
 pub(crate) mod messages;
 mod power_cut;
 mod recovery;

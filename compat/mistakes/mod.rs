@@ -1,0 +1,62 @@
+//! Twins for the quorum: three real voters and a Java broker meet a mistake on one voter, or in the
+//! files. The outcome is compared with the recorded one of Java's controllers. Then an operator
+//! follows the remedies of `kraftd quorum`.
+
+mod hosts;
+mod outcome;
+mod play;
+mod remedies;
+mod requests;
+mod scene;
+mod site;
+mod twins;
+
+use self::hosts::{Hosts, ODD};
+use self::outcome::{Outcome, WATCH, recorded};
+use self::remedies::{Operator, Remedy};
+use self::scene::{Cast, MOMENTS, Mistake, Plot, Scene};
+use self::site::Site;
+use crate::harness::Voters;
+
+/// Plays a scene that needs no namespaces. Pauses do not count beside other tests.
+fn play(voters: Voters, mistake: Mistake, logged: &str) -> Vec<Remedy> {
+    let plot = Plot::Mistake(mistake, MOMENTS[0]);
+    let scene = Scene { voters, plot };
+    let mut site = Site::new(scene, Cast::Kraftd, Hosts::loopback());
+    site.play();
+    site.servers
+        .get_mut(&ODD)
+        .expect("started")
+        .until_says(logged);
+    let (own, java) = (
+        Outcome::watch(&mut site, WATCH / 4),
+        recorded()[&scene.to_string()],
+    );
+    assert!(
+        own.keeps_topic && own.facts() >= java.facts(),
+        "{own:?}, but Java {java:?}"
+    );
+    let mut operator = Operator::repair(&mut site, true);
+    operator.check(own);
+    Vec::from_iter(operator.done.iter().map(|(remedy, _)| *remedy))
+}
+
+#[test]
+fn old_volume_stops_only_its_voter() {
+    let done = play(
+        Voters::Static,
+        Mistake::OldVolumeLowerEpoch,
+        "the other voters continue",
+    );
+    assert_eq!(done, [Remedy::MoveLogAway]);
+}
+
+#[test]
+fn standalone_voter_yields_and_is_replaced() {
+    let done = play(
+        Voters::Dynamic,
+        Mistake::FormattedStandalone,
+        "another quorum",
+    );
+    assert_eq!(done, [Remedy::FormatWithoutVoters, Remedy::ReplaceVoter]);
+}

@@ -1,0 +1,123 @@
+//! What a scene has done to the cluster, and whether that is worse than with Java.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::hosts::{BROKER, VOTERS};
+use super::scene::Plot;
+use super::site::{ORDERS, Site, slowly};
+use crate::harness::{now, release, within};
+
+/// Twice the time in which a voter with another history decides whether the quorum stops.
+pub(super) const WATCH: Duration = Duration::from_secs(20);
+/// An idle leader commits a record every 500 ms.
+const GAP_MAX: Duration = Duration::from_secs(2);
+/// Pauses that differ by one failover are equal: a fetch timeout and up to two elections.
+const FAILOVER_SECONDS: u64 = 6;
+/// A broker that has ended needs a start, and the end of its old session.
+const BROKER_TIMEOUT: Duration = Duration::from_secs(40);
+
+pub(super) const HEADER: &str = "scene\ttopic kept\tquorum commits\tbroker follows\tpause (s)";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Outcome {
+    /// The broker has the message, and the leader has the topic. Without a leader, any voter has.
+    pub(super) keeps_topic: bool,
+    pub(super) commits: bool,
+    /// The broker takes a message for a new topic. If it has ended, it is started once more.
+    pub(super) broker_follows: bool,
+    /// The sum of the times without a commit.
+    pub(super) pause_seconds: u64,
+}
+
+impl Outcome {
+    pub(super) fn watch(site: &mut Site, duration: Duration) -> Self {
+        let (mut position, mut moved, mut pause) = (None, now(), Duration::ZERO);
+        let as_pause = |gap: Duration| if gap > GAP_MAX { gap } else { Duration::ZERO };
+        let mut leader = None;
+        within(
+            duration,
+            slowly(|| {
+                if let Some(view) = site.leader()
+                    && position.replace(view.high_watermark) != Some(view.high_watermark)
+                {
+                    pause += as_pause(moved.elapsed());
+                    (moved, leader) = (now(), Some(view.leader));
+                }
+                false
+            }),
+        );
+        pause += as_pause(moved.elapsed());
+        let leader = leader.filter(|_| moved.elapsed().as_secs() < FAILOVER_SECONDS);
+        let mut may_restart = true;
+        let broker_follows = leader.is_some()
+            && within(
+                BROKER_TIMEOUT,
+                slowly(|| {
+                    if !site.runs(BROKER) && std::mem::take(&mut may_restart) {
+                        site.spawn(BROKER);
+                    }
+                    site.try_write("after", BROKER)
+                }),
+            );
+        let logs = leader.map_or_else(|| VOTERS.to_vec(), |id| vec![id]);
+        // With some files, the broker never gets the topic.
+        let is_unwritten = matches!(site.scene.plot, Plot::Files(_)) && !site.broker_has_orders();
+        Self {
+            keeps_topic: is_unwritten
+                || (site.broker_has_orders() && logs.iter().any(|id| site.log_has(*id, ORDERS))),
+            commits: leader.is_some(),
+            broker_follows,
+            pause_seconds: pause.as_secs(),
+        }
+    }
+
+    /// The most important first.
+    pub(super) const fn facts(self) -> [bool; 3] {
+        [self.keeps_topic, self.commits, self.broker_follows]
+    }
+
+    /// `Greater` if this outcome is better.
+    pub(super) fn compare(self, java: Self) -> Ordering {
+        let differs = self.pause_seconds.abs_diff(java.pause_seconds) > FAILOVER_SECONDS;
+        let by_pause = match self.commits && differs {
+            true => java.pause_seconds.cmp(&self.pause_seconds),
+            false => Ordering::Equal,
+        };
+        self.facts().cmp(&java.facts()).then(by_pause)
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [topic, commits, broker] = self.facts();
+        write!(f, "{topic}\t{commits}\t{broker}\t{}", self.pause_seconds)
+    }
+}
+
+pub(super) fn fixture() -> PathBuf {
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
+    fixtures.join(release()).join("quorum-mistakes.tsv")
+}
+
+/// Java's outcomes, by scene.
+pub(super) fn recorded() -> BTreeMap<String, Outcome> {
+    let text = std::fs::read_to_string(fixture()).unwrap_or_default();
+    BTreeMap::from_iter(text.lines().skip(1).map(|line| {
+        let [scene, topic, commits, broker, pause] = Vec::from_iter(line.split('\t'))[..] else {
+            panic!("not a line of five columns: {line}");
+        };
+        let [keeps_topic, commits, broker_follows] =
+            [topic, commits, broker].map(|fact| fact.parse().expect("true or false"));
+        let outcome = Outcome {
+            keeps_topic,
+            commits,
+            broker_follows,
+            pause_seconds: pause.parse().expect("a number"),
+        };
+        (scene.to_owned(), outcome)
+    }))
+}

@@ -1,0 +1,311 @@
+//! An operator who does what `kraftd quorum` prints, until it finds nothing.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::hosts::{BROKER, CLONE, ODD, SECOND_BROKER, VOTERS};
+use super::outcome::Outcome;
+use super::play::copy;
+use super::requests;
+use super::scene::{Cast, Mistake, Plot};
+use super::site::{ORDERS, OTHER, Site, until};
+use crate::harness::{Voters, kraftd, release, run, run_java, within};
+
+/// The operator acts only on a finding that outlasts an election.
+const PAUSE: Duration = Duration::from_secs(2);
+const TOPICS: [&str; 2] = [ORDERS, OTHER];
+const LOOKS_MAX: usize = 25;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Remedy {
+    KeepHistory,
+    MoveLogAway,
+    LostMajority,
+    FormatWithoutVoters,
+    ReplaceVoter,
+    CorrectList,
+    Start,
+    /// The runbook "Replace a voter", for a node that ends again after its start.
+    NewDisk,
+}
+
+#[derive(Clone, Debug)]
+struct Finding {
+    check: String,
+    node: i32,
+    advice: String,
+    commands: Vec<String>,
+}
+
+pub(super) struct Operator<'a> {
+    site: &'a mut Site,
+    /// Where there is a choice, the operator keeps the history with [`ORDERS`], or the other one.
+    wants_orders: bool,
+    pub(super) had_choice: bool,
+    /// Which of the [`TOPICS`] the log had that the operator chose.
+    chosen: Option<[bool; 2]>,
+    pub(super) done: Vec<(Remedy, i32)>,
+}
+
+impl<'a> Operator<'a> {
+    /// Afterwards three voters work, and the broker has the history that the operator wants.
+    pub(super) fn repair(site: &'a mut Site, wants_orders: bool) -> Self {
+        let mut operator = Self {
+            site,
+            wants_orders,
+            had_choice: false,
+            chosen: None,
+            done: Vec::new(),
+        };
+        let (mut earlier, mut report) = (Vec::<Finding>::new(), Value::Null);
+        for look in 0..LOOKS_MAX {
+            report = operator.report();
+            let findings = findings(&report);
+            if findings.is_empty() && !operator.site.runs(CLONE) {
+                return operator;
+            }
+            let lasts = |finding: &&Finding| {
+                let mut earlier = earlier.iter();
+                earlier.any(|old| (&old.check, old.node) == (&finding.check, finding.node))
+            };
+            let has_acted = findings
+                .iter()
+                .filter(lasts)
+                .any(|finding| operator.follow(finding));
+            earlier = if has_acted { Vec::new() } else { findings };
+            if look > 0 {
+                operator.site.kill(CLONE);
+            }
+            within(PAUSE, || false);
+        }
+        panic!(
+            "after {:?}, this remains: {}",
+            operator.done, report["findings"]
+        );
+    }
+
+    fn report(&self) -> Value {
+        let addresses = VOTERS.map(|id| self.site.hosts.address(id)).join(",");
+        let ended = run(kraftd().args(["quorum", "--json", "--bootstrap-controller", &addresses]));
+        serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{ended:?}"))
+    }
+
+    fn remedy(&mut self, finding: &Finding) -> Option<Remedy> {
+        let (node, says) = (finding.node, |text| finding.advice.contains(text));
+        Some(match &*finding.check {
+            _ if !VOTERS.contains(&node) => return None,
+            "two-histories" if !finding.commands.is_empty() => {
+                return (self.site.cast == Cast::Kraftd).then_some(Remedy::KeepHistory);
+            }
+            _ if says("fatal fault")
+                && let Some(remedy) = self.after_fatal_fault(node) =>
+            {
+                remedy
+            }
+            _ if says("\"Lost majority\"") && self.wants(node) => Remedy::LostMajority,
+            _ if says("move its __cluster_metadata-0 away") => Remedy::MoveLogAway,
+            _ if says("format it with --no-initial-controllers") => Remedy::FormatWithoutVoters,
+            _ if says("replace the voter") => Remedy::ReplaceVoter,
+            _ if says("controller.quorum.voters") && !self.site.lists.is_empty() => {
+                Remedy::CorrectList
+            }
+            "unreachable" if !self.site.runs(node) => {
+                let last_words = self.site.servers[&node].lines_with("--no-initial-controllers");
+                match self.done.contains(&(Remedy::Start, node)) {
+                    _ if !last_words.is_empty() => Remedy::FormatWithoutVoters,
+                    true => Remedy::NewDisk,
+                    false => Remedy::Start,
+                }
+            }
+            _ => {
+                let is_drastic = ["format it", "remove", " away"].into_iter().any(says);
+                assert!(!is_drastic, "no test follows {finding:?}");
+                return None;
+            }
+        })
+    }
+
+    /// "Java voters" in docs/recovery.md.
+    fn after_fatal_fault(&self, node: i32) -> Option<Remedy> {
+        self.site.servers[&node].lines_with("fatal fault").first()?;
+        let has_orders = |id| self.site.log_has(id, ORDERS);
+        match has_orders(node) {
+            true => (!VOTERS.into_iter().all(has_orders)).then_some(Remedy::LostMajority),
+            false => Some(Remedy::NewDisk),
+        }
+    }
+
+    fn wants(&mut self, host: i32) -> bool {
+        self.had_choice = true;
+        let is_main = match self.has_same_topics() {
+            true => host != ODD,
+            false => self.site.log_has(host, ORDERS),
+        };
+        is_main == self.wants_orders
+    }
+
+    /// The odd voter has led alone, and only idle records tell the histories apart.
+    const fn has_same_topics(&self) -> bool {
+        matches!(
+            self.site.scene.plot,
+            Plot::Mistake(Mistake::OutdatedList, _)
+        )
+    }
+
+    fn topics_of(&self, host: i32) -> [bool; 2] {
+        TOPICS.map(|topic| self.site.log_has(host, topic))
+    }
+
+    /// Returns whether the finding has a remedy.
+    fn follow(&mut self, finding: &Finding) -> bool {
+        let (Some(remedy), node) = (self.remedy(finding), finding.node) else {
+            return false;
+        };
+        self.done.push((remedy, node));
+        match remedy {
+            Remedy::KeepHistory => self.keep_history(&finding.commands),
+            Remedy::LostMajority => self.recover_from(node),
+            Remedy::ReplaceVoter => self.replace_voter(finding),
+            Remedy::MoveLogAway => {
+                self.restart(node, |site| drop(site.move_away(&site.metadata_dir(node))))
+            }
+            Remedy::NewDisk if self.site.scene.voters == Voters::Static => {
+                self.restart(node, |site| site.format(node))
+            }
+            Remedy::FormatWithoutVoters | Remedy::NewDisk => {
+                self.restart(node, |site| {
+                    site.format_with(node, &["--no-initial-controllers"])
+                });
+            }
+            Remedy::CorrectList => {
+                for changed in std::mem::take(&mut self.site.lists).into_keys() {
+                    self.restart(changed, |_| ());
+                }
+            }
+            Remedy::Start => self.site.start(&[node]),
+        }
+        true
+    }
+
+    fn restart(&mut self, node: i32, change: impl FnOnce(&Site)) {
+        self.site.stop(node);
+        change(self.site);
+        self.site.start(&[node]);
+    }
+
+    fn replace_voter(&self, finding: &Finding) {
+        let placeholder = format!("SERVER_PROPERTIES_OF_NODE_{}", finding.node);
+        let config = self.site.config(finding.node).display().to_string();
+        for command in &finding.commands {
+            let command = command.replace(&placeholder, &config);
+            let args = command
+                .strip_prefix("kafka-metadata-quorum.sh ")
+                .expect("that tool");
+            let args = Vec::from_iter(args.split(' '));
+            let ended = run_java(
+                release(),
+                "org.apache.kafka.tools.MetadataQuorumCommand",
+                &args,
+            );
+            assert_eq!(ended.code, Some(0), "{command}: {ended:?}");
+        }
+    }
+
+    fn brokers(&self) -> Vec<i32> {
+        let all = [BROKER, SECOND_BROKER].into_iter();
+        Vec::from_iter(all.filter(|id| self.site.servers.contains_key(id)))
+    }
+
+    /// "Two histories" in docs/recovery.md.
+    fn keep_history(&mut self, commands: &[String]) {
+        let holder = |command: &str| command.rsplit([' ', '@']).nth(1)?.parse().ok();
+        let mut offers = commands.iter();
+        let command = offers.find(|command| self.wants(holder(command).expect("a voter")));
+        let command = command.unwrap_or_else(|| panic!("the same history twice: {commands:?}"));
+        self.chosen = holder(command).map(|id| self.topics_of(id));
+        let mut stopped = self.brokers();
+        stopped.retain(|id| self.has_same_topics() || !(self.site.runs(*id) && self.wants(*id)));
+        for &broker in &stopped {
+            self.site.kill(broker);
+            self.site.move_away(&self.site.metadata_dir(broker));
+        }
+        self.site.lists.clear();
+        for id in VOTERS {
+            self.site.stop(id);
+            let command = command.replace(
+                "SERVER_PROPERTIES",
+                &self.site.config(id).display().to_string(),
+            );
+            self.site
+                .spawn_kraftd(id, &Vec::from_iter(command.split(' ').skip(1)));
+        }
+        self.site.settle();
+        stopped.into_iter().for_each(|id| self.site.spawn(id));
+    }
+
+    /// "Lost majority" in docs/runbooks.md.
+    fn recover_from(&mut self, source: i32) {
+        self.chosen = Some(self.topics_of(source));
+        let (brokers, site) = (self.brokers(), &mut *self.site);
+        site.servers.clear();
+        site.lists.clear();
+        let voters = VOTERS.map(|id| match site.scene.voters {
+            Voters::Static => id.to_string(),
+            Voters::Dynamic => format!("{id}@{}", site.hosts.address(id)),
+        });
+        let (mut command, new) = (kraftd(), site.path("new"));
+        command
+            .arg("recover")
+            .arg(site.log_dir(source))
+            .arg("--to")
+            .arg(&new);
+        let ended = run(command.args(["--voters", &voters.join(",")]));
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+        for id in VOTERS {
+            site.move_away(&site.log_dir(id));
+            copy(&new.join(format!("node-{id}")), &site.log_dir(id));
+        }
+        site.start(&VOTERS);
+        brokers.into_iter().for_each(|id| site.spawn(id));
+    }
+
+    /// The voters and the broker must have the chosen history, or else the one from before the
+    /// repair.
+    pub(super) fn check(&mut self, before: Outcome) {
+        let (site, done) = (&mut *self.site, &self.done);
+        assert_eq!(site.settle().voters.len(), VOTERS.len(), "after {done:?}");
+        // "After a loss" in docs/recovery.md: the voters have dropped records that the broker has.
+        if self.chosen.is_none() && !before.broker_follows {
+            site.kill(BROKER);
+            site.move_away(&site.metadata_dir(BROKER));
+            site.spawn(BROKER);
+        }
+        site.write("repaired", BROKER);
+        let broker = site.hosts.address(BROKER);
+        let known @ [has_orders, _] = TOPICS.map(|topic| requests::knows(&broker, topic));
+        assert_eq!(
+            VOTERS.map(|id| self.topics_of(id)),
+            [known; 3],
+            "after {done:?}"
+        );
+        assert_eq!(self.chosen.unwrap_or(known), known, "after {done:?}");
+        if before.keeps_topic && (self.wants_orders || has_orders) {
+            assert!(self.site.broker_has_orders(), "after {done:?}");
+            until(&format!("orders after {done:?}"), || {
+                requests::produce(&broker, ORDERS).is_some()
+            });
+        }
+    }
+}
+
+fn findings(report: &Value) -> Vec<Finding> {
+    let text = |value: &Value| value.as_str().expect("a text").to_owned();
+    let list = |value: &Value| value.as_array().expect("a list").clone();
+    Vec::from_iter(list(&report["findings"]).iter().map(|finding| Finding {
+        check: text(&finding["check"]),
+        node: finding["node"].as_i64().map_or(-1, |id| id as i32),
+        advice: text(&finding["advice"]),
+        commands: list(&finding["commands"]).iter().map(text).collect(),
+    }))
+}
