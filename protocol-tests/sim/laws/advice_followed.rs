@@ -15,8 +15,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd::advice::Finding;
 use kraftd::advice::elect::{Case, Outcome, Restored};
 use kraftd::advice::remedy::{Action, MayLose, Remedy};
+use kraftd::controller::Request;
 use kraftd::image::Image;
 use kraftd::node::Answer;
+use kraftd::types::{NodeId, PartitionId};
 
 use crate::brokers::replica::{Key, is_unclean_allowed};
 use crate::clients::admin;
@@ -63,7 +65,55 @@ pub(crate) fn has_ended(has_ended: bool, findings: &[Finding]) {
     );
 }
 
-pub(crate) fn accepted(action: &Action, answer: &Answer) {
+/// The brokers whose state decides whether the controller accepts a request.
+pub(crate) fn needed_brokers(request: &Request, image: &Image) -> Vec<NodeId> {
+    match request {
+        Request::AlterPartitionReassignments(body) => {
+            let mut ids = Vec::new();
+            for topic in &body.topics {
+                for wanted in &topic.partitions {
+                    ids.extend(replicas(image, &topic.name, wanted.partition_index));
+                    ids.extend(wanted.replicas.iter().flatten().map(|id| NodeId(id.0)));
+                }
+            }
+            ids
+        }
+        Request::ElectLeaders(body) => {
+            let topics = body.topic_partitions.iter().flatten();
+            Vec::from_iter(topics.flat_map(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .flat_map(|index| replicas(image, &topic.topic, *index))
+            }))
+        }
+        Request::UnregisterBroker(body) => vec![NodeId(body.broker_id.0)],
+        Request::CreateTopics(_) | Request::UpdateFeatures(_) => {
+            image.brokers().keys().copied().collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn replicas(image: &Image, topic: &str, index: i32) -> Vec<NodeId> {
+    let partition = image
+        .topic_by_name(topic)
+        .and_then(|topic| topic.partition(PartitionId(index)));
+    Vec::from_iter(
+        partition
+            .iter()
+            .flat_map(|found| found.replicas())
+            .copied()
+            .map(NodeId),
+    )
+}
+
+/// `has_changed`: one of the [`needed_brokers`], since the plan. Returns an event to count.
+pub(crate) fn accepted(
+    action: &Action,
+    answer: &Answer,
+    has_changed: bool,
+) -> Option<&'static str> {
     let text = format!("{answer:?}");
     let mut codes = text
         .split("error_code: ")
@@ -71,7 +121,11 @@ pub(crate) fn accepted(action: &Action, answer: &Answer) {
         .filter_map(|it| it.split(',').next());
     let is_accepted =
         matches!(answer, Answer::Controller(Ok(_))) && codes.all(|it| HARMLESS.contains(&it));
-    law!(is_accepted, "accepted: {action:?} gets {text}");
+    law!(
+        is_accepted || has_changed,
+        "accepted: {action:?} gets {text}"
+    );
+    (!is_accepted).then_some("excused a refused remedy after its broker has changed")
 }
 
 pub(crate) fn elected(cases: &[Case], restored: &Restored) {

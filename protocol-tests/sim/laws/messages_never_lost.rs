@@ -16,11 +16,13 @@
 //! * A replica that has answered a query can take the place of such a leader, also on a new disk.
 //!   `overrulings_proven.rs` judges that election.
 //!
-//! The law counts such stops and changes over the whole run, and a request for the whole epoch of
-//! its controller. It starts anew after a loss of committed metadata.
+//! The law counts such stops over the whole run, and such a change until the ISR has its minimum
+//! again. A request counts for its partitions, in the epoch of its controller. The law starts anew
+//! after a loss of committed metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_protocol::messages::ElectLeadersRequest;
 use kraftd::controller::levels::elr_enabled;
 use kraftd::image::{ConfigResource, Image, Partition};
 use kraftd::records::Record;
@@ -30,6 +32,8 @@ use kraftd::types::{Epoch, NodeId, PartitionId, Uuid};
 use crate::brokers::replica::{Key, Message, is_unclean_allowed, life_of, min_isr};
 
 pub(crate) const EXCUSED: &str = "excused lost messages soon after an unclean election";
+const EXCUSED_BY_CHANGE: &str = "excused lost messages soon after a reconfiguration";
+const EXCUSED_BY_REQUEST: &str = "excused lost messages of a requested partition";
 
 /// The log of a broker for a partition.
 pub(crate) type Logs<'a> = &'a dyn Fn(i32, Key) -> &'a [Message];
@@ -63,8 +67,9 @@ struct Truth {
 #[derive(Default)]
 pub(crate) struct Law {
     partitions: BTreeMap<Key, Truth>,
-    /// The epochs of the controllers that got a request for an unclean election.
-    unclean_requests: BTreeSet<Epoch>,
+    /// The epochs of the controllers that got a request for an unclean election, each with the
+    /// topic and index of a requested partition. `None` stands for all.
+    unclean_requests: BTreeSet<(Epoch, Option<(String, i32)>)>,
     /// Brokers that stopped without a controlled shutdown, or were unregistered.
     unclean_stops: BTreeSet<i32>,
 }
@@ -130,8 +135,20 @@ impl Law {
         self.unclean_stops.insert(broker);
     }
 
-    pub(crate) fn unclean_election_requested(&mut self, epoch: Epoch) {
-        self.unclean_requests.insert(epoch);
+    pub(crate) fn unclean_election_requested(
+        &mut self,
+        epoch: Epoch,
+        request: &ElectLeadersRequest,
+    ) {
+        let Some(topics) = &request.topic_partitions else {
+            self.unclean_requests.insert((epoch, None));
+            return;
+        };
+        for topic in topics {
+            let named = |index: &i32| (epoch, Some((topic.topic.to_string(), *index)));
+            self.unclean_requests
+                .extend(topic.partitions.iter().map(named));
+        }
     }
 
     /// A committed record of `epoch` with the images before and after it. Returns an event to
@@ -198,6 +215,7 @@ impl Law {
         let (old, new) = (find(before, key)?, find(after, key)?);
         let name = after.topic_by_id(key.0)?.name();
         let truth = self.partitions.get_mut(&key)?;
+        truth.is_reconfigured &= old.leader() < 0 || old.isr().len() < min_isr(before, name, old);
         truth.is_reconfigured |= old.replicas() != new.replicas();
         if !name.starts_with(crate::shared::requests::SPARED) {
             return None;
@@ -205,7 +223,10 @@ impl Law {
         let last_known = std::mem::replace(&mut truth.last_known, new.last_known_elr().to_vec());
         truth.lacks_elr &= new.isr().len() < min_isr(after, name, new);
         truth.check_blank_replicas(before, key, [old, new], logs);
-        let is_allowed = is_unclean_allowed(before, name) || self.unclean_requests.contains(&epoch);
+        let mut scopes = [None, Some((name.to_owned(), key.1))].into_iter();
+        let is_configured = is_unclean_allowed(before, name);
+        let is_allowed =
+            is_configured || scopes.any(|scope| self.unclean_requests.contains(&(epoch, scope)));
         let mut was_doubtful = std::mem::take(&mut truth.doubtful);
         was_doubtful.retain(|id| old.elr().contains(id));
         let is_doubtful = |id: &i32| was_doubtful.contains(id) || !new.replicas().contains(id);
@@ -228,20 +249,26 @@ impl Law {
         let has_lost = truth.give_up(only, logs(only, key), new.leader_epoch());
         if is_allowed {
             truth.lacks_elr = true;
-            return Some("unclean election");
+            return Some(if has_lost && !is_configured {
+                EXCUSED_BY_REQUEST
+            } else {
+                "unclean election"
+            });
         }
         let stops = old.replicas().iter();
         let stops = stops.filter(|id| self.unclean_stops.contains(id)).count();
-        let has_cause = !has_lost || truth.is_reconfigured || stops >= min_isr(before, name, old);
+        let has_cause = !has_lost || stops >= min_isr(before, name, old);
         let is_last = old.last_known_elr() == [only] || last_known == [only];
         law!(
-            (is_last || truth.is_compared(old, only)) && (has_cause || truth.lacks_elr),
+            (is_last || truth.is_compared(old, only))
+                && (has_cause || truth.is_reconfigured || truth.lacks_elr),
             "{name}-{} has an unclean election after {stops} unclean stops: {old:?} to {new:?}",
             key.1
         );
         Some(match has_cause {
             true if is_last => "last known leader elected",
             true => "better replica elected with unclean elections off",
+            false if truth.is_reconfigured => EXCUSED_BY_CHANGE,
             false => EXCUSED,
         })
     }

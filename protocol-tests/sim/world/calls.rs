@@ -41,9 +41,10 @@ impl World {
             return;
         }
         if let node::Request::Controller { request, .. } = &call.request
-            && matches!(request, Request::ElectLeaders(it) if it.election_type == 1)
+            && let Request::ElectLeaders(body) = request
+            && body.election_type == 1
         {
-            self.laws.messages.unclean_election_requested(epoch);
+            self.laws.messages.unclean_election_requested(epoch, body);
         }
         if let node::Request::Controller { request, .. } = &call.request
             && let Request::BrokerHeartbeat(it) = request

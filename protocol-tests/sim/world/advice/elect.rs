@@ -26,15 +26,9 @@ struct Command<'a> {
 }
 
 impl Command<'_> {
-    /// A refusal breaks a law, unless a broker has changed since the plan.
+    /// The law judges a refusal.
     fn send(&mut self, request: (i16, Request)) -> Option<String> {
-        let answer = self.world.send_and_wait(request)?;
-        match self.planned.brokers() == self.world.laws.images.newest().brokers() {
-            true => advice_followed::accepted(self.action, &answer),
-            false => self
-                .world
-                .count("excused: a broker has changed during elect"),
-        }
+        self.world.send_remedy(self.action, &self.planned, request);
         None
     }
 }

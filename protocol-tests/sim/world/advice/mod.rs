@@ -9,7 +9,8 @@ mod undo;
 
 use kraftd::advice::remedy::{Action, MayLose};
 use kraftd::advice::{Counts, Defaults, Scope, Subject, Timeline, node};
-use kraftd::image::ConfigResource;
+use kraftd::controller::Request;
+use kraftd::image::{ConfigResource, Image, QuotaEntity};
 use kraftd::keys::TRUSTED_DISKS;
 use kraftd::node::Answer;
 use kraftd::types::Timestamp;
@@ -36,6 +37,10 @@ impl World {
             vec![TRUSTED_DISKS.into()],
         ));
         self.stop_after_a_crash();
+        // No draw, which would change the troubles of all seeds.
+        if self.now.is_multiple_of(8) {
+            self.command_while_brokers_start();
+        }
         self.heal_cluster();
         for key in self.keys() {
             self.laws.messages.take_losses(key);
@@ -85,13 +90,9 @@ impl World {
         look(self, subject)
     }
 
-    /// Sends one request. `None` if the state that it was meant for may have changed meanwhile.
-    fn send_and_wait(
-        &mut self,
-        (version, request): (i16, kraftd::controller::Request),
-    ) -> Option<Answer> {
+    /// Sends one request. `None` if the connection has failed.
+    fn send_and_wait(&mut self, (version, request): (i16, Request)) -> Option<Answer> {
         self.until_leader("a leader for the operator", None);
-        let before = self.laws.images.newest().clone();
         self.operator.reply = None;
         self.call_arrived(Call::new(
             Caller::Operator,
@@ -101,19 +102,44 @@ impl World {
         ));
         let has_reply = self.run_until(self.now + 20_000, |it| it.operator.reply.is_some());
         liveness::in_time("a reply to the operator", has_reply, || self.state());
-        let is_same = before.brokers() == self.laws.images.newest().brokers();
-        self.operator.reply.take().flatten().filter(|_| is_same)
+        self.operator.reply.take().flatten()
+    }
+
+    /// Sends one request of an action that was `planned` on an earlier image.
+    fn send_remedy(
+        &mut self,
+        action: &Action,
+        planned: &Image,
+        (version, request): (i16, Request),
+    ) {
+        let needed = advice_followed::needed_brokers(&request, planned);
+        let Some(answer) = self.send_and_wait((version, request)) else {
+            return;
+        };
+        let now = self.laws.images.newest();
+        let has_changed = needed
+            .iter()
+            .any(|id| planned.broker(*id) != now.broker(*id));
+        if let Some(excuse) = advice_followed::accepted(action, &answer, has_changed) {
+            self.count(excuse);
+        }
     }
 
     /// Runs the commands of an action.
     fn command(&mut self, action: &Action) {
-        let before = self.laws.images.newest().clone();
-        for request in crate::clients::remedies::requests(action, &before) {
-            if let Some(answer) = self.send_and_wait(request)
-                && before.brokers() == self.laws.images.newest().brokers()
-            {
-                advice_followed::accepted(action, &answer);
-            }
+        let planned = self.laws.images.newest().clone();
+        for request in crate::clients::remedies::requests(action, &planned) {
+            self.send_remedy(action, &planned, request);
+        }
+    }
+
+    /// A remedy that needs no broker must also work while brokers register.
+    fn command_while_brokers_start(&mut self) {
+        (0..self.brokers.len()).for_each(|at| self.start_broker(at));
+        let user = QuotaEntity::from_iter([("user".into(), Some("operator".into()))]);
+        for value in [Some("1000"), None].repeat(10) {
+            let (key, value) = ("producer_byte_rate".into(), value.map(String::from));
+            self.command(&Action::SetQuota(user.clone(), key, value));
         }
     }
 }
