@@ -2,7 +2,7 @@
 //! returns on a new disk, or an election is doubtful.
 
 use kraftd::controller::partitions::partition_change::Rules;
-use kraftd::image::Image;
+use kraftd::image::{FoundPartition, Image};
 use kraftd::records::{PartitionChangeRecord, Record, RegisterBrokerRecord};
 use kraftd::types::ids::is_reserved;
 use kraftd::types::{NodeId, PartitionId};
@@ -41,8 +41,8 @@ pub(super) fn is_exception(image: &Image, step: &Step, records: &[Logged], diffe
 fn may_be_doubtful(image: &Image, change: &PartitionChangeRecord) -> bool {
     let found = image.partition(change.topic_id, PartitionId(change.partition_id));
     found
-        .filter(|it| it.2.replicas().len() > 1)
-        .is_some_and(|found @ (.., old)| {
+        .filter(|it| it.state.replicas().len() > 1)
+        .is_some_and(|found @ FoundPartition { state: old, .. }| {
             let returns =
                 old.isr().contains(&change.leader) || image.is_blank(found, change.leader);
             let is_recovering = old.recovering() || change.leader_recovery_state == 1;
@@ -54,7 +54,11 @@ fn leaves_replicas_without_id(image: &Image, new: &RegisterBrokerRecord) -> bool
     let old = image.broker(NodeId(new.broker_id));
     let mut partitions = image.partitions();
     old.is_some_and(|it| it.directories.iter().all(|it| !new.log_dirs.contains(it)))
-        && partitions.any(|it| it.2.directory_of(new.broker_id).is_some_and(is_reserved))
+        && partitions.any(|it| {
+            it.state
+                .directory_of(new.broker_id)
+                .is_some_and(is_reserved)
+        })
 }
 
 /// `None` unless the change moves the broker's replica out of an offline directory.

@@ -8,6 +8,7 @@ mod docs;
 mod finding;
 mod fixtures;
 mod idioms;
+mod names;
 mod parts;
 mod readers;
 mod rules;
@@ -106,6 +107,11 @@ fn wall_clock_is_read_only_for_timestamps() {
 #[test]
 fn concepts_have_one_type() {
     check_rust(concepts::retired);
+}
+
+#[test]
+fn rules_name_what_they_read() {
+    check_rust(names::unnamed);
 }
 
 #[test]

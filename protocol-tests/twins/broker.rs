@@ -154,8 +154,8 @@ impl Broker {
         let is_other = |directory| directory != self.directory();
         let moved = image
             .partitions()
-            .filter(|it| it.2.directory_of(self.id).is_some_and(is_other));
-        (self.unassigned, self.backoff) = (moved.map(|it| it.1.0).collect(), 0);
+            .filter(|it| it.state.directory_of(self.id).is_some_and(is_other));
+        (self.unassigned, self.backoff) = (moved.map(|it| it.index.0).collect(), 0);
         Process::Starting
     }
 

@@ -1,7 +1,7 @@
 //! The law without an exception: another replica than Kafka's choice leads only if one of the two
 //! proofs holds for the true logs.
 
-use kraftd::image::{Image, Partition};
+use kraftd::image::{FoundPartition, Image, Partition};
 use kraftd::records::Record;
 use kraftd::records::rescue::Rescue;
 use kraftd::types::proof::Proof;
@@ -51,7 +51,12 @@ impl Elections {
         if image.leaderless_count() == 0 {
             return;
         }
-        for (_, index, partition) in image.partitions_without_leader() {
+        for FoundPartition {
+            index,
+            state: partition,
+            ..
+        } in image.partitions_without_leader()
+        {
             let first = partition.replicas().iter().find(|id| {
                 let place = image.broker(NodeId(**id)).zip(partition.directory_of(**id));
                 place.is_some_and(|(broker, dir)| broker.is_active() && broker.has_online_dir(dir))
@@ -62,7 +67,8 @@ impl Elections {
             return;
         };
         let found = image.partition(TOPIC, PartitionId(change.partition_id));
-        let (index, (.., old)) = (change.partition_id as usize, found.expect("it exists"));
+        let (index, FoundPartition { state: old, .. }) =
+            (change.partition_id as usize, found.expect("it exists"));
         if old.leader() >= 0 || change.leader < 0 {
             return;
         }

@@ -1,7 +1,7 @@
 //! Plays one scene under one controller: replication, writes, and what the users got.
 
 use kraftd::controller::Settings;
-use kraftd::image::{Image, Partition, configs};
+use kraftd::image::{FoundPartition, Image, Partition, configs};
 use kraftd::records::{ConfigRecord, FeatureLevelRecord, PartitionRecord, Record, TopicRecord};
 use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd::types::proof::Proof;
@@ -267,7 +267,7 @@ impl Play<'_> {
             let port = |id| brokers[id as usize - 1].port();
             self.controller.wait(half_ms, port, |query| {
                 for it in &query.partitions {
-                    let (.., old) = image.partition(TOPIC, it.index).expect("it exists");
+                    let old = image.partition(TOPIC, it.index).expect("it exists").state;
                     if old.leader() < 0 || old.leader_epoch() != it.leader_epoch {
                         self.queried[it.index.0 as usize] = Some(self.ticks);
                     }
@@ -278,7 +278,12 @@ impl Play<'_> {
         }
         self.ticks += 1;
         let image = self.controller.image.clone();
-        for (_, index, partition) in image.partitions() {
+        for FoundPartition {
+            index,
+            state: partition,
+            ..
+        } in image.partitions()
+        {
             self.replicate(index.0, partition);
             self.note(index.0, partition);
         }
@@ -310,7 +315,12 @@ impl Play<'_> {
 
     /// Each running leader deletes or compacts its committed messages.
     fn clean(&mut self, action: Action) {
-        for (_, index, partition) in self.controller.image.partitions() {
+        for FoundPartition {
+            index,
+            state: partition,
+            ..
+        } in self.controller.image.partitions()
+        {
             let Some(leader) = self.leader(partition).map(|leader| leader.id as usize - 1) else {
                 continue;
             };
@@ -422,7 +432,12 @@ impl Play<'_> {
 
     /// Writes `messages` with `acks=all`. If that fails, the leader alone gets a longer `tail`.
     fn write(&mut self, messages: Messages, tail: Messages) {
-        for (_, index, partition) in self.controller.image.partitions() {
+        for FoundPartition {
+            index,
+            state: partition,
+            ..
+        } in self.controller.image.partitions()
+        {
             let (at, isr) = (index.0 as usize, partition.isr());
             let have_it =
                 isr.len() >= self.variant.min_isr && isr.iter().all(|id| self.broker(*id).serves());

@@ -22,7 +22,7 @@ pub(super) fn elected(change: Change<'_>, election: Election) -> Option<i32> {
 
 /// Whether a reassignment adds the replica, or no leader has filled its directory.
 pub(super) fn is_new(image: &Image, found: FoundPartition<'_>, id: i32) -> bool {
-    found.2.adding().contains(&id) || image.is_blank(found, id)
+    found.state.adding().contains(&id) || image.is_blank(found, id)
 }
 
 /// The one of `replicas` that has left the ISR last. A lost tail does not show in the metadata.
@@ -31,12 +31,14 @@ pub(super) fn guess(
     found: FoundPartition<'_>,
     replicas: impl Iterator<Item = i32>,
 ) -> Option<i32> {
-    let order = subject.timeline.last_in_sync((found.0.id(), found.1.0));
+    let order = subject
+        .timeline
+        .last_in_sync((found.topic.id(), found.index.0));
     replicas.min_by_key(|id| {
         (
             subject.image().is_blank(found, *id),
             order.iter().position(|it| it == id).unwrap_or(usize::MAX),
-            found.2.adding().contains(id),
+            found.state.adding().contains(id),
         )
     })
 }
@@ -44,7 +46,7 @@ pub(super) fn guess(
 /// What the replicas have answered to the controller, if this partition is the example of a note.
 pub(super) fn numbers<'a>(
     subject: &Subject<'a>,
-    (topic, index, _): FoundPartition<'_>,
+    FoundPartition { topic, index, .. }: FoundPartition<'_>,
     kind: NoteKind,
 ) -> Option<&'a str> {
     let mut sentences = subject.notes(kind).map(|it| &it.sentence);
@@ -55,10 +57,11 @@ pub(super) fn numbers<'a>(
 pub(super) fn is_compared(subject: &Subject<'_>, found: FoundPartition<'_>) -> bool {
     let (image, rules) = (subject.image(), Rules::of(subject.image()));
     let mut notes = subject.notes(NoteKind::Comparing);
-    found.2.leader() < 0
+    found.state.leader() < 0
         && notes.any(|it| {
             elected(change(rules, found), Election::Online).is_some()
-                || (rules.may_lead(found.2, it.broker.0) && allows_unclean(image)(found.0.config()))
+                || (rules.may_lead(found.state, it.broker.0)
+                    && allows_unclean(image)(found.topic.config()))
                 || numbers(subject, found, NoteKind::Comparing).is_some()
         })
 }

@@ -80,7 +80,7 @@ fn missing_listener(subject: &Subject<'_>) -> Option<Finding> {
     let names = BTreeSet::from_iter(endpoints.map(|it| &it.name));
     let lacking = names.into_iter().map(|name| {
         let without = active.clone();
-        let without = without.filter(|it| it.endpoints.iter().all(|it| it.name != *name));
+        let without = without.filter(|broker| broker.endpoints.iter().all(|it| it.name != *name));
         (name, Vec::from_iter(without.map(|it| it.id.0)))
     });
     let lacking = lacking.filter(|it| !it.1.is_empty());
@@ -302,7 +302,7 @@ fn flapping(subject: &Subject<'_>) -> Vec<Finding> {
     let shared = leaders.first().filter(|it| leaders.len() == 1 && **it >= 0);
     let shared = shared.copied().filter(|_| followers.len() > 1);
     if shared.is_some() {
-        followers.sort_by_key(|it| it.2);
+        followers.sort_by_key(|(.., since)| *since);
         followers.truncate(1);
     }
     let findings = followers.into_iter().map(|(follower, exits, since)| {

@@ -37,7 +37,11 @@ pub struct Explanation {
 
 /// `None` for a partition that needs no attention.
 pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Explanation> {
-    let (topic, index, partition) = found;
+    let FoundPartition {
+        topic,
+        index,
+        state: partition,
+    } = found;
     let min_isr = subject.counts.min_isr(topic.name());
     let mut conditions = Condition::ALL.into_iter();
     let condition = conditions.find(|it| it.applies(partition, min_isr))?;
@@ -74,12 +78,12 @@ pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Expla
 
 /// What the controller does about an offline partition, as further sentences.
 fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
-    if found.2.leader() >= 0 {
+    if found.state.leader() >= 0 {
         return String::new();
     }
     let (image, quorum) = (subject.image(), subject.quorum);
     let unclean = elected(change(Rules::of(image), found), Election::Unclean);
-    let text = match unclean.filter(|_| allows_unclean(image)(found.0.config())) {
+    let text = match unclean.filter(|_| allows_unclean(image)(found.topic.config())) {
         _ if is_compared(subject, found) => " The controller compares its replicas.".to_owned(),
         Some(id) => format!(
             " Unclean elections are enabled, so the controller will elect broker {id} by itself, \
@@ -99,7 +103,12 @@ fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
 }
 
 /// `1 in sync, 2 needed`
-pub(super) fn shortage(subject: &Subject<'_>, (topic, _, it): FoundPartition<'_>) -> String {
+pub(super) fn shortage(
+    subject: &Subject<'_>,
+    FoundPartition {
+        topic, state: it, ..
+    }: FoundPartition<'_>,
+) -> String {
     let needed = subject.counts.min_isr(topic.name()).needed(it);
     format!("{} in sync, {needed} needed", it.isr().len())
 }
@@ -107,7 +116,11 @@ pub(super) fn shortage(subject: &Subject<'_>, (topic, _, it): FoundPartition<'_>
 /// Since when a partition has been in a condition, and after which event.
 pub fn onset(
     subject: &Subject<'_>,
-    (topic, index, partition): FoundPartition<'_>,
+    FoundPartition {
+        topic,
+        index,
+        state: partition,
+    }: FoundPartition<'_>,
     condition: Condition,
 ) -> (Option<Since>, Option<String>) {
     let (timeline, key) = (subject.timeline, (topic.id(), index.0));
@@ -174,13 +187,16 @@ fn prospect(rules: Rules<'_>, found: FoundPartition<'_>, broker: i32) -> MayLose
         // Only an unclean election selects it.
         None => MayLose::Messages,
         // It led last.
-        Some(id) if found.2.is_unclean_election(id, true) => MayLose::LastMessages,
+        Some(id) if found.state.is_unclean_election(id, true) => MayLose::LastMessages,
         Some(_) => MayLose::Nothing,
     }
 }
 
 fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String {
-    let (phase, is_offline) = (ReplicaPhase::of(rules, found.2, id), found.2.leader() < 0);
+    let (phase, is_offline) = (
+        ReplicaPhase::of(rules, found.state, id),
+        found.state.leader() < 0,
+    );
     let state = match phase {
         ReplicaPhase::Down(BrokerPhase::Unregistered) => "is not registered",
         ReplicaPhase::Down(BrokerPhase::ShuttingDown) => "is shutting down",
@@ -211,7 +227,14 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
 }
 
 fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
-    let ((topic, index, partition), rules) = (found, Rules::of(subject.image()));
+    let (
+        FoundPartition {
+            topic,
+            index,
+            state: partition,
+        },
+        rules,
+    ) = (found, Rules::of(subject.image()));
     let action = |id: i32| match ReplicaPhase::of(rules, partition, id) {
         _ if would_erase(subject, partition, id) => Action::StopBroker(id),
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),

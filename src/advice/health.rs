@@ -210,7 +210,7 @@ pub fn why_stalled(status: &Status) -> Option<String> {
         return None;
     }
     let is_silent =
-        |it: &&Replica| fault(status, it).is_some_and(|it| it.state == Contact::NotFetching);
+        |voter: &&Replica| fault(status, voter).is_some_and(|it| it.state == Contact::NotFetching);
     let voters = status.voters.len();
     let fetching = voters - status.voters.iter().filter(is_silent).count();
     if voters > 0 && fetching < types::majority(voters) {

@@ -24,13 +24,14 @@ pub fn document<'a>(
 ) -> Json<'a> {
     let image = counts.map(Counts::image);
     let at = Bootstrap::In(image, connection);
-    let reasons = verdict.problems().flat_map(|it| {
+    let reasons = verdict.problems().flat_map(|problem| {
         let reason = |severity: Severity, text: &str, command: Option<String>| {
             json!({"severity": severity.key(), "text": text, "command": command})
         };
-        let effects = it.effects.iter();
+        let effects = problem.effects.iter();
         let effects = effects.map(move |it| reason(Severity::of(it.condition), &it.text, None));
-        std::iter::once(reason(it.severity, &it.text, it.commands(at).next())).chain(effects)
+        let command = problem.commands(at).next();
+        std::iter::once(reason(problem.severity, &problem.text, command)).chain(effects)
     });
     let brokers = image.map(|image| {
         let fenced = image.brokers().values().filter(|it| it.fenced).count();
@@ -86,13 +87,13 @@ pub fn document<'a>(
 }
 
 fn shared(verdict: &Verdict, at: Bootstrap<'_>) -> Value {
-    let entry = |it: &Shared<'_>| {
+    let entry = |shared: &Shared<'_>| {
         json!({
-            "text": it.sentence(),
-            "command": it.command(at),
-            "action": it.first.action.name(),
-            "mayLose": it.first.may_lose.key(),
-            "partitions": Value::from_iter(it.partitions.iter().map(|it| it.0.to_string())),
+            "text": shared.sentence(),
+            "command": shared.command(at),
+            "action": shared.first.action.name(),
+            "mayLose": shared.first.may_lose.key(),
+            "partitions": Value::from_iter(shared.partitions.iter().map(|it| it.0.to_string())),
         })
     };
     verdict.shared_remedies().iter().map(entry).collect()
@@ -102,38 +103,38 @@ fn time(since: Option<Since>) -> Option<String> {
     since.map(|it| iso_time(it.time))
 }
 
-fn finding<'a>(it: &'a Finding, at: Bootstrap<'a>) -> Json<'a> {
-    let effects = it.effects.iter().map(
+fn finding<'a>(finding: &'a Finding, at: Bootstrap<'a>) -> Json<'a> {
+    let effects = finding.effects.iter().map(
         |it| json!({"state": it.condition.key(), "count": it.partitions.count, "text": it.text}),
     );
     let short = json!({
-        "check": it.check.name(),
-        "severity": it.severity.key(),
-        "since": time(it.since),
-        "sinceExact": it.since.map(|it| it.is_exact),
-        "text": it.text,
+        "check": finding.check.name(),
+        "severity": finding.severity.key(),
+        "since": time(finding.since),
+        "sinceExact": finding.since.map(|it| it.is_exact),
+        "text": finding.text,
         "effects": Value::from_iter(effects),
-        "advice": it.advice,
+        "advice": finding.advice,
         "commands": null,
-        "actions": BTreeSet::from_iter(it.remedies.iter().map(|it| it.action.name())),
-        "brokers": it.brokers,
-        "controller": it.controller,
+        "actions": BTreeSet::from_iter(finding.remedies.iter().map(|it| it.action.name())),
+        "brokers": finding.brokers,
+        "controller": finding.controller,
         "topics": null,
     });
-    let topics = Json::array(it.topics.iter().map(|it| Json::Text(it)));
+    let topics = Json::array(finding.topics.iter().map(|it| Json::Text(it)));
     Json::with(
         short,
         [
-            ("commands", Json::array(it.commands(at))),
+            ("commands", Json::array(finding.commands(at))),
             ("topics", topics),
         ],
     )
 }
 
-fn explanation(it: &Explanation, at: Bootstrap<'_>) -> Value {
-    let replicas = it.replicas.iter();
+fn explanation(explained: &Explanation, at: Bootstrap<'_>) -> Value {
+    let replicas = explained.replicas.iter();
     let replicas = replicas.map(|(id, text)| json!({"broker": id, "text": text}));
-    let remedies = it.remedies.iter();
+    let remedies = explained.remedies.iter();
     let remedies = remedies.map(|it| {
         json!({
             "text": it.sentence(),
@@ -143,12 +144,12 @@ fn explanation(it: &Explanation, at: Bootstrap<'_>) -> Value {
         })
     });
     json!({
-        "partition": it.partition.to_string(),
-        "state": it.condition.key(),
-        "since": time(it.since),
-        "sinceExact": it.since.map(|it| it.is_exact),
-        "after": it.after,
-        "text": it.text,
+        "partition": explained.partition.to_string(),
+        "state": explained.condition.key(),
+        "since": time(explained.since),
+        "sinceExact": explained.since.map(|it| it.is_exact),
+        "after": explained.after,
+        "text": explained.text,
         "replicas": Value::from_iter(replicas),
         "remedies": Value::from_iter(remedies),
     })

@@ -12,7 +12,7 @@ use super::subject::{Subject, brokers_have};
 use super::survey::{Listed, Lists, Survey};
 use super::timeline::Since;
 use crate::controller::configs::releases::has_kafka_3;
-use crate::image::{ConfigResource, configs};
+use crate::image::{ConfigResource, FoundPartition, configs};
 use crate::types::NodeId;
 use crate::types::format::{EXAMPLES_MAX, count, form, number};
 
@@ -48,7 +48,7 @@ fn about(
     );
     let found = subject.partitions(listed);
     let mut brokers = BTreeSet::<i32>::new();
-    brokers.extend(found.flat_map(|(.., it)| it.replicas()));
+    brokers.extend(found.flat_map(|found| found.state.replicas()));
     Some(Finding {
         since,
         topics: listed.topics().cloned().collect(),
@@ -60,7 +60,12 @@ fn about(
 fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
     // A rate applies only on its broker, and to the replicas that a topic lists.
     let mut throttled = BTreeSet::<i32>::new();
-    for (topic, _, partition) in subject.partitions(moving) {
+    for FoundPartition {
+        topic,
+        state: partition,
+        ..
+    } in subject.partitions(moving)
+    {
         let lists = THROTTLED.map(|key| topic.config().and_then(|it| it.get(key)));
         if lists.into_iter().flatten().any(|it| !it.trim().is_empty()) {
             throttled.extend(partition.replicas());
@@ -87,7 +92,7 @@ fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
     );
     let ends = subject
         .partitions(moving)
-        .flat_map(|(.., it)| [it.adding(), &[it.leader()]].concat());
+        .flat_map(|found| [found.state.adding(), &[found.state.leader()]].concat());
     let suspects = BTreeSet::from_iter(ends.filter(|id| *id >= 0))
         .into_iter()
         .take(EXAMPLES_MAX);
@@ -108,7 +113,7 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
     };
     let mut finding = about(subject, stuck, (Check::ReassignmentStuck, what, advice))?;
     let all = stuck.names().zip(subject.partitions(stuck));
-    let moves = all.map(|(name, (.., it))| (name, it.replicas().to_vec()));
+    let moves = all.map(|(name, FoundPartition { state: it, .. })| (name, it.replicas().to_vec()));
     let moves = moves.take(subject.examples_max());
     finding.remedies = vec![Action::CancelReassignments(moves.collect()).into()];
     Some(finding)

@@ -18,13 +18,13 @@ const REPAIR: &str = "Start it, or repair the network, its host name or the logi
 
 /// What the leader reported last.
 pub fn quorum_view(status: &Status) -> QuorumView {
-    let voters = status.voters.iter().map(|it| {
+    let voters = status.voters.iter().map(|voter| {
         // A voter that accepts no connections fetches, but gives no candidate its vote.
-        let failing_since = it.connection.as_ref().and_then(|it| it.failing_since);
+        let failing_since = voter.connection.as_ref().and_then(|it| it.failing_since);
         let is_hidden = failing_since.is_some_and(|it| age_ms(it, status.at) > STOP_EVIDENCE_MS);
         Member {
             is_doubted: is_hidden && status.is_voter(),
-            ..health::member(status, it)
+            ..health::member(status, voter)
         }
     });
     let observers = status.observers.iter().filter(|_| status.leader.is_some());
@@ -177,19 +177,19 @@ pub fn for_commands(status: &Status, applied: Applied, now: Timestamp) -> Vec<Ow
 }
 
 /// The reverse of [`for_commands`]. A check of a later release counts as `not-ready`.
-pub fn of_reported(id: NodeId, it: &OwnFinding) -> Finding {
+pub fn of_reported(id: NodeId, reported: &OwnFinding) -> Finding {
     let mut checks = Check::ALL.iter().copied().filter(|it| !it.is_advice());
     let check = checks
-        .find(|own| own.name() == it.check)
+        .find(|own| own.name() == reported.check)
         .unwrap_or(Check::NotReady);
-    let severity = match it.severity == Severity::Critical.key() {
+    let severity = match reported.severity == Severity::Critical.key() {
         true => Severity::Critical,
         false => Severity::Degraded,
     };
-    let text = format!("Controller {id} reports: {}", it.text);
+    let text = format!("Controller {id} reports: {}", reported.text);
     Finding {
         controller: Some(id.0),
-        ..Finding::new(check, severity, text, &it.advice)
+        ..Finding::new(check, severity, text, &reported.advice)
     }
 }
 

@@ -36,23 +36,23 @@ pub fn findings(all: &[Refusal], now: Timestamp) -> Vec<Finding> {
         .collect()
 }
 
-fn finding(it: &Refusal, controllers: &BTreeSet<NodeId>, now: Timestamp) -> Finding {
+fn finding(refusal: &Refusal, controllers: &BTreeSet<NodeId>, now: Timestamp) -> Finding {
     let Attempt {
         stage,
         listener,
         node,
         reason,
         ..
-    } = &it.attempt;
+    } = &refusal.attempt;
     let total = controllers.len();
     let by = format!(
         "{} {}",
         form(total, "Controller", "Controllers"),
         list(controllers)
     );
-    let (client, (noun, advice)) = (client(&it.attempt), words(&it.attempt));
+    let (client, (noun, advice)) = (client(&refusal.attempt), words(&refusal.attempt));
     let reason = reason.trim_end_matches('.');
-    let found = if it.goes_on && it.excluded_node().is_some() {
+    let found = if refusal.goes_on && refusal.excluded_node().is_some() {
         let check = match stage {
             Stage::Fetch => Check::FetchRefused,
             _ => Check::RegistrationRefused,
@@ -63,9 +63,9 @@ fn finding(it: &Refusal, controllers: &BTreeSet<NodeId>, now: Timestamp) -> Find
         );
         Finding::new(check, Severity::Degraded, text, advice)
     } else {
-        let (attempts, last) = (count(it.count, noun), clock(it.last, now));
+        let (attempts, last) = (count(refusal.count, noun), clock(refusal.last, now));
         let source = format!("from {client} on listener {listener}");
-        let text = match it.is_rest {
+        let text = match refusal.is_rest {
             true => format!(
                 "{by} refused {attempts} of various clients or for various reasons, the last at \
                  {last}. One came {source}: {reason}."
@@ -75,7 +75,7 @@ fn finding(it: &Refusal, controllers: &BTreeSet<NodeId>, now: Timestamp) -> Find
         Finding::advice(Check::ClientRefused, text, advice)
     };
     Finding {
-        since: Some(Since::exactly(it.first)),
+        since: Some(Since::exactly(refusal.first)),
         brokers: node
             .iter()
             .filter(|_| *stage == Stage::Registration)

@@ -9,6 +9,7 @@ use super::subject::{Subject, brokers_have};
 use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::levels::metadata_version;
 use crate::controller::sickness;
+use crate::image::FoundPartition;
 use crate::keys::{
     self, BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
     CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION, TRUSTED_DISKS,
@@ -71,13 +72,17 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     let rules = crate::controller::partitions::partition_change::Rules::of(subject.image());
     let waits = |id: &i32| {
         let mut offline = subject.image().partitions_without_leader();
-        offline.any(|(.., it)| {
-            let candidates = [it.isr(), it.elr(), it.last_known_elr()];
-            // A reassignment can leave a former replica among the eligible ones.
-            it.replicas().contains(id)
-                && candidates.iter().any(|it| it.contains(id))
-                && !rules.has_online_replica(it, *id)
-        })
+        offline.any(
+            |FoundPartition {
+                 state: partition, ..
+             }| {
+                let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
+                // A reassignment can leave a former replica among the eligible ones.
+                partition.replicas().contains(id)
+                    && candidates.iter().any(|it| it.contains(id))
+                    && !rules.has_online_replica(partition, *id)
+            },
+        )
     };
     let brokers = Vec::from_iter(
         subject
@@ -307,7 +312,7 @@ fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
         subject
             .image()
             .partitions()
-            .find(|it| it.2.replicas().len() > 1)?;
+            .find(|it| it.state.replicas().len() > 1)?;
         let brokers = Vec::from_iter(subject.notes(kind).map(|it| it.broker.0));
         let text = format!(
             "{} {cause}, so an election after a crash can erase the best replica.",

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::condition::Condition;
 use crate::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
 use crate::image::replayer::{Admission, OnFault, Replayer, Visitor};
-use crate::image::{Image, Partition, TopicRef, configs};
+use crate::image::{FoundPartition, Image, Partition, TopicRef, configs};
 use crate::records::Record;
 use crate::records::batch::Batch;
 use crate::types::{Epoch, NodeId, Offset, PartitionId, Timestamp};
@@ -286,7 +286,11 @@ impl Tally {
     fn share(&self, image: &Image, record: &Record) -> Levels {
         let one = |topic, index| {
             let found = image.partition(topic, PartitionId(index));
-            self.count(found.into_iter().map(|(topic, _, it)| (topic, it)))
+            self.count(found.into_iter().map(
+                |FoundPartition {
+                     topic, state: it, ..
+                 }| (topic, it),
+            ))
         };
         match record {
             Record::Partition(it) => one(it.topic_id, it.partition_id),

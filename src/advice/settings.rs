@@ -202,7 +202,8 @@ fn listed(settings: &[Setting<'_>]) -> String {
 }
 
 fn invalid(image: &Image) -> Option<Finding> {
-    let found = settings(image).filter(|it| why_unreadable(image, it.1, it.2).is_some());
+    let found =
+        settings(image).filter(|(_, key, value)| why_unreadable(image, key, value).is_some());
     let found = Vec::from_iter(found);
     let text = format!("An invalid value has no effect: {}.", listed(&found));
     let advice = "The file or the default counts instead, such as a retention of 7 days. Set a \

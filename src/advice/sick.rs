@@ -11,7 +11,7 @@ use super::subject::Subject;
 use super::survey::{Cause, Listed, Lists, Scope};
 use crate::controller::configs::own;
 use crate::controller::partitions::stop::blocks_writes;
-use crate::image::{Broker, Partition};
+use crate::image::{Broker, FoundPartition, Partition};
 use crate::keys::{SICK_ACTION, SICK_BROKERS};
 use crate::types::format::{count, examples, form};
 use crate::types::{Diagnosis, Illness, NodeId};
@@ -47,7 +47,7 @@ pub(super) fn explains(
     let mut partitions = lists
         .iter()
         .flat_map(|it| subject.partitions(it))
-        .map(|it| it.2);
+        .map(|it| it.state);
     match cause {
         Cause::Down(id) => {
             illness(id) == Some(Illness::Hung) && lists[Condition::Offline as usize].count == 0
@@ -71,34 +71,44 @@ fn is_active(subject: &Subject<'_>, id: NodeId) -> bool {
     subject.image().broker(id).is_some_and(Broker::is_active)
 }
 
-fn diagnosed(subject: &Subject<'_>, it: &Diagnosis) -> Finding {
-    let (effects, is_active) = (effects(subject, it), is_active(subject, it.broker));
+fn diagnosed(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
+    let (effects, is_active) = (
+        effects(subject, diagnosis),
+        is_active(subject, diagnosis.broker),
+    );
     // Other verdicts may concern single partitions, so only the ISRs prove an outage then.
     let is_proven = |effect: &&Effect| {
-        it.illness.is_grave()
-            || subject
-                .partitions(&effect.partitions)
-                .any(|(topic, _, it)| {
+        diagnosis.illness.is_grave()
+            || subject.partitions(&effect.partitions).any(
+                |FoundPartition {
+                     topic, state: it, ..
+                 }| {
                     let min_isr = subject.counts.default_min_isr.with_config(topic.config());
                     effect.condition.applies(it, min_isr)
-                })
+                },
+            )
     };
     let severities = effects
         .iter()
         .filter(is_proven)
         .map(|it| Severity::of(it.condition));
     let severity = severities.fold(Severity::Degraded, Severity::min);
-    let (mut advice, remedies) = cure(subject, it, severity == Severity::Critical);
-    if it.illness.is_grave() && is_active {
-        advice += &failover(subject, it.broker.0);
+    let (mut advice, remedies) = cure(subject, diagnosis, severity == Severity::Critical);
+    if diagnosis.illness.is_grave() && is_active {
+        advice += &failover(subject, diagnosis.broker.0);
     }
     let topics = BTreeSet::from_iter(effects.iter().flat_map(|it| it.partitions.topics()));
     Finding {
-        brokers: vec![it.broker.0],
+        brokers: vec![diagnosis.broker.0],
         topics: topics.into_iter().cloned().collect(),
         effects,
         remedies,
-        ..Finding::new(Check::BrokerSick, severity, evidence(it, is_active), advice)
+        ..Finding::new(
+            Check::BrokerSick,
+            severity,
+            evidence(diagnosis, is_active),
+            advice,
+        )
     }
 }
 
@@ -148,16 +158,31 @@ fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
     let topics = subject.image().topics_unordered();
     let topics =
         topics.filter(|it| !matches!(subject.scope, Scope::Topic(only) if only != it.name()));
-    let mut topics = Vec::from_iter(topics.filter(|it| it.partitions().any(|it| counts(it.1))));
+    let mut topics =
+        Vec::from_iter(topics.filter(|topic| topic.partitions().any(|it| counts(it.1))));
     topics.sort_unstable_by_key(|it| it.name());
     let (mut blocked, mut short) = (Listed::default(), Listed::default());
     for topic in topics {
         let min_isr = subject.counts.default_min_isr.with_config(topic.config());
         for (index, it) in topic.partitions().filter(|it| counts(it.1)) {
             if blocks_writes(sick, it, min_isr) {
-                blocked.add(subject.listed_max(), (topic, index, it));
+                blocked.add(
+                    subject.listed_max(),
+                    FoundPartition {
+                        topic,
+                        index,
+                        state: it,
+                    },
+                );
             } else if is_cause(it) && Condition::UnderReplicated.applies(it, min_isr) {
-                short.add(subject.listed_max(), (topic, index, it));
+                short.add(
+                    subject.listed_max(),
+                    FoundPartition {
+                        topic,
+                        index,
+                        state: it,
+                    },
+                );
             }
         }
     }
@@ -186,11 +211,11 @@ fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
     }))
 }
 
-fn cure(subject: &Subject<'_>, it: &Diagnosis, blocks: bool) -> (String, Vec<Remedy>) {
-    let id = it.broker.0;
+fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, Vec<Remedy>) {
+    let id = diagnosis.broker.0;
     let inspect = |advice| (advice, vec![Action::Inspect(id).into()]);
-    let repair = match it.illness {
-        Illness::Hung if !is_active(subject, it.broker) => {
+    let repair = match diagnosis.illness {
+        Illness::Hung if !is_active(subject, diagnosis.broker) => {
             return inspect(format!(
                 "Repair the disk of broker {id}. Once the disk works, a fenced broker returns by \
                  itself. A restart may need SIGKILL."
@@ -204,7 +229,9 @@ fn cure(subject: &Subject<'_>, it: &Diagnosis, blocks: bool) -> (String, Vec<Rem
             ));
         }
         Illness::Unknown => {
-            let named = [id].into_iter().chain(it.peers.iter().map(|it| it.0));
+            let named = [id]
+                .into_iter()
+                .chain(diagnosis.peers.iter().map(|it| it.0));
             return (
                 "Check the disks and the logs of the named brokers, and the network between them. \
                  Look again after a minute: a change of an ISR can reveal the cause."
@@ -235,7 +262,7 @@ fn cure(subject: &Subject<'_>, it: &Diagnosis, blocks: bool) -> (String, Vec<Rem
              or lose messages: `kraftd can-stop --node {id}` lists them."
         ));
     }
-    let how = match it.illness {
+    let how = match diagnosis.illness {
         Illness::Unreachable => "",
         _ => ", with SIGKILL: SIGTERM may never finish on a hung disk",
     };

@@ -115,7 +115,11 @@ impl<'a> Subject<'a> {
         let image = self.image();
         listed.names().filter_map(|name| {
             let (topic, index) = (image.topic_by_name(&name.topic)?, PartitionId(name.index));
-            Some((topic, index, topic.partition(index)?))
+            Some(FoundPartition {
+                topic,
+                index,
+                state: topic.partition(index)?,
+            })
         })
     }
 }

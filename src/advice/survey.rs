@@ -58,7 +58,11 @@ pub struct Listed {
 }
 
 impl Listed {
-    pub(super) fn add(&mut self, limit: usize, (topic, index, _): FoundPartition<'_>) {
+    pub(super) fn add(
+        &mut self,
+        limit: usize,
+        FoundPartition { topic, index, .. }: FoundPartition<'_>,
+    ) {
         self.count += 1;
         if self.count <= limit {
             if self.topics.last().is_none_or(|it| *it.0 != *topic.name()) {
@@ -143,7 +147,16 @@ impl Survey {
                 if matches!(scope, Scope::Broker(id) if !partition.replicas().contains(&id)) {
                     continue;
                 }
-                let add = |it: &mut Listed| it.add(limit, (topic, index, partition));
+                let add = |it: &mut Listed| {
+                    it.add(
+                        limit,
+                        FoundPartition {
+                            topic,
+                            index,
+                            state: partition,
+                        },
+                    )
+                };
                 let mut worst = None;
                 for condition in Condition::ALL {
                     if condition.applies(partition, min_isr) {

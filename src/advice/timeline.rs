@@ -121,21 +121,21 @@ impl PartitionPast {
 
     /// Returns whether the change is an unclean election. The record marks such an election only if
     /// the partition has recovered from the previous one.
-    fn follow_recovery(&mut self, it: &PartitionChangeRecord) -> bool {
+    fn follow_recovery(&mut self, change: &PartitionChangeRecord) -> bool {
         let eligible = self.rare.as_mut().and_then(|it| it.recovering.take());
-        let is_outsider = eligible
-            .as_ref()
-            .is_some_and(|all| !all.contains(&it.leader) && !self.isr().contains(&it.leader));
-        let eligible = match it.leader_recovery_state {
+        let is_outsider = eligible.as_ref().is_some_and(|all| {
+            !all.contains(&change.leader) && !self.isr().contains(&change.leader)
+        });
+        let eligible = match change.leader_recovery_state {
             0 => return false,
             1 => Some(Vec::new()),
             _ => eligible,
         };
         if let Some(known) = eligible {
             self.rare.get_or_insert_default().recovering =
-                it.eligible_leader_replicas.clone().or(Some(known));
+                change.eligible_leader_replicas.clone().or(Some(known));
         }
-        it.leader >= 0 && (it.leader_recovery_state == 1 || is_outsider)
+        change.leader >= 0 && (change.leader_recovery_state == 1 || is_outsider)
     }
 
     /// `is_known`: the ISR was complete before, unless a change of it was seen.
@@ -466,8 +466,8 @@ impl Timeline {
 
     /// For a partition that has fewer than `size` replicas in sync.
     pub fn isr_below_since(&self, key: PartitionKey, size: usize) -> Option<Since> {
-        self.of_partition(key, |it| {
-            let &(_, is_exact, time) = it.sizes.iter().find(|it| usize::from(it.0) < size)?;
+        self.of_partition(key, |history| {
+            let &(_, is_exact, time) = history.sizes.iter().find(|it| usize::from(it.0) < size)?;
             Some(Since { time, is_exact })
         })
     }

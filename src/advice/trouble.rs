@@ -78,7 +78,7 @@ fn mention_election(
     }
     let rules = Rules::of(subject.image());
     let runs = |it: Partition<'_>| it.replicas().iter().any(|id| rules.may_lead(it, *id));
-    if others.iter().any(|it| runs(it.2))
+    if others.iter().any(|it| runs(it.state))
         && !matches!(subject.scope, Scope::Topic(_))
         && !std::mem::replace(has_command, true)
     {
@@ -190,7 +190,7 @@ fn others(
     select: fn(Partition<'_>) -> Vec<i32>,
 ) -> Vec<i32> {
     let partitions = lists.iter().flat_map(|it| subject.partitions(it));
-    let ids = BTreeSet::from_iter(partitions.flat_map(|it| select(it.2)));
+    let ids = BTreeSet::from_iter(partitions.flat_map(|it| select(it.state)));
     ids.into_iter()
         .filter(|it| *it != id)
         .take(EXAMPLES_MAX)
@@ -235,7 +235,7 @@ fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
         .values()
         .filter(|it| it.id != node && it.is_active());
     let other = others
-        .find(|it| it.endpoints.iter().any(|it| is_own(&it.host, it.port)))?
+        .find(|broker| broker.endpoints.iter().any(|it| is_own(&it.host, it.port)))?
         .id;
     Some(format!(
         " Broker {other} now has its address: if that is the same machine, restore its old node.id \
@@ -331,7 +331,7 @@ fn broker_down(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
 /// Kafka elects the last replica in sync whatever is left of it.
 fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Listed) {
     let shared =
-        || (subject.partitions(offline).map(|it| it.2)).filter(|it| it.replicas().len() > 1);
+        || (subject.partitions(offline).map(|it| it.state)).filter(|it| it.replicas().len() > 1);
     let (&[id], Some(_)) = (&finding.brokers[..], shared().next()) else {
         return;
     };

@@ -33,8 +33,8 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let of_brokers = nodes.iter().filter(|it| it.0 == "broker");
     let (Some(used), Some(common), Some(newest)) = (
         image.features().metadata_version(),
-        nodes.iter().map(|it| it.2).min(),
-        of_brokers.map(|it| it.2).max(),
+        nodes.iter().map(|(.., level)| *level).min(),
+        of_brokers.map(|(.., level)| *level).max(),
     ) else {
         return Vec::new();
     };
@@ -71,7 +71,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     }
     found.extend(features_behind(subject, used, are_known).filter(|_| common <= used.level()));
     if newest > common.max(used.level()) {
-        let older = nodes.iter().filter(|it| it.2 < newest);
+        let older = nodes.iter().filter(|(.., level)| *level < newest);
         let names = older.clone();
         let names = names.map(|(role, id, level)| format!("{role} {id} ({})", level_name(*level)));
         let names = Vec::from_iter(names);
@@ -105,7 +105,7 @@ fn features_behind(
     let behind = Vec::from_iter(levels.filter(|(name, level)| {
         let mut ranges = nodes.clone().map(|it| it.get(*name));
         image.features().level(name) < *level
-            && ranges.all(|it| it.is_some_and(|it| it.1 >= *level))
+            && ranges.all(|range| range.is_some_and(|it| it.1 >= *level))
     }));
     let text = format!(
         "A new cluster with {METADATA_VERSION} {} would also have {}.",

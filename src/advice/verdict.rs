@@ -10,6 +10,7 @@ use super::remedy::Shared;
 use super::subject::Subject;
 use super::survey::{Listed, Scope};
 use super::{cluster, moves, topics, trouble};
+use crate::image::FoundPartition;
 
 pub struct Verdict {
     /// Never [`Severity::Advice`].
@@ -95,17 +96,20 @@ impl Verdict {
 
 /// Of equally bad problems, those of the quorum stay first, because they make the others stale.
 /// Then come the causes by their worst effect, and last the replicas that merely lag.
-fn rank(it: &Finding) -> impl Ord + use<> {
-    let effect = it
+fn rank(finding: &Finding) -> impl Ord + use<> {
+    let effect = finding
         .effects
         .first()
         .map(|it| (it.condition as usize, Reverse(it.partitions.count)));
-    let is_of_metadata = effect.is_some() || (it.is_problem() && !it.brokers.is_empty());
+    let is_of_metadata = effect.is_some() || (finding.is_problem() && !finding.brokers.is_empty());
     let effect = effect.unwrap_or((usize::MAX, Reverse(0)));
     (
-        it.severity,
+        finding.severity,
         is_of_metadata,
-        matches!(it.check, Check::ReplicaLagging | Check::FollowersLagging),
+        matches!(
+            finding.check,
+            Check::ReplicaLagging | Check::FollowersLagging
+        ),
         effect,
     )
 }
@@ -120,7 +124,16 @@ fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
     let min_isr = subject.counts.min_isr(name);
     let worst = |it| Condition::ALL.iter().position(|c| c.applies(it, min_isr));
     let partitions = topic.partitions();
-    let partitions = partitions.filter_map(|(index, it)| Some((worst(it)?, (topic, index, it))));
+    let partitions = partitions.filter_map(|(index, state)| {
+        Some((
+            worst(state)?,
+            FoundPartition {
+                topic,
+                index,
+                state,
+            },
+        ))
+    });
     let mut partitions = Vec::from_iter(partitions);
     partitions.sort_by_key(|(rank, _)| *rank);
     let first = partitions.into_iter().take(subject.listed_max());

@@ -172,15 +172,15 @@ fn compare(
         return Err(FailureKind::NotFound.with(format!("broker {id} is not registered")));
     }
     let mut offline = Vec::from_iter(image.partitions_without_leader());
-    offline.retain(|it| topic.is_none_or(|name| name == it.0.name()));
+    offline.retain(|it| topic.is_none_or(|name| name == it.topic.name()));
     if let Some((name, index)) = topic.zip(args.partition.map(PartitionId)) {
         let found = image.topic_by_name(name).and_then(|it| it.partition(index));
         found.ok_or_else(|| {
             FailureKind::NotFound.with(format!("{name} has no partition {index}"))
         })?;
-        offline.retain(|it| it.1 == index);
+        offline.retain(|it| it.index == index);
     }
-    offline.sort_unstable_by_key(|it| (it.0.name(), it.1));
+    offline.sort_unstable_by_key(|it| (it.topic.name(), it.index));
     let client = remote.broker_client()?;
     let named = remote
         .brokers()?
@@ -205,7 +205,7 @@ fn compare(
     };
     let cases = offline.into_iter().map(|it| {
         Case::new(&subject, it, options, |id| {
-            answers.get(&(it.0.id(), it.1, id)).cloned()
+            answers.get(&(it.topic.id(), it.index, id)).cloned()
         })
     });
     Ok(cases.collect())

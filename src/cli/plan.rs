@@ -14,7 +14,7 @@ use super::{path, quorum, report};
 use crate::advice::QuorumView;
 use crate::advice::plan::{Goal, Move, Plan, Request};
 use crate::advice::stop::absent;
-use crate::image::Image;
+use crate::image::{FoundPartition, Image};
 use crate::types::format::{count, number};
 use crate::types::{Failure, FailureKind};
 
@@ -173,7 +173,11 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>) -> Result<ExitCode, Failure> {
 fn write(out: &mut dyn Write, moves: &[Move<'_>], is_inverse: bool) -> io::Result<()> {
     write!(out, "{{\"version\":1,\"partitions\":[")?;
     for (at, it) in moves.iter().enumerate() {
-        let (topic, index, old) = it.partition;
+        let FoundPartition {
+            topic,
+            index,
+            state: old,
+        } = it.partition;
         write!(out, "{}\n{{\"topic\":", if at == 0 { "" } else { "," })?;
         serde_json::to_writer(&mut *out, topic.name())?;
         write!(out, ",\"partition\":{index},\"replicas\":")?;
@@ -192,7 +196,7 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>) -> String {
     let copies: usize = plan.moves.iter().map(Move::copies).sum();
     let without_copy = plan.moves.iter().filter(|it| it.copies() == 0);
     let (shrinks, reorders): (Vec<_>, Vec<_>) =
-        without_copy.partition(|it| it.replicas.len() < it.partition.2.replicas().len());
+        without_copy.partition(|it| it.replicas.len() < it.partition.state.replicas().len());
     let mut lines = vec![match plan.moves.is_empty() {
         true => "The plan is empty.".to_owned(),
         false => format!(

@@ -6,9 +6,8 @@ use kafka_protocol::messages::BrokerRegistrationRequest;
 use kafka_protocol::messages::elect_leaders_response::ReplicaElectionResult;
 
 use super::Request;
-use super::copies::doubts::Key;
 use super::partitions::leaders::ElectionType;
-use crate::image::ScanPosition;
+use crate::image::{PartitionKey, ScanPosition};
 use crate::types::{BrokerEpoch, Instant, NodeId, Ticket, Uuid};
 
 /// The remaining work of a request.
@@ -154,7 +153,7 @@ pub(in crate::controller) struct Results {
     /// For all partitions, the response lists every topic as in Java, in no particular order.
     pub(super) topics: Vec<ReplicaElectionResult>,
     /// The partitions that wait for a comparison, and the latest end of that wait.
-    pub(super) waiting: Vec<Key>,
+    pub(super) waiting: Vec<PartitionKey>,
     pub(super) deadline: Instant,
 }
 

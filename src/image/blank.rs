@@ -11,7 +11,8 @@ use crate::types::{NodeId, PartitionId};
 impl Image {
     /// Whether the replica of this broker is known to be such a replica.
     #[must_use]
-    pub fn is_blank(&self, (topic, index, partition): FoundPartition<'_>, broker: i32) -> bool {
+    pub fn is_blank(&self, found: FoundPartition<'_>, broker: i32) -> bool {
+        let (topic, index, partition) = (found.topic, found.index, found.state);
         let known = self.blank.get(&(topic.id(), index.0));
         let mut known = known.into_iter().flatten();
         known.any(|it| it.0 == broker && it.1 != partition.directory_of(broker))

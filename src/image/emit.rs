@@ -43,7 +43,11 @@ pub(super) fn partition_records(
 ) -> Option<ScanPosition> {
     let mut emitter = Emitter::new(image, sink);
     let version = emitter.version.partition_record_version();
-    let put = |(topic, id, partition): FoundPartition<'_>| {
+    let put = |FoundPartition {
+                   topic,
+                   index: id,
+                   state: partition,
+               }: FoundPartition<'_>| {
         let record = emitter.partition(topic.id(), id, partition);
         emitter.put(record, version);
         true

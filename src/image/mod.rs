@@ -62,7 +62,7 @@ pub use emit::Losses;
 pub use features::Features;
 pub use quotas::{QuotaEntity, QuotaValues, quota_record};
 pub use replay::ReplayFault;
-pub use scan::{FoundPartition, ScanPosition};
+pub use scan::{FoundPartition, PartitionKey, ScanPosition};
 pub use scram::{ScramCredential, ScramKey};
 pub use store::ordered::OrderedMap;
 pub use tokens::DelegationToken;

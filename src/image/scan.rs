@@ -15,7 +15,33 @@ use super::{Image, Partition, TopicRef};
 use crate::types::{NodeId, PartitionId};
 
 /// A partition with its topic and index.
-pub type FoundPartition<'a> = (TopicRef<'a>, PartitionId, Partition<'a>);
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct FoundPartition<'a> {
+    pub topic: TopicRef<'a>,
+    pub index: PartitionId,
+    pub state: Partition<'a>,
+}
+
+/// Names a partition in any image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PartitionKey {
+    pub topic_id: Uuid,
+    pub index: PartitionId,
+}
+
+impl PartitionKey {
+    #[must_use]
+    pub const fn new(topic_id: Uuid, index: PartitionId) -> Self {
+        Self { topic_id, index }
+    }
+}
+
+impl FoundPartition<'_> {
+    #[must_use]
+    pub fn key(self) -> PartitionKey {
+        PartitionKey::new(self.topic.id(), self.index)
+    }
+}
 
 /// The position at which an interrupted scan continues. It stays valid when the image changes, but
 /// the scan may miss partitions that were created meanwhile.
@@ -111,7 +137,14 @@ impl<'a> Iterator for Scan<'a> {
                 let (index, row, pools) = ((first + at) as i32, &run[at], &self.topics.pools);
                 let (topic, partition) = (TopicRef { topic, pools }, Partition { row, pools });
                 let position = ScanPosition { slot, index };
-                return Some((position, (topic, PartitionId(index), partition)));
+                return Some((
+                    position,
+                    FoundPartition {
+                        topic,
+                        index: PartitionId(index),
+                        state: partition,
+                    },
+                ));
             }
         }
     }
@@ -142,7 +175,13 @@ impl Image {
                 };
                 let partition = Partition { row, pools };
                 let topic = TopicRef { topic, pools };
-                if wanted(partition) && !visit((topic, id, partition)) {
+                if wanted(partition)
+                    && !visit(FoundPartition {
+                        topic,
+                        index: id,
+                        state: partition,
+                    })
+                {
                     return Some(next);
                 }
                 count += 1;
@@ -158,7 +197,17 @@ impl Image {
     #[must_use]
     pub fn partition(&self, topic: Uuid, index: PartitionId) -> Option<FoundPartition<'_>> {
         let topic = self.topic_by_id(topic)?;
-        Some((topic, index, topic.partition(index)?))
+        Some(FoundPartition {
+            topic,
+            index,
+            state: topic.partition(index)?,
+        })
+    }
+
+    /// The same by its key.
+    #[must_use]
+    pub fn find(&self, key: PartitionKey) -> Option<FoundPartition<'_>> {
+        self.partition(key.topic_id, key.index)
     }
 
     /// All partitions.
@@ -287,7 +336,7 @@ impl Image {
         let all = self
             .rows(among, from..end, 0)
             .chain(self.rows(among, 0..from, 0));
-        all.filter(move |(_, (.., it))| wanted(*it))
+        all.filter(move |(_, found)| wanted(found.state))
     }
 
     fn scan_from<'a>(
@@ -298,7 +347,7 @@ impl Image {
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
         let slots = from.slot..self.topics.slot_range().end;
         let all = self.rows(among, slots, from.index as usize);
-        all.filter(move |(_, (.., it))| wanted(*it))
+        all.filter(move |(_, found)| wanted(found.state))
     }
 
     fn scan<'a>(
@@ -332,7 +381,12 @@ fn lies_in(
     directories: &[Uuid],
 ) -> impl FnMut(&(ScanPosition, FoundPartition<'_>)) -> bool + use<> {
     let wanted: BTreeSet<Uuid> = directories.iter().copied().collect();
-    move |(_, (_, _, partition))| {
+    move |(
+        _,
+        FoundPartition {
+            state: partition, ..
+        },
+    )| {
         let directory = partition.directory_of(broker.0);
         directory.is_some_and(|id| wanted.contains(&id))
     }

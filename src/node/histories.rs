@@ -11,9 +11,7 @@ use crate::types::{NodeId, Uuid};
 /// The input that raft waits for, if any. `image` is the newest one of the log.
 pub(super) fn input(raft: &Raft, image: &Image) -> Option<Input> {
     if raft.needs_holders() {
-        let replicas = image
-            .partitions()
-            .flat_map(|(.., partition)| partition.replicas());
+        let replicas = image.partitions().flat_map(|found| found.state.replicas());
         let ids: BTreeSet<NodeId> = replicas.copied().map(NodeId).collect();
         let holders = ids.into_iter().map(|broker| Registration {
             broker,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::image::Image;
+use kraftd::image::{FoundPartition, Image};
 use kraftd::types::ids::is_reserved;
 use kraftd::types::{NodeId, PartitionId, SplitMix, Uuid};
 
@@ -248,8 +248,13 @@ impl Broker {
     /// Whether a partition that it follows has changed since the `old` image.
     pub(crate) fn needs_fetcher(&self, old: &Image) -> bool {
         self.replicas.iter().any(|(key, replica)| {
-            let epoch =
-                |it: &Image| Some(it.partition(key.0, PartitionId(key.1))?.2.partition_epoch());
+            let epoch = |it: &Image| {
+                Some(
+                    it.partition(key.0, PartitionId(key.1))?
+                        .state
+                        .partition_epoch(),
+                )
+            };
             matches!(replica.role, Role::Follower { .. })
                 && epoch(old) != epoch(&self.metadata.image)
         })
@@ -273,7 +278,12 @@ impl Broker {
             has_directories && own.is_some_and(|it| it.directories.is_empty());
         session.unassigned.clear();
         let mut old = std::mem::take(&mut self.replicas);
-        for (topic, index, state) in image.partitions() {
+        for FoundPartition {
+            topic,
+            index,
+            state,
+        } in image.partitions()
+        {
             if !topic.name().starts_with(SPARED) || !state.replicas().contains(&self.id) {
                 continue;
             }

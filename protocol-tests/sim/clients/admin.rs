@@ -25,7 +25,7 @@ const TOPICS_MIN: usize = 2;
 /// The partitions of the model brokers.
 pub(crate) fn partitions(image: &Image) -> impl Iterator<Item = FoundPartition<'_>> {
     let all = image.partitions();
-    all.filter(|(topic, ..)| topic.name().starts_with(SPARED))
+    all.filter(|found| found.topic.name().starts_with(SPARED))
 }
 
 /// The next request with its version, if this run has its kind.
@@ -35,7 +35,7 @@ pub(crate) fn draw(rng: &mut SplitMix, cluster: &Cluster, image: &Image) -> Opti
         return Some((7, create(rng, cluster)));
     }
     let task = pick(rng, &[0, 1, 1, 1, 1, 2, 3, 3, 4, 5, 6, 7, 8, 9, 9, 10]);
-    let (topic, index, _) =
+    let FoundPartition { topic, index, .. } =
         any(rng, partitions(image)).filter(|_| cluster.tasks >> task & 1 > 0)?;
     let name = km::TopicName(text(topic.name()));
     Some(match task {

@@ -77,7 +77,10 @@ impl<'a> Phantoms<'a> {
 
     fn partition(&mut self) -> Option<FoundPartition<'a>> {
         let all = self.image.partitions();
-        any(self.rng, all.filter(|it| !it.0.name().starts_with(SPARED)))
+        any(
+            self.rng,
+            all.filter(|it| !it.topic.name().starts_with(SPARED)),
+        )
     }
 
     /// One of the three directories that a broker can have.
@@ -187,7 +190,11 @@ impl<'a> Phantoms<'a> {
     }
 
     fn alter_partition(&mut self) -> Option<(i16, Request)> {
-        let (topic, index, old) = self.partition().filter(|it| it.2.leader() >= 0)?;
+        let FoundPartition {
+            topic,
+            index,
+            state: old,
+        } = self.partition().filter(|it| it.state.leader() >= 0)?;
         let (image, mut sender) = (self.image, old.leader());
         let mut isr = old.replicas().to_vec();
         isr.retain(|id| {
@@ -237,7 +244,11 @@ impl<'a> Phantoms<'a> {
     }
 
     fn reassign(&mut self) -> Option<(i16, Request)> {
-        let (topic, index, old) = self.partition()?;
+        let FoundPartition {
+            topic,
+            index,
+            state: old,
+        } = self.partition()?;
         let count = pick(self.rng, &[1, 2, 2, 3, 3]);
         let cancels = self.hits(if old.reassigning() { 600 } else { 100 });
         let target = (!cancels).then(|| self.replicas(count));
@@ -250,7 +261,7 @@ impl<'a> Phantoms<'a> {
 
     /// Never an unclean election for the topics of the model brokers.
     fn elect(&mut self) -> Option<(i16, Request)> {
-        let (topic, ..) = self.partition()?;
+        let FoundPartition { topic, .. } = self.partition()?;
         let named = TopicPartitions::default()
             .with_topic(km::TopicName(text(topic.name())))
             .with_partitions((0..topic.partition_count() as i32).collect());
@@ -263,7 +274,7 @@ impl<'a> Phantoms<'a> {
     }
 
     fn assign_directory(&mut self) -> Option<(i16, Request)> {
-        let (topic, index, _) = self.partition()?;
+        let FoundPartition { topic, index, .. } = self.partition()?;
         let id = pick(self.rng, &IDS);
         let partition = assigned::PartitionData::default().with_partition_index(index.0);
         let topic = assigned::TopicData::default().with_topic_id(topic.id());
@@ -335,7 +346,7 @@ impl<'a> Phantoms<'a> {
 
     /// A topic, or the defaults of all brokers.
     fn configure(&mut self) -> Option<(i16, Request)> {
-        let name = km::TopicName(text(self.partition()?.0.name()));
+        let name = km::TopicName(text(self.partition()?.topic.name()));
         let (key, value) = match self.hits(500) {
             true => (MIN_ISR, pick(self.rng, &["1", "2", "3"])),
             false => (UNCLEAN, pick(self.rng, &["true", "false"])),

@@ -82,7 +82,13 @@ fn drain(image: &Image, id: i32) -> Vec<(i16, Request)> {
         .moves
         .into_iter();
     moves
-        .map(|it| reassign(it.partition.0.name(), it.partition.1.0, &it.replicas))
+        .map(|it| {
+            reassign(
+                it.partition.topic.name(),
+                it.partition.index.0,
+                &it.replicas,
+            )
+        })
         .collect()
 }
 

@@ -16,7 +16,7 @@ use kraftd::advice::Finding;
 use kraftd::advice::elect::{Case, Outcome, Restored};
 use kraftd::advice::remedy::{Action, MayLose, Remedy};
 use kraftd::controller::Request;
-use kraftd::image::Image;
+use kraftd::image::{FoundPartition, Image};
 use kraftd::node::Answer;
 use kraftd::types::{NodeId, PartitionId};
 
@@ -140,7 +140,12 @@ pub(crate) fn elected(cases: &[Case], restored: &Restored) {
 
 /// `dead` are the brokers whose registered process ended before the question.
 pub(crate) fn yes(image: &Image, id: i32, dead: &BTreeSet<i32>, min_isr: impl Fn(&str) -> usize) {
-    for (topic, index, it) in admin::partitions(image).filter(|it| it.2.isr().contains(&id)) {
+    for FoundPartition {
+        topic,
+        index,
+        state: it,
+    } in admin::partitions(image).filter(|it| it.state.isr().contains(&id))
+    {
         let left = it
             .isr()
             .iter()

@@ -54,7 +54,7 @@ impl Law {
 
 /// The number of partitions with an epoch below `floor`.
 pub(crate) fn unskipped(image: &Image, floor: Epoch) -> usize {
-    let partitions = image.partitions().map(|(.., it)| it);
+    let partitions = image.partitions().map(|found| found.state);
     let below = partitions.filter(|it| it.leader_epoch().min(it.partition_epoch()) < floor.0);
     below.count()
 }

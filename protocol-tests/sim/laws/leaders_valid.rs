@@ -2,14 +2,19 @@
 //! fenced. A fenced broker is in no ISR, except as its last member. A model broker leads no
 //! partition in a directory that the controller knows to have failed.
 
-use kraftd::image::Image;
+use kraftd::image::{FoundPartition, Image};
 use kraftd::types::NodeId;
 
 use crate::shared::requests::SPARED;
 
 pub(crate) fn holds(image: &Image) {
     let is_unfenced = |id: i32| image.broker(NodeId(id)).is_some_and(|it| !it.fenced);
-    for (topic, index, partition) in image.partitions() {
+    for FoundPartition {
+        topic,
+        index,
+        state: partition,
+    } in image.partitions()
+    {
         let (leader, isr, name) = (partition.leader(), partition.isr(), topic.name());
         law!(
             leader < 0 || (isr.contains(&leader) && is_unfenced(leader)),

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use kraftd::controller::Settings;
-use kraftd::image::{Image, Partition};
+use kraftd::image::{FoundPartition, Image, Partition};
 use kraftd::records::Record;
 use kraftd::types::{Epoch, NodeId, Uuid};
 
@@ -115,8 +115,14 @@ impl Law {
                     |(at, replied)| replied < arrived && now - at < at_least(self.session_ms / 2);
                 other == id || (it.isr().contains(&other) && last.is_some_and(is_recent))
             };
-            let mut own = image.partitions().filter(|it| it.2.isr().contains(&id));
-            own.any(|(.., it)| !it.replicas().iter().all(|other| is_fine(it, *other)))
+            let mut own = image.partitions().filter(|it| it.state.isr().contains(&id));
+            own.any(|found| {
+                !found
+                    .state
+                    .replicas()
+                    .iter()
+                    .all(|other| is_fine(found.state, *other))
+            })
         };
         law!(
             images.iter().any(|it| has_cause(it, true)),
@@ -169,7 +175,7 @@ impl Law {
                     it.isr().contains(&other)
                         && replicas.any(|id| !it.isr().contains(id) && waits(*id))
                 };
-                let may_be_in_circle = || image.partitions().any(|it| lacks_waiting(it.2));
+                let may_be_in_circle = || image.partitions().any(|it| lacks_waiting(it.state));
                 is_online(other) && !(waits(other) && may_be_in_circle())
             };
             let others = it.replicas().iter().copied().filter(|other| *other != id);
@@ -185,7 +191,12 @@ impl Law {
                     .any(|other| !counts(other) && can_return(other))
         };
         let mut partitions = admin::partitions(image);
-        let Some((topic, index, it)) = partitions.find(|it| harms(it.0.name(), it.2)) else {
+        let Some(FoundPartition {
+            topic,
+            index,
+            state: it,
+        }) = partitions.find(|it| harms(it.topic.name(), it.state))
+        else {
             return Some("shutdown granted by the guard");
         };
         let waited = now - contact.wants_since?;

@@ -11,7 +11,7 @@ use kraftd::advice::QuorumView;
 use kraftd::advice::stop::{Evidence, Nodes, Question, Reply};
 use kraftd::controller::partitions::partition_change::Rules;
 use kraftd::controller::{self, Context, Request, Settings, SoftState, View};
-use kraftd::image::{Image, Partition};
+use kraftd::image::{FoundPartition, Image, Partition};
 use kraftd::records::rpc::BrokerHeartbeatRequest;
 use kraftd::types::{NodeId, Now, Offset};
 use serde_json::json;
@@ -59,7 +59,18 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
     let changes = document["changes"].as_array().expect("a list");
     let rules = Rules::of(image);
     let all = admin::partitions(before).zip(admin::partitions(after));
-    for (((topic, index, old), (.., new)), (.., known)) in all.zip(admin::partitions(image)) {
+    for (
+        (
+            FoundPartition {
+                topic,
+                index,
+                state: old,
+            },
+            FoundPartition { state: new, .. },
+        ),
+        FoundPartition { state: known, .. },
+    ) in all.zip(admin::partitions(image))
+    {
         let is_online = |id: &i32| rules.has_online_replica(old, *id);
         if !ids.iter().any(is_online) {
             continue;

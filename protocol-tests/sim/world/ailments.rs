@@ -1,7 +1,7 @@
 //! Brokers fall sick and recover, and the operator changes `kraftd.sick.broker.action`.
 
 use kraftd::controller::copies::queried;
-use kraftd::image::ConfigResource;
+use kraftd::image::{ConfigResource, FoundPartition};
 use kraftd::keys::SICK_ACTION;
 
 use super::{Event, Phase, World};
@@ -52,7 +52,7 @@ impl World {
             return;
         }
         // A follower that has missed its role does not even try to fetch.
-        for found @ (.., it) in self.laws.images.newest().partitions() {
+        for found @ FoundPartition { state: it, .. } in self.laws.images.newest().partitions() {
             let is_unaware = broker.replica_for(&queried(found, [])).is_err();
             if is_unaware && it.replicas().contains(&broker.id) && it.leader() != broker.id {
                 self.laws

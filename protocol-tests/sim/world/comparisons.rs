@@ -1,6 +1,6 @@
 //! Scenes in which a careless comparison of the logs elects the wrong replica.
 
-use kraftd::image::{ConfigResource, Partition};
+use kraftd::image::{ConfigResource, FoundPartition, Partition};
 use kraftd::keys::{COMPARE_MS, TRUSTED_DISKS};
 use kraftd::types::NodeId;
 
@@ -67,7 +67,11 @@ impl World {
 
     fn partition(&self) -> (Key, Partition<'_>) {
         let found = admin::partitions(self.laws.images.newest()).next();
-        let (topic, index, partition) = found.expect("a partition");
+        let FoundPartition {
+            topic,
+            index,
+            state: partition,
+        } = found.expect("a partition");
         ((topic.id(), index.0), partition)
     }
 

@@ -41,7 +41,7 @@ impl World {
 
     fn until_partition(&mut self, what: &str, holds: impl Fn(Partition<'_>) -> bool) {
         self.until_cluster(what, |world| {
-            admin::partitions(world.laws.images.newest()).any(|it| holds(it.2))
+            admin::partitions(world.laws.images.newest()).any(|it| holds(it.state))
         });
     }
 

@@ -1,7 +1,7 @@
 //! After the faults, the controller must bring the brokers and their partitions back.
 
 use kraftd::controller::partitions::partition_change::Rules;
-use kraftd::image::Partition;
+use kraftd::image::{FoundPartition, Partition};
 use kraftd::types::NodeId;
 
 use super::World;
@@ -72,7 +72,7 @@ impl World {
 
     pub(super) fn until_all_take_messages(&mut self) {
         let partitions = admin::partitions(self.laws.images.newest());
-        let keys = partitions.map(|(topic, index, _)| (topic.id(), index.0));
+        let keys = partitions.map(|FoundPartition { topic, index, .. }| (topic.id(), index.0));
         let counts: Vec<_> = keys
             .map(|key| (key, self.laws.messages.count(key)))
             .collect();
@@ -86,7 +86,12 @@ impl World {
     /// added replicas. If it removes one of those, it never ends.
     fn cancel_stuck_reassignments(&mut self) {
         let image = self.laws.images.newest().clone();
-        for (topic, index, it) in admin::partitions(&image) {
+        for FoundPartition {
+            topic,
+            index,
+            state: it,
+        } in admin::partitions(&image)
+        {
             if it.adding().iter().any(|id| it.removing().contains(id)) {
                 self.count("operator cancels a reassignment that cannot end");
                 self.administer(1, admin::reassign(topic.name(), index.0, None));
@@ -95,7 +100,7 @@ impl World {
     }
 
     fn all(&self, holds: impl Fn(Partition<'_>) -> bool) -> bool {
-        admin::partitions(self.laws.images.newest()).all(|(.., partition)| holds(partition))
+        admin::partitions(self.laws.images.newest()).all(|found| holds(found.state))
     }
 
     /// Those of random requests have no process.
@@ -128,7 +133,8 @@ impl World {
             let image = self.laws.images.newest();
             let brokers = image.brokers().values();
             let brokers = brokers.map(|it| (it.id.0, it.epoch.0, it.is_active(), &it.directories));
-            let partitions = admin::partitions(image).map(|it| (it.0.name(), it.1.0, it.2));
+            let partitions =
+                admin::partitions(image).map(|it| (it.topic.name(), it.index.0, it.state));
             format!(
                 "{:?} {:?}",
                 Vec::from_iter(brokers),

@@ -39,7 +39,7 @@ impl World {
 
     fn led_by_first(&self) -> usize {
         let all = admin::partitions(self.laws.images.newest());
-        all.filter(|it| it.2.leader() == FIRST).count()
+        all.filter(|it| it.state.leader() == FIRST).count()
     }
 
     /// Without a login, the first evidence is a leader's request.

@@ -2,7 +2,7 @@
 
 use kraftd::controller::Settings;
 use kraftd::controller::configs::own::stored;
-use kraftd::image::Partition;
+use kraftd::image::{FoundPartition, Partition};
 use kraftd::keys::SICK_BROKERS;
 use kraftd::records::{NoOpRecord, Record};
 use kraftd::types::log_end::{Details, LogEnd, LogEnds, LogQuery, NoLogEnd, QueryFailure, Wanted};
@@ -164,7 +164,12 @@ impl Play<'_> {
             self.apply_metadata(applied);
         }
         let (image, applied) = (self.controller.image.clone(), self.controller.end - 1);
-        for (_, index, partition) in image.partitions() {
+        for FoundPartition {
+            index,
+            state: partition,
+            ..
+        } in image.partitions()
+        {
             let (at, leader) = (index.0 as usize, partition.leader());
             let count = self.data[at].acknowledged.len();
             if leader > 0 && self.knows_role(at, leader as usize - 1) {
@@ -197,7 +202,10 @@ impl Play<'_> {
 
     /// A broker with a hung fetcher stops at `applied` if one of its partitions has changed.
     fn apply_metadata(&mut self, applied: i64) {
-        for (_, index, it) in self.controller.image.partitions() {
+        for FoundPartition {
+            index, state: it, ..
+        } in self.controller.image.partitions()
+        {
             let data = &mut self.data[index.0 as usize];
             let is_new =
                 std::mem::replace(&mut data.leader_epoch, it.leader_epoch()) != it.leader_epoch();

@@ -111,7 +111,11 @@ impl Case {
         options: Options,
         answer: impl Fn(i32) -> Option<Answer>,
     ) -> Self {
-        let (topic, index, it) = found;
+        let FoundPartition {
+            topic,
+            index,
+            state: it,
+        } = found;
         let rules = Rules {
             demoted: subject.demoted(),
             ..Rules::of(subject.image())
@@ -262,7 +266,11 @@ fn arrange(
     choice: i32,
     options: Options,
 ) -> Result<Option<Reorder>, Obstacle> {
-    let (topic, index, it) = found;
+    let FoundPartition {
+        topic,
+        index,
+        state: it,
+    } = found;
     if wins(rules, found, it.replicas(), choice).is_ok() {
         return Ok(None);
     }

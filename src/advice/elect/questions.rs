@@ -15,7 +15,9 @@ pub fn first_query(found: FoundPartition<'_>) -> QueriedPartition {
 /// The next query to each broker whose answer does not yet relate its log to all others. A broker
 /// without a `log` gets none.
 pub fn next_queries<'a>(
-    found @ (_, _, partition): FoundPartition<'_>,
+    found @ FoundPartition {
+        state: partition, ..
+    }: FoundPartition<'_>,
     log: impl Fn(i32) -> Option<&'a LogEnd>,
 ) -> Vec<(i32, QueriedPartition)> {
     let replicas = partition.replicas().iter();

@@ -250,14 +250,14 @@ impl Case {
     }
 
     fn json(&self) -> Value {
-        let replicas = self.replicas.iter().map(|it| {
+        let replicas = self.replicas.iter().map(|replica| {
             json!({
-                "broker": it.broker,
-                "canLead": it.can_lead,
-                "startOffset": it.log().map(|it| it.start),
-                "endOffset": it.log().map(|it| it.end),
-                "lastEpoch": it.log().and_then(LogEnd::last_epoch),
-                "text": it.sentence(),
+                "broker": replica.broker,
+                "canLead": replica.can_lead,
+                "startOffset": replica.log().map(|it| it.start),
+                "endOffset": replica.log().map(|it| it.end),
+                "lastEpoch": replica.log().and_then(LogEnd::last_epoch),
+                "text": replica.sentence(),
             })
         });
         json!({
@@ -372,15 +372,19 @@ impl Report {
     }
 
     pub fn json(&self) -> Json<'_> {
-        let it = &self.restored;
+        let restored = &self.restored;
+        let pending = restored
+            .pending
+            .iter()
+            .map(|list| list.partition.to_string());
         let short = json!({
             "summary": self.summary(),
             "executed": self.is_executed,
             "partitions": null,
-            "restored": it.count,
-            "changedByOthers": Value::from_iter(it.foreign.iter().map(ToString::to_string)),
-            "unrestored": Value::from_iter(it.pending.iter().map(|it| it.partition.to_string())),
-            "refusal": it.refusal,
+            "restored": restored.count,
+            "changedByOthers": Value::from_iter(restored.foreign.iter().map(ToString::to_string)),
+            "unrestored": Value::from_iter(pending),
+            "refusal": restored.refusal,
         });
         Json::with(
             short,

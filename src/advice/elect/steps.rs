@@ -5,7 +5,7 @@ use super::reorder::Reorder;
 use crate::advice::survey::PartitionName;
 use crate::controller::RECORDS_PER_OPERATION_MAX;
 use crate::controller::partitions::partition_change::Rules;
-use crate::image::Image;
+use crate::image::{FoundPartition, Image};
 use crate::types::{Failure, NodeId, PartitionId};
 
 /// The partitions of one request.
@@ -46,11 +46,17 @@ pub fn restore(
     let mut due = Vec::new();
     for list in lists {
         match now.partition(list.topic_id, PartitionId(list.partition.index)) {
-            Some((topic, index, it)) if list.is_in_effect(it) => due.push(Reorder {
+            Some(FoundPartition {
+                topic,
+                index,
+                state: it,
+            }) if list.is_in_effect(it) => due.push(Reorder {
                 partition: PartitionName::of(topic, index),
                 ..list
             }),
-            Some((.., it)) if !list.is_undone(it) => restored.foreign.push(list.partition),
+            Some(FoundPartition { state: it, .. }) if !list.is_undone(it) => {
+                restored.foreign.push(list.partition)
+            }
             _ => {}
         }
     }
@@ -107,8 +113,8 @@ impl Case {
     fn led_in(&self, now: &Image) -> Option<Outcome> {
         let found = now.partition(self.topic_id, PartitionId(self.partition.index))?;
         // The end of a reassignment removes the choice only after the others have caught up.
-        let choice = self.choice.filter(|id| found.2.replicas().contains(id));
-        match found.2.leader() {
+        let choice = self.choice.filter(|id| found.state.replicas().contains(id));
+        match found.state.leader() {
             ..0 => None,
             leader if choice.is_some_and(|id| self.damage(leader, id).is_some()) => {
                 Some(Outcome::Worse(leader))
@@ -128,8 +134,8 @@ impl Case {
 
     fn holds(&self, then: &Image, now: &Image, is_reordered: bool) -> Option<bool> {
         let index = PartitionId(self.partition.index);
-        let (.., old) = then.partition(self.topic_id, index)?;
-        let found @ (.., new) = now.partition(self.topic_id, index)?;
+        let old = then.partition(self.topic_id, index)?.state;
+        let found @ FoundPartition { state: new, .. } = now.partition(self.topic_id, index)?;
         let state = |image: &Image, partition, id| {
             let broker = image.broker(NodeId(id))?;
             let is_online = Rules::of(image).has_online_replica(partition, id);

@@ -55,7 +55,11 @@ impl Move<'_> {
     /// # Errors
     /// A sentence if a running replica is not in sync, like the target of a reassignment.
     pub fn check_at_rest(&self, image: &Image) -> Result<(), Failure> {
-        let (topic, index, it) = self.partition;
+        let FoundPartition {
+            topic,
+            index,
+            state: it,
+        } = self.partition;
         let runs = |id: i32| image.broker(NodeId(id)).is_some_and(Broker::is_active);
         match it
             .replicas()
@@ -74,7 +78,7 @@ impl Move<'_> {
 
     /// The number of new replicas.
     pub fn copies(&self) -> usize {
-        let old = self.partition.2.replicas();
+        let old = self.partition.state.replicas();
         self.replicas.iter().filter(|id| !old.contains(id)).count()
     }
 }
@@ -102,7 +106,11 @@ impl<'a> Plan<'a> {
         let topics = image.topics().filter(|it| (request.selects)(it.name()));
         let of_topics = topics.flat_map(|topic| {
             let partitions = topic.partitions();
-            partitions.map(move |(index, partition)| (topic, index, partition))
+            partitions.map(move |(index, partition)| FoundPartition {
+                topic,
+                index,
+                state: partition,
+            })
         });
         let partitions: Vec<FoundPartition<'a>> = of_topics.collect();
         let leaving = match request.goal {
@@ -120,7 +128,7 @@ impl<'a> Plan<'a> {
             Goal::Drain(_) => placement.drain(),
             Goal::Balance => placement.balance(),
             Goal::Factor(factor) => placement.resize(factor, |at, id| {
-                let partition = partitions[at].2;
+                let partition = partitions[at].state;
                 let is_in_sync = partition.isr().contains(&id) && !request.silent.contains(&id);
                 let is_active = image.broker(NodeId(id)).is_some_and(Broker::is_active);
                 u8::from(is_active) + u8::from(is_in_sync) + 3 * u8::from(partition.leader() == id)
@@ -138,7 +146,8 @@ impl<'a> Plan<'a> {
             partition: *partition,
             replicas: row.replicas.iter().map(|at| before[*at].id).collect(),
         });
-        let moves = Vec::from_iter(moves.filter(|it| *it.replicas != *it.partition.2.replicas()));
+        let moves =
+            Vec::from_iter(moves.filter(|it| *it.replicas != *it.partition.state.replicas()));
         let loads = before.iter().zip(&placement.nodes).map(|(old, new)| Load {
             broker: old.id,
             replicas: [old.replicas, new.replicas],
@@ -191,7 +200,7 @@ pub(super) fn check_drain(
         Some((first, row)) if !placement.rows.iter().any(|it| it.is_changed) => {
             let usable = placement.nodes.iter().filter(|it| it.is_usable).count();
             let why = REASONS[reason(*first, row, &placement.nodes, row.replicas.len() > usable)];
-            Err(format!("{} {why}.", PartitionName::of(first.0, first.1)).into())
+            Err(format!("{} {why}.", PartitionName::of(first.topic, first.index)).into())
         }
         _ => Ok(()),
     }
@@ -199,7 +208,11 @@ pub(super) fn check_drain(
 
 /// A running reassignment counts as done.
 fn row(
-    (_, index, partition): FoundPartition<'_>,
+    FoundPartition {
+        index,
+        state: partition,
+        ..
+    }: FoundPartition<'_>,
     ids: &Ids,
     nodes: &[Node],
     goal: Goal<'_>,
@@ -228,7 +241,7 @@ type Ids = IndexSet<i32, FixedState>;
 /// The registered brokers and those with replicas, sorted.
 fn broker_ids<'a>(image: &Image, partitions: impl Iterator<Item = FoundPartition<'a>>) -> Ids {
     let mut ids = Ids::from_iter(image.brokers().keys().map(|it| it.0));
-    ids.extend(partitions.flat_map(|it| it.2.replicas()).copied());
+    ids.extend(partitions.flat_map(|it| it.state.replicas()).copied());
     ids.sort_unstable();
     ids
 }
@@ -297,8 +310,8 @@ const REASONS: [&str; 5] = [
 fn reason(found: FoundPartition<'_>, row: &Row, nodes: &[Node], lacks_brokers: bool) -> usize {
     let has_idle = row.replicas.iter().any(|at| nodes[*at].is_idle());
     let applies = [
-        found.2.leader() < 0,
-        found.2.reassigning(),
+        found.state.leader() < 0,
+        found.state.reassigning(),
         has_idle,
         lacks_brokers,
     ];
@@ -338,7 +351,9 @@ fn warnings(
     let defaults = Defaults::new(image, request.min_isr);
     let [mut blocked, mut unknown, mut tight] = <[Listed; 3]>::default();
     for it in moves.iter().filter(|it| it.copies() > 0) {
-        let (topic, _, old) = it.partition;
+        let FoundPartition {
+            topic, state: old, ..
+        } = it.partition;
         let min_isr = defaults.of_topic(image, topic.name());
         let during = min_isr.needed_with(old.leader(), old.replicas().len() + it.copies());
         if (min_isr.needed(old)..during).contains(&old.isr().len()) {
@@ -349,9 +364,11 @@ fn warnings(
     }
     for it in moves
         .iter()
-        .filter(|it| it.replicas.len() < it.partition.2.replicas().len())
+        .filter(|it| it.replicas.len() < it.partition.state.replicas().len())
     {
-        let (topic, _, old) = it.partition;
+        let FoundPartition {
+            topic, state: old, ..
+        } = it.partition;
         let min_isr = defaults.of_topic(image, topic.name());
         if min_isr.needed_with(old.leader(), it.replicas.len()) == it.replicas.len() {
             tight.add(LISTED_MAX, it.partition);
@@ -411,7 +428,7 @@ fn cautions(image: &Image, moves: &[Move<'_>]) -> Vec<String> {
     };
     let (mut narrower, mut gains) = (Listed::default(), BTreeMap::<i32, usize>::new());
     for it in moves {
-        let old = it.partition.2.replicas();
+        let old = it.partition.state.replicas();
         if it.replicas.len() < old.len() && racks(&it.replicas) < racks(old).min(it.replicas.len())
         {
             narrower.add(LISTED_MAX, it.partition);
@@ -423,7 +440,7 @@ fn cautions(image: &Image, moves: &[Move<'_>]) -> Vec<String> {
     let demoted = Vec::from_iter(demoted.ids().filter(|id| gains.contains_key(id)));
     let limit = own::stored(image, BROKER_PARTITIONS_MAX).and_then(|it| it.parse::<usize>().ok());
     let beyond = limit.map(|limit| {
-        for id in image.partitions().flat_map(|it| it.2.replicas()) {
+        for id in image.partitions().flat_map(|it| it.state.replicas()) {
             gains.entry(*id).and_modify(|it| *it += 1);
         }
         Vec::from_iter(gains.iter().filter(|it| *it.1 > limit).map(|it| *it.0))

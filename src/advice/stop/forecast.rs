@@ -60,7 +60,7 @@ impl Forecast {
     ) -> Self {
         let is_touched = |it: Partition<'_>| it.replicas().iter().any(|id| nodes.contains(id));
         let topics = image.topics_unordered();
-        let topics = topics.filter(|it| it.partitions().any(|(_, it)| is_touched(it)));
+        let topics = topics.filter(|topic| topic.partitions().any(|(_, it)| is_touched(it)));
         let mut topics = Vec::from_iter(topics);
         topics.sort_unstable_by_key(|it| it.name());
         let (mut forecast, rules) = (Self::default(), Rules::of(image));
@@ -77,14 +77,22 @@ impl Forecast {
                 allows_unclean: allows_unclean(config),
             };
             for (index, partition) in topic.partitions().filter(|(_, it)| is_touched(*it)) {
-                forecast.add(&stop, (topic, index, partition), limit);
+                forecast.add(
+                    &stop,
+                    FoundPartition {
+                        topic,
+                        index,
+                        state: partition,
+                    },
+                    limit,
+                );
             }
         }
         forecast
     }
 
     fn add(&mut self, stop: &Stop<'_>, found: FoundPartition<'_>, limit: usize) {
-        let (.., partition) = found;
+        let partition = found.state;
         let replicas = partition.replicas().iter();
         self.replicas += replicas.filter(|id| (stop.stops)(**id)).count();
         let Some(effect) = stop.effect(found) else {

@@ -152,7 +152,9 @@ impl Question<'_> {
                     image.broker(id).is_some()
                         || image.controllers().contains_key(&id)
                         || evidence.quorum.has_voter(id)
-                        || image.partitions().any(|it| it.2.replicas().contains(&id.0))
+                        || image
+                            .partitions()
+                            .any(|it| it.state.replicas().contains(&id.0))
                 };
                 match ids.iter().find(|id| !is_known(NodeId(**id))) {
                     Some(id) => Err(format!("The cluster has no broker or controller {id}.")),

@@ -111,7 +111,7 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
         BrokerPhase::Active => {}
         _ => return format!("Wait for broker {id}, which is stopped or still starting."),
     }
-    let all = || evidence.image.partitions().map(|it| it.2);
+    let all = || evidence.image.partitions().map(|it| it.state);
     let own = || all().filter(|it| it.replicas().contains(&id));
     let rules = Rules::of(evidence.image);
     if own().any(|it| !rules.has_online_replica(it, id)) {

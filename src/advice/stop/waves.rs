@@ -16,7 +16,7 @@ pub fn waves(image: &Image, quorum: &QuorumView, max: usize) -> Vec<Vec<i32>> {
     // For each node, those with which it shares a partition or the quorum.
     let mut conflicts = vec![vec![false; ids.len()]; ids.len()];
     let mut members = Vec::new();
-    let groups = image.partitions().map(|it| it.2.replicas());
+    let groups = image.partitions().map(|it| it.state.replicas());
     for group in groups.chain([&voters[..]]) {
         members.clear();
         members.extend(group.iter().filter_map(|id| ids.binary_search(id).ok()));

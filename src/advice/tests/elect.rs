@@ -45,8 +45,8 @@ impl Cluster {
 
     fn state(&self) -> (i32, Vec<i32>) {
         (
-            self.found(0).2.leader(),
-            self.found(0).2.replicas().to_vec(),
+            self.found(0).state.leader(),
+            self.found(0).state.replicas().to_vec(),
         )
     }
 
@@ -61,11 +61,11 @@ impl Cluster {
             let new = Vec::from_iter(all.iter().copied().filter(|it| !there.contains(it)));
             if new.is_empty() { old.to_vec() } else { new }
         };
-        let old = found.2.replicas();
+        let old = found.state.replicas();
         let change = change(Rules::of(&self.image), found)
             .replicas([target, &missing(old, target, &[])].concat())
-            .removing(missing(old, target, found.2.removing()))
-            .adding(missing(target, old, found.2.adding()));
+            .removing(missing(old, target, found.state.removing()))
+            .adding(missing(target, old, found.state.adding()));
         self.replay(change.record());
     }
 
@@ -295,7 +295,7 @@ fn second_run_finishes_after_a_kill_or_a_refusal_at_any_call() {
 #[test]
 fn more_partitions_than_one_request_may_change() {
     let mut scene = Scene::new();
-    let topic_id = scene.cluster.found(0).0.id();
+    let topic_id = scene.cluster.found(0).topic.id();
     for partition_id in 1..=10_000 {
         let record = Record::from(PartitionRecord {
             topic_id,
@@ -314,7 +314,7 @@ fn more_partitions_than_one_request_may_change() {
             .cluster
             .image
             .partitions()
-            .all(|it| it.2.leader() == 3)
+            .all(|it| it.state.leader() == 3)
     );
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::advice::plan::{Goal, Move, Plan, Request};
+use crate::image::FoundPartition;
 use crate::types::SplitMix;
 
 fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
@@ -57,7 +58,11 @@ fn executed(image: &Image, plan: &Plan<'_>) -> Image {
         BTreeSet::from_iter(racks).len()
     };
     for it in &plan.moves {
-        let (topic, index, old) = it.partition;
+        let FoundPartition {
+            topic,
+            index,
+            state: old,
+        } = it.partition;
         assert_eq!(
             BTreeSet::from_iter(&it.replicas).len(),
             old.replicas().len()
@@ -81,7 +86,7 @@ fn loads(image: &Image, slots: usize) -> BTreeMap<i32, usize> {
     let mut loads = BTreeMap::from_iter(image.brokers().keys().map(|id| (id.0, 0)));
     for id in image
         .partitions()
-        .flat_map(|it| it.2.replicas().iter().take(slots))
+        .flat_map(|it| it.state.replicas().iter().take(slots))
     {
         *loads.entry(*id).or_default() += 1;
     }

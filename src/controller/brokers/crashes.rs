@@ -20,7 +20,7 @@ use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::partitions::partition_change::Rules;
-use crate::image::{Broker, ScanPosition};
+use crate::image::{Broker, FoundPartition, ScanPosition};
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState};
 
 /// The pauses before a case starts again. The heartbeat or first fetch of a witness can be late.
@@ -277,9 +277,9 @@ impl Crashes {
     /// Knocks at one listener of each broker. The listener with the name of the one that has
     /// refused comes first: a proxy or firewall in front of those would refuse for all brokers.
     fn knock_at(&mut self, suspect: NodeId, case: Case, stage: Stage, brokers: &[&Broker]) {
-        let best = |it: &&Broker| {
+        let best = |broker: &&Broker| {
             self.ports
-                .accepted(it)
+                .accepted(broker)
                 .min_by_key(|it| it.listener != case.listener)
         };
         let knocks = brokers.iter().filter_map(best).cloned().collect();
@@ -384,7 +384,13 @@ impl Crashes {
         let members = view
             .image
             .partitions_with_isr_member_around(suspect, ScanPosition::default());
-        for (_, (topic, _, it)) in members.filter(|it| it.1.2.replicas().len() > 1) {
+        for (
+            _,
+            FoundPartition {
+                topic, state: it, ..
+            },
+        ) in members.filter(|it| it.1.state.replicas().len() > 1)
+        {
             let is_last = it.isr().len() == 1;
             if is_last && configs.allows_unclean(topic) {
                 return Err(Objection::UncleanElection);

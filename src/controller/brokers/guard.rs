@@ -17,15 +17,15 @@ use crate::controller::configs::min_isr::Defaults;
 use crate::controller::configs::{number, topic::Layers};
 use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::stop::{Outcome, Stop, allows_unclean};
-use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::keys::SHUTDOWN_GUARD as KEY;
 use crate::types::format::{duration, list};
-use crate::types::{BrokerEpoch, Diagnosis, Instant, NodeId, PartitionId, Uuid};
+use crate::types::{BrokerEpoch, Diagnosis, Instant, NodeId};
 
 /// Why a broker cannot stop yet.
 #[derive(Clone, Debug)]
 struct Obstacle {
-    partition: (Uuid, PartitionId),
+    partition: PartitionKey,
     position: ScanPosition,
     waits_for: Vec<i32>,
     /// A clause on the partition.
@@ -77,9 +77,9 @@ impl Guard {
         view: &View<'_>,
         sessions: &Sessions,
         sick: &[Diagnosis],
-        it: &Broker,
+        broker: &Broker,
     ) -> bool {
-        let (id, now, limit) = (it.id, view.now.instant, limit_ms(view));
+        let (id, now, limit) = (broker.id, view.now.instant, limit_ms(view));
         self.holds.retain(|id, it| is_current(view.image, *id, it));
         let known = self.holds.get(&id);
         if limit == 0 && known.is_none() {
@@ -111,7 +111,7 @@ impl Guard {
             tracing::info!("{}", obstacle.sentence);
         }
         let hold = Hold {
-            epoch: it.epoch,
+            epoch: broker.epoch,
             since,
             obstacle,
         };
@@ -158,15 +158,13 @@ impl<'a> Check<'a> {
     }
 
     fn find(&self, obstacle: &Obstacle) -> Option<FoundPartition<'a>> {
-        let (topic, index) = obstacle.partition;
-        let topic = self.rules.image.topic_by_id(topic)?;
-        Some((topic, index, topic.partition(index)?))
+        self.rules.image.find(obstacle.partition)
     }
 
     fn first_obstacle(&self, id: NodeId, last: Option<&Obstacle>, limit: u64) -> Option<Obstacle> {
         let obstacle = |(position, found): (ScanPosition, FoundPartition<'_>)| {
             let (outcome, mut waits_for) = self.harm(id.0, found)?;
-            let (topic, index, _) = found;
+            let FoundPartition { topic, index, .. } = found;
             let harm = format!("{}-{index} {}", topic.name(), outcome.words());
             waits_for.retain(|other| self.can_join(*other, outcome, &mut BTreeSet::from([id.0])));
             if waits_for.is_empty() {
@@ -174,7 +172,7 @@ impl<'a> Check<'a> {
                 return None;
             }
             Some(Obstacle {
-                partition: (topic.id(), index),
+                partition: found.key(),
                 position,
                 sentence: format!(
                     "The shutdown of broker {id} waits up to {} for broker{} {}: {harm}.",
@@ -197,7 +195,14 @@ impl<'a> Check<'a> {
     /// The avoidable harm of a broker's stop, and the replicas that can return and prevent it.
     /// Only a partition with the broker in its ISR counts: a held broker may never join others.
     fn harm(&self, id: i32, found: FoundPartition<'_>) -> Option<(Outcome, Vec<i32>)> {
-        let (image, (topic, _, partition)) = (self.rules.image, found);
+        let (
+            image,
+            FoundPartition {
+                topic,
+                state: partition,
+                ..
+            },
+        ) = (self.rules.image, found);
         let (isr, size) = (partition.isr(), partition.replicas().len());
         let in_sync = isr.iter().filter(|it| !self.absent.contains(it));
         if !isr.contains(&id) || in_sync.clone().count() >= size {

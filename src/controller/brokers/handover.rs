@@ -30,7 +30,7 @@ use std::collections::{BTreeSet, VecDeque};
 use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::partitions::leaders::{self, CHECKS_MAX, Cause, registration_change};
-use crate::image::{Broker, Image, ScanPosition};
+use crate::image::{Broker, FoundPartition, Image, ScanPosition};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset, Uuid};
 
@@ -348,7 +348,7 @@ fn leave(
         return Some(next);
     }
     task.all_checked = true;
-    let mut leaders = members().map(|(_, found)| found.2.leader());
+    let mut leaders = members().map(|(_, found)| found.state.leader());
     if records.len() > count && leaders.any(|it| it >= 0 && it != id.0) {
         task.pause = Some((view.last_of(records), view.now.instant.plus_ms(PAUSE_MS)));
         return Some(start);
@@ -358,7 +358,14 @@ fn leave(
         _ => None,
     };
     let written = BTreeSet::from_iter(records[count..].iter().filter_map(key));
-    let rest = members().filter(|(_, (topic, at, _))| !written.contains(&(topic.id(), at.0)));
+    let rest = members().filter(
+        |(
+            _,
+            FoundPartition {
+                topic, index: at, ..
+            },
+        )| !written.contains(&(topic.id(), at.0)),
+    );
     leaders::update_slice(view, Cause::Leaves(id), rest, usize::MAX, records)
 }
 

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::doubts::{Claim, Deferred, Key, Known, Shutdown, listener};
+use super::doubts::{Claim, Deferred, Known, Shutdown, listener};
 use super::sources::Sources;
 use super::verdict::{Copies, Missing, Replica, Verdict};
 use super::wait::{Judge, Wait};
 use crate::controller::configs::own;
 use crate::controller::{Settings, View};
-use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::rescue::{Candidate, Rescue};
 use crate::records::{Endpoint, VersionedRecord};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
@@ -35,12 +35,12 @@ pub struct Tally {
 #[derive(Debug)]
 pub struct Comparisons {
     pub(super) known: Arc<Known>,
-    waits: BTreeMap<Key, Wait>,
-    unchecked: VecDeque<Key>,
+    waits: BTreeMap<PartitionKey, Wait>,
+    unchecked: VecDeque<PartitionKey>,
     next_sweep: Instant,
     sources: Sources,
     /// For each broker that is Java's choice, one waiting partition on hold and one other.
-    examples: BTreeMap<(NodeId, bool), Key>,
+    examples: BTreeMap<(NodeId, bool), PartitionKey>,
     /// Where the last heartbeat of a doubted broker found a partition that keeps the doubt alive.
     last_members: BTreeMap<NodeId, ScanPosition>,
     tally: Tally,
@@ -168,14 +168,14 @@ impl Comparisons {
     }
 
     /// Java's choice stays fixed while it runs, so a broker that starts later does not become it.
-    pub(super) fn add(&mut self, judge: &Judge<'_>, it: Deferred) {
-        let Some(found) = judge.view.image.partition(it.key.0, it.key.1) else {
+    pub(super) fn add(&mut self, judge: &Judge<'_>, deferred: Deferred) {
+        let Some(found) = judge.view.image.find(deferred.key) else {
             return;
         };
         let mut wait = Wait {
-            leader_epoch: it.leader_epoch,
-            choice: it.choice,
-            deadline: match judge.new_directory(found, it.choice.broker) {
+            leader_epoch: deferred.leader_epoch,
+            choice: deferred.choice,
+            deadline: match judge.new_directory(found, deferred.choice.broker) {
                 Some(_) => Instant::NEVER,
                 None => judge.view.now.instant.plus_ms(judge.wait_ms),
             },
@@ -184,22 +184,22 @@ impl Comparisons {
             denied_at: None,
             answers: Vec::new(),
         };
-        let old = self.waits.remove(&it.key);
-        match old.filter(|old| old.leader_epoch == it.leader_epoch) {
-            Some(old) if !judge.is_replaced(found, old.choice.broker, it.choice.broker) => {
+        let old = self.waits.remove(&deferred.key);
+        match old.filter(|old| old.leader_epoch == deferred.leader_epoch) {
+            Some(old) if !judge.is_replaced(found, old.choice.broker, deferred.choice.broker) => {
                 // After a hold, the wait begins now.
                 let deadline = old.deadline.min(wait.deadline);
                 wait = Wait { deadline, ..old };
             }
             old => {
                 wait.answers = old.map(|it| it.answers).unwrap_or_default();
-                self.unchecked.push_back(it.key);
+                self.unchecked.push_back(deferred.key);
             }
         }
-        if let Some(deadline) = it.requested_by {
+        if let Some(deadline) = deferred.requested_by {
             (wait.is_requested, wait.deadline) = (true, wait.deadline.min(deadline));
         }
-        self.waits.insert(it.key, wait);
+        self.waits.insert(deferred.key, wait);
     }
 
     /// An answer counts only while the broker's registration and the leader epoch are the same.
@@ -226,7 +226,7 @@ impl Comparisons {
             Err(_) => {}
         }
         for (partition, end) in query.partitions.iter().zip(answer.ends.iter().flatten()) {
-            let key = (partition.topic_id, partition.index);
+            let key = PartitionKey::new(partition.topic_id, partition.index);
             let wait = self.waits.get_mut(&key);
             match (
                 wait.filter(|it| it.leader_epoch == partition.leader_epoch),
@@ -270,7 +270,7 @@ impl Comparisons {
     }
 
     /// Whether the partition waits for a requested election that ends by this time.
-    pub(in crate::controller) fn is_requested(&self, key: Key, end: Instant) -> bool {
+    pub(in crate::controller) fn is_requested(&self, key: PartitionKey, end: Instant) -> bool {
         let wait = self.waits.get(&key);
         wait.is_some_and(|it| it.is_requested && it.deadline <= end)
     }
@@ -279,16 +279,16 @@ impl Comparisons {
     pub(in crate::controller) fn check(
         &mut self,
         judge: &Judge<'_>,
-        key: Key,
+        key: PartitionKey,
         may_end: bool,
         records: &mut Vec<VersionedRecord>,
     ) {
-        let (view, (topic_id, index)) = (judge.view, key);
+        let view = judge.view;
         let Some(wait) = self.waits.get_mut(&key) else {
             return;
         };
-        let found = view.image.partition(topic_id, index);
-        let Some(found) = found.filter(|(_, _, partition)| partition.leader() < 0) else {
+        let found = view.image.find(key);
+        let Some(found) = found.filter(|found| found.state.leader() < 0) else {
             return drop(self.waits.remove(&key));
         };
         let is_valid = judge.update(&self.sources, found, wait);
@@ -348,7 +348,7 @@ impl Comparisons {
             .examples
             .iter()
             .filter_map(move |(&(broker, is_on_hold), key)| {
-                let (found, wait) = (view.image.partition(key.0, key.1)?, self.waits.get(key)?);
+                let (found, wait) = (view.image.find(*key)?, self.waits.get(key)?);
                 let copies = judge.copies(&self.known, &self.sources, found, wait)?;
                 let is_current =
                     (wait.choice.broker, wait.deadline == Instant::NEVER) == (broker.0, is_on_hold);
@@ -359,7 +359,7 @@ impl Comparisons {
                     } else {
                         NoteKind::Comparing
                     },
-                    sentence: format!("{}-{}: {copies}", found.0.name(), found.1),
+                    sentence: format!("{}-{}: {copies}", found.topic.name(), found.index),
                 })
             });
         let brokers = view.image.brokers().values();
@@ -378,7 +378,7 @@ impl Comparisons {
 }
 
 /// The other replica drops messages, as under Java. Only this line shows how many.
-fn report_longer_log((topic, index, _): FoundPartition<'_>, copies: &Copies<'_>) {
+fn report_longer_log(FoundPartition { topic, index, .. }: FoundPartition<'_>, copies: &Copies<'_>) {
     let end = |replica: &Replica<'_>| replica.log.map(|log| log.end);
     let (name, choice) = (topic.name(), copies.choice);
     if choice.log.is_some() && copies.others.iter().any(|other| end(other) > end(&choice)) {
@@ -392,7 +392,7 @@ fn report_longer_log((topic, index, _): FoundPartition<'_>, copies: &Copies<'_>)
 
 /// Logs an overruling, and returns its evidence.
 fn rescue(
-    (topic, index, _): FoundPartition<'_>,
+    FoundPartition { topic, index, .. }: FoundPartition<'_>,
     copies: &Copies<'_>,
     claim: Claim,
     leader: i32,

@@ -6,14 +6,12 @@ use std::sync::Arc;
 
 use crate::controller::Settings;
 use crate::controller::configs::topic::effective_value;
-use crate::image::{Broker, FoundPartition, Image};
+use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::keys::BROKER_CLIENT_LISTENER;
 use crate::records::Endpoint;
-use crate::types::{BrokerEpoch, Instant, NodeId, PartitionId, SecurityProtocol, Uuid};
+use crate::types::{BrokerEpoch, Instant, NodeId, SecurityProtocol};
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
-
-pub(in crate::controller) type Key = (Uuid, PartitionId);
 
 /// Why Java's controller elects a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +67,7 @@ pub(super) fn listener<'a>(settings: &Settings, broker: &'a Broker) -> Option<&'
 /// An election that did not take place.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deferred {
-    pub key: Key,
+    pub key: PartitionKey,
     /// After the decision.
     pub leader_epoch: i32,
     pub choice: Choice,
@@ -94,15 +92,16 @@ impl Doubts<'_> {
         has_running_rival: impl Fn() -> bool,
     ) -> bool {
         let may_lack_end = || {
-            found.2.isr().contains(&broker) && self.known.shutdowns.contains_key(&NodeId(broker))
+            found.state.isr().contains(&broker)
+                && self.known.shutdowns.contains_key(&NodeId(broker))
         };
         // Java has elected that rival, so the replica needs a proof.
         let is_late = || {
-            let allowed = || effective_value(image, self.settings, found.0.name(), UNCLEAN);
+            let allowed = || effective_value(image, self.settings, found.topic.name(), UNCLEAN);
             has_running_rival() && allowed().is_some_and(|value| value.eq_ignore_ascii_case("true"))
         };
         claim != Claim::Member
-            || (found.2.leader() < 0
+            || (found.state.leader() < 0
                 && (may_lack_end() || image.is_blank(found, broker) || is_late()))
     }
 
@@ -110,7 +109,11 @@ impl Doubts<'_> {
     pub(in crate::controller) fn defer(
         &self,
         image: &Image,
-        (topic, index, partition): FoundPartition<'_>,
+        FoundPartition {
+            topic,
+            index,
+            state: partition,
+        }: FoundPartition<'_>,
         choice: Choice,
     ) -> bool {
         let replicas = partition.replicas().iter();
@@ -120,7 +123,7 @@ impl Doubts<'_> {
             return false;
         }
         self.deferred.borrow_mut().push(Deferred {
-            key: (topic.id(), index),
+            key: PartitionKey::new(topic.id(), index),
             leader_epoch: partition
                 .leader_epoch()
                 .saturating_add((partition.leader() >= 0).into()),
@@ -136,7 +139,7 @@ impl Doubts<'_> {
     }
 
     /// Whether the last deferred election is that of this partition. A client then waits for it.
-    pub(in crate::controller) fn request(&self, key: Key, deadline: Instant) -> bool {
+    pub(in crate::controller) fn request(&self, key: PartitionKey, deadline: Instant) -> bool {
         let mut deferred = self.deferred.borrow_mut();
         let last = deferred.last_mut().filter(|it| it.key == key);
         last.map(|it| it.requested_by = Some(deadline)).is_some()

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::doubts::{Key, listener};
+use super::doubts::listener;
 use crate::controller::View;
-use crate::image::{Broker, FoundPartition, ScanPosition};
+use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::keys::BROKER_CLIENT_LISTENER;
 use crate::records::Endpoint;
 use crate::types::cleanup::Cleanup;
@@ -51,9 +51,9 @@ struct Source {
     /// The last answer that was not a mere failure has shown a working login.
     has_worked: bool,
     /// A partition without questions needs only the start and the end of its log.
-    wanted: BTreeMap<Key, Vec<Question>>,
+    wanted: BTreeMap<PartitionKey, Vec<Question>>,
     /// Those that a throttled response has left unanswered.
-    throttled: BTreeSet<Key>,
+    throttled: BTreeSet<PartitionKey>,
     /// So many partitions of a query may have questions, until this time.
     quota: (usize, Instant),
     /// When a quota has last kept the broker's answer from an election.
@@ -100,7 +100,7 @@ impl Sources {
         source.filter(|source| source.epoch == broker.epoch)
     }
 
-    pub(super) fn want(&mut self, broker: &Broker, key: Key, question: Option<Question>) {
+    pub(super) fn want(&mut self, broker: &Broker, key: PartitionKey, question: Option<Question>) {
         let questions = self.of(broker).wanted.entry(key).or_default();
         questions.extend(question.filter(|new| !questions.contains(new)));
     }
@@ -131,7 +131,7 @@ impl Sources {
     pub(super) fn send<'a>(
         &mut self,
         view: &View<'_>,
-        answer: impl Fn(&Broker, Key) -> Option<Option<&'a LogEnd>>,
+        answer: impl Fn(&Broker, PartitionKey) -> Option<Option<&'a LogEnd>>,
     ) {
         let now = view.now.instant;
         for (id, source) in &mut self.brokers {
@@ -148,7 +148,7 @@ impl Sources {
     }
 
     /// An election has taken place with the answers that it had.
-    pub(super) fn concluded(&mut self, view: &View<'_>, id: NodeId, key: Key) {
+    pub(super) fn concluded(&mut self, view: &View<'_>, id: NodeId, key: PartitionKey) {
         let (source, now) = (self.brokers.get_mut(&id), view.now.instant);
         let Some(source) = source.filter(|source| source.throttled.contains(&key)) else {
             return;
@@ -179,7 +179,7 @@ impl Sources {
                 .partitions_with_isr_member_around(broker.id, start)
                 .next()
         };
-        let denied = denied.filter(|it| it.2.replicas().contains(&broker.id.0));
+        let denied = denied.filter(|it| it.state.replicas().contains(&broker.id.0));
         let found = denied.or_else(|| Some(any()?.1));
         let partition = found.map(|found| queried(found, [Question::Details]));
         let test = query(view, broker, Vec::from_iter(partition));
@@ -294,7 +294,7 @@ impl Source {
     fn take_wanted<'a>(
         &mut self,
         view: &View<'_>,
-        answer: impl Fn(Key) -> Option<Option<&'a LogEnd>>,
+        answer: impl Fn(PartitionKey) -> Option<Option<&'a LogEnd>>,
     ) -> Vec<QueriedPartition> {
         let (mut detailed_left, until) = self.quota;
         if until <= view.now.instant {
@@ -304,9 +304,9 @@ impl Source {
         let mut partitions = Vec::new();
         while partitions.len() < PARTITIONS_MAX
             && detailed_left > 0
-            && let Some((key @ (topic_id, index), questions)) = self.wanted.pop_first()
+            && let Some((key, questions)) = self.wanted.pop_first()
         {
-            let Some((log, found)) = answer(key).zip(view.image.partition(topic_id, index)) else {
+            let Some((log, found)) = answer(key).zip(view.image.find(key)) else {
                 continue;
             };
             let answered = || log.into_iter().flat_map(LogEnd::answered);
@@ -327,7 +327,7 @@ impl Source {
     ) {
         let mut count = 0_usize;
         for (partition, result) in results {
-            let key = (partition.topic_id, partition.index);
+            let key = PartitionKey::new(partition.topic_id, partition.index);
             if *result == Err(NoLogEnd::Throttled) {
                 count += 1;
                 self.throttled.insert(key);
@@ -345,7 +345,11 @@ impl Source {
 
 /// A partition for a query. Without `questions`, the answer has no details.
 pub fn queried(
-    (topic, index, partition): FoundPartition<'_>,
+    FoundPartition {
+        topic,
+        index,
+        state: partition,
+    }: FoundPartition<'_>,
     questions: impl IntoIterator<Item = Question>,
 ) -> QueriedPartition {
     let mut all = None;

@@ -104,13 +104,13 @@ impl<'a> Judge<'a> {
     /// The new directory of a replica whose report is on hold.
     pub(super) fn new_directory(&self, found: FoundPartition<'_>, id: i32) -> Option<Uuid> {
         let directory = self.new_disks.reported(self.view.image, found, NodeId(id));
-        directory.filter(|_| !self.rules.has_online_replica(found.2, id))
+        directory.filter(|_| !self.rules.has_online_replica(found.state, id))
     }
 
     /// Whether a later choice of Java replaces this one. A replica on hold yields to an online one.
     pub(super) fn is_replaced(&self, found: FoundPartition<'_>, old: i32, new: i32) -> bool {
         let is_on_hold = |id| self.new_directory(found, id).is_some();
-        let stays = self.rules.may_lead(found.2, old)
+        let stays = self.rules.may_lead(found.state, old)
             || (self.rules.is_active(old) && is_on_hold(old) && is_on_hold(new));
         !stays
     }
@@ -119,7 +119,11 @@ impl<'a> Judge<'a> {
     pub(super) fn update(
         &self,
         sources: &Sources,
-        found @ (topic, _, partition): FoundPartition<'_>,
+        found @ FoundPartition {
+            topic,
+            state: partition,
+            ..
+        }: FoundPartition<'_>,
         wait: &mut Wait,
     ) -> bool {
         let now = self.view.now.instant;
@@ -152,7 +156,11 @@ impl<'a> Judge<'a> {
     fn has_time_for_loading(
         &self,
         sources: &Sources,
-        (topic, _, partition): FoundPartition<'_>,
+        FoundPartition {
+            topic,
+            state: partition,
+            ..
+        }: FoundPartition<'_>,
         wait: &Wait,
     ) -> bool {
         let (view, replicas) = (self.view, partition.replicas().iter());
@@ -177,7 +185,9 @@ impl<'a> Judge<'a> {
         &self,
         known: &Known,
         sources: &Sources,
-        found @ (_, _, partition): FoundPartition<'_>,
+        found @ FoundPartition {
+            state: partition, ..
+        }: FoundPartition<'_>,
         wait: &'w Wait,
     ) -> Option<Copies<'w>> {
         let (view, now) = (self.view, self.view.now.instant);
@@ -229,7 +239,11 @@ impl<'a> Judge<'a> {
     /// Java's record if Java could elect this replica, and otherwise that of an unclean election.
     pub(super) fn elect(&self, found: FoundPartition<'a>, leader: i32) -> Option<VersionedRecord> {
         let is_leader = |id| id == leader;
-        let change = Change::new(self.rules, found, self.configs.of_topic(found.0).min_isr);
+        let change = Change::new(
+            self.rules,
+            found,
+            self.configs.of_topic(found.topic).min_isr,
+        );
         let change = change
             .at_once()
             .may_lead(&is_leader)
@@ -242,7 +256,7 @@ impl<'a> Judge<'a> {
 
     /// Tries the election from the start. Java may have another choice now, which then waits.
     pub(super) fn start_over(&self, found: FoundPartition<'a>) -> Option<VersionedRecord> {
-        let config = self.configs.of_topic(found.0);
+        let config = self.configs.of_topic(found.topic);
         let change = Change::new(self.rules, found, config.min_isr);
         change.election(config.election).election_record()
     }

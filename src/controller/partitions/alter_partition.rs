@@ -12,7 +12,7 @@ use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING, R
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::sickness::Sickness;
 use crate::controller::{Decision, Reply, SoftState, View};
-use crate::image::{Partition, TopicRef};
+use crate::image::{FoundPartition, Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
@@ -109,7 +109,11 @@ impl Changes<'_> {
             return rejected(index, code);
         }
         let isr = wanted.new_isr_with_epochs.iter();
-        let partition = (topic, PartitionId(index), old);
+        let partition = FoundPartition {
+            topic,
+            index: PartitionId(index),
+            state: old,
+        };
         let isr = Vec::from_iter(isr.map(|it| it.broker_id.0));
         if !self
             .sickness

@@ -13,7 +13,7 @@ use super::new_disks::{Hold, NewDisks, Refusal};
 use super::partition_change::{Change, Rules, keep_directory};
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::{Decision, Reply, SoftState, View, bounded_items, check_item_limit};
-use crate::image::{Broker, TopicRef};
+use crate::image::{Broker, FoundPartition, TopicRef};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
@@ -125,11 +125,28 @@ impl<'a> Changes<'a> {
         if !old.replicas().contains(&self.broker.id.0) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if let Some(why) = new_disks.refusal(&self.hold, (topic, id, old), self.broker, directory) {
+        if let Some(why) = new_disks.refusal(
+            &self.hold,
+            FoundPartition {
+                topic,
+                index: id,
+                state: old,
+            },
+            self.broker,
+            directory,
+        ) {
             self.refusals.push(why);
             return Err(ErrorCode::LeaderNotAvailable);
         }
-        let change = Change::new(self.rules, (topic, id, old), min_isr);
+        let change = Change::new(
+            self.rules,
+            FoundPartition {
+                topic,
+                index: id,
+                state: old,
+            },
+            min_isr,
+        );
         let change = change.directory(self.broker.id.0, directory);
         let record = match self.offline.get_mut(&(topic.id(), id)) {
             Some(written) => {
@@ -145,10 +162,8 @@ impl<'a> Changes<'a> {
     /// Removes the replicas in offline directories from the in-sync sets, and returns all records.
     fn finish(mut self, view: &View<'a>) -> Vec<VersionedRecord> {
         let offline = self.offline.keys().filter_map(|&(topic, index)| {
-            let topic = view.image.topic_by_id(topic)?;
-            let partition = topic.partition(index)?;
-            let has_replica = partition.replicas().contains(&self.broker.id.0);
-            has_replica.then_some((topic, index, partition))
+            let found = view.image.partition(topic, index);
+            found.filter(|found| found.state.replicas().contains(&self.broker.id.0))
         });
         let first = self.records.len();
         leaders::update(
@@ -249,7 +264,7 @@ mod tests {
         world.topic("t", TOPIC, vec![before]);
         let request = request_for(&world, 1, &directories, 0);
         assert_eq!(assign(&mut world, request).0, 0);
-        let (_, _, after) = world.image.partitions().next().unwrap();
+        let after = world.image.partitions().next().unwrap().state;
         (after.leader(), after.directory_of(1).unwrap())
     }
 
@@ -313,7 +328,10 @@ mod tests {
             world.topic("t", TOPIC, vec![partition(&[1], &[1], -1)]);
             let request = request(&world, 1, directory, 0);
             assert_eq!(assign(&mut world, request).0, 0);
-            assert_eq!(world.image.partitions().next().unwrap().2.leader(), leader);
+            assert_eq!(
+                world.image.partitions().next().unwrap().state.leader(),
+                leader
+            );
         }
     }
 

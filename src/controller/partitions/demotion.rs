@@ -57,8 +57,9 @@ impl Demotion {
                 self.next.1 = position;
                 return (records, has_ended);
             }
-            let can_lead = |it: &i32| !rules.demoted.contains(*it) && rules.may_lead(found.2, *it);
-            if found.2.isr().iter().any(can_lead) {
+            let can_lead =
+                |it: &i32| !rules.demoted.contains(*it) && rules.may_lead(found.state, *it);
+            if found.state.isr().iter().any(can_lead) {
                 records.extend(elections.elect(found));
             }
         }

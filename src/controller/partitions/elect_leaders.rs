@@ -63,7 +63,7 @@ pub(in crate::controller) fn decide(
         let mut partitions = Vec::with_capacity(requested.partitions.len());
         for index in requested.partitions {
             partitions.push(match find(&topic, index) {
-                Ok(partition) if kind.is_needed(partition.2) => {
+                Ok(partition) if kind.is_needed(partition.state) => {
                     results.elect(&elections, partition, &mut records)
                 }
                 Ok(_) => result(
@@ -100,7 +100,11 @@ fn find<'a>(
     let topic = topic.clone()?;
     let id = PartitionId(index);
     match topic.partition(id) {
-        Some(partition) => Ok((topic, id, partition)),
+        Some(partition) => Ok(FoundPartition {
+            topic,
+            index: id,
+            state: partition,
+        }),
         None => Err(text(&format!(
             "No such partition as {}-{index}",
             topic.name()
@@ -115,8 +119,8 @@ impl Results {
         partition: FoundPartition<'a>,
         records: &mut Vec<VersionedRecord>,
     ) -> PartitionResult {
-        let (topic, id, _) = partition;
-        let (record, key) = (elections.elect(partition), (topic.id(), id));
+        let id = partition.index;
+        let (record, key) = (elections.elect(partition), partition.key());
         let has_changed = record.is_some();
         records.extend(record);
         let doubts = elections
@@ -163,8 +167,8 @@ pub(in crate::controller) fn compare(
         for it in compared.filter(|it| it.error_code == WAITS.code()) {
             let index = it.partition_id;
             *it = match find(&find_topic(view, &listed.topic), index) {
-                Ok(found) if found.2.leader() >= 0 => result(index, ErrorCode::None, None),
-                Ok(found) => not_available(ElectionType::Unclean, found.1),
+                Ok(found) if found.state.leader() >= 0 => result(index, ErrorCode::None, None),
+                Ok(found) => not_available(ElectionType::Unclean, found.index),
                 Err(message) => result(index, ErrorCode::UnknownTopicOrPartition, Some(message)),
             };
         }
@@ -238,7 +242,11 @@ pub(in crate::controller) fn step(
     let (mut tries, mut records) = (0, Vec::new());
     let is_wanted = |it: Partition<'_>| !is_counting || kind.is_needed(it);
     let next = view.image.walk(from, CHECKS_MAX, is_wanted, |partition| {
-        let (topic, id, old) = partition;
+        let FoundPartition {
+            topic,
+            index: id,
+            state: old,
+        } = partition;
         let result = kind.is_needed(old).then(|| {
             if elections.is_futile(old) {
                 return not_available(kind, id);

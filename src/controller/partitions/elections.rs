@@ -116,7 +116,7 @@ impl Round {
         let image = view.image;
         image.walk(self.position, CHECKS_MAX, is_candidate, |partition| {
             tries += 1;
-            if self.kind == ElectionType::Preferred || elections.allows_unclean(partition.0) {
+            if self.kind == ElectionType::Preferred || elections.allows_unclean(partition.topic) {
                 records.extend(elections.elect(partition));
             }
             records.len() < max && tries < TRIES_MAX
@@ -137,6 +137,7 @@ mod tests {
     use super::*;
     use crate::controller::periodic;
     use crate::controller::tests::{World, partition, partition_changes};
+    use crate::image::FoundPartition;
     use crate::records::{PartitionChangeRecord, PartitionRecord};
     use crate::types::Uuid;
 
@@ -250,7 +251,7 @@ mod tests {
                     from,
                     slice,
                     |_| true,
-                    |(_, id, _)| {
+                    |FoundPartition { index: id, .. }| {
                         seen.push(id.0);
                         seen.len() % 10 != 0
                     },
@@ -319,7 +320,7 @@ mod tests {
                         let kind = ElectionType::Preferred;
                         let elections = Elections::new(view, kind);
                         let found = view.image.partitions().next().unwrap();
-                        if !kind.is_needed(found.2) || !elections.is_futile(found.2) {
+                        if !kind.is_needed(found.state) || !elections.is_futile(found.state) {
                             return 0;
                         }
                         assert_eq!(elections.elect(found), None, "{leader} {isr:?} {fenced:?}");

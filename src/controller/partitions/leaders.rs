@@ -78,7 +78,9 @@ impl<'a> Updates<'a> {
 
     /// The change that the partition needs.
     fn change(&mut self, partition: FoundPartition<'a>) -> Option<VersionedRecord> {
-        let (topic, _, old) = partition;
+        let FoundPartition {
+            topic, state: old, ..
+        } = partition;
         let config = match self.last_topic {
             Some((id, config)) if id == topic.id() => config,
             _ => self.configs.of_topic(topic),
@@ -95,7 +97,7 @@ impl<'a> Updates<'a> {
         partition: FoundPartition<'a>,
         config: ElectionConfig,
     ) -> Option<VersionedRecord> {
-        let (_, _, old) = partition;
+        let old = partition.state;
         let may_lead = |broker: i32| self.may_lead(old, broker);
         let isr = old.isr().iter().filter(|&&id| !self.is_leaving(id));
         let mut change = Change::new(self.rules, partition, config.min_isr)
@@ -180,7 +182,7 @@ impl<'a> Elections<'a> {
 
     /// The change by which the partition gets a leader, if that is possible.
     pub(super) fn elect(&self, partition: FoundPartition<'a>) -> Option<VersionedRecord> {
-        let (topic, ..) = partition;
+        let topic = partition.topic;
         let election = match self.kind {
             ElectionType::Preferred => Election::Preferred,
             ElectionType::Unclean => Election::Unclean,
@@ -379,10 +381,22 @@ mod tests {
         world.rule(|view, _| {
             let updates = Updates::new(view, cause);
             let mut skipped = Vec::new();
-            for (topic, id, old) in view.image.partitions() {
+            for FoundPartition {
+                topic,
+                index: id,
+                state: old,
+            } in view.image.partitions()
+            {
                 let config = updates.configs.of_topic(topic);
                 if updates.is_unchanged(old, config.election) {
-                    let change = updates.compute((topic, id, old), config);
+                    let change = updates.compute(
+                        FoundPartition {
+                            topic,
+                            index: id,
+                            state: old,
+                        },
+                        config,
+                    );
                     assert_eq!(change, None, "{id} {cause:?}");
                     skipped.push(id.0);
                 }

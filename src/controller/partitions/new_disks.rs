@@ -21,11 +21,11 @@ use super::partition_change::{Change, Rules};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own::{self, BrokerList};
-use crate::image::{Broker, FoundPartition, Image, Partition, ScanPosition};
+use crate::image::{Broker, FoundPartition, Image, Partition, PartitionKey, ScanPosition};
 use crate::keys::TRUSTED_DISKS;
 use crate::records::VersionedRecord;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
-use crate::types::{BrokerEpoch, Instant, NodeId, PartitionId, Uuid};
+use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
 /// The time between two checks of the remembered reports.
 const PERIOD_MS: u64 = 100;
@@ -54,7 +54,13 @@ impl<'a> Hold<'a> {
         }
     }
 
-    fn concerns(&self, (topic, _, it): FoundPartition<'_>, broker: NodeId) -> bool {
+    fn concerns(
+        &self,
+        FoundPartition {
+            topic, state: it, ..
+        }: FoundPartition<'_>,
+        broker: NodeId,
+    ) -> bool {
         it.replicas().len() > 1
             && !self.trusted.contains(broker.0)
             && !self.configs.allows_unclean(topic)
@@ -68,21 +74,21 @@ impl<'a> Hold<'a> {
         directory: Uuid,
     ) -> Option<Refusal> {
         let is_protected = |id: &i32| {
-            let is_online = self.rules.has_online_replica(found.2, *id);
+            let is_online = self.rules.has_online_replica(found.state, *id);
             (is_online && !self.rules.image.is_blank(found, *id)) || self.trusted.contains(*id)
         };
         let (leader, is_new) = (
-            found.2.leader(),
-            self.comes_online(found.2, broker, directory),
+            found.state.leader(),
+            self.comes_online(found.state, broker, directory),
         );
         let is_unknown = !is_reserved(directory) && !broker.has_online_dir(directory);
         // A process that lacks one of several disks creates its replicas on the remaining ones.
         let is_left = |old| old != directory && broker.directories.contains(&old);
         let is_move =
-            !is_reserved(directory) && found.2.directory_of(broker.id.0).is_some_and(is_left);
+            !is_reserved(directory) && found.state.directory_of(broker.id.0).is_some_and(is_left);
         let is_early = ((is_unknown || is_move) && self.absent.contains(&broker.id.0))
             || (is_new && self.absent.contains(&leader));
-        let why = match is_new && leader < 0 && found.2.replicas().iter().any(is_protected) {
+        let why = match is_new && leader < 0 && found.state.replicas().iter().any(is_protected) {
             true => Some(Refusal::CouldErase),
             false => is_early.then_some(Refusal::Early),
         };
@@ -124,7 +130,11 @@ impl<'a> Hold<'a> {
     }
 
     fn change(&self, found: FoundPartition<'a>) -> Change<'a> {
-        Change::new(self.rules, found, self.configs.of_topic(found.0).min_isr)
+        Change::new(
+            self.rules,
+            found,
+            self.configs.of_topic(found.topic).min_isr,
+        )
     }
 
     fn comes_online(&self, partition: Partition<'_>, broker: &Broker, directory: Uuid) -> bool {
@@ -141,7 +151,7 @@ pub(super) enum Refusal {
     Early,
 }
 
-type Key = (Uuid, PartitionId, NodeId);
+type Key = (PartitionKey, NodeId);
 
 #[derive(Debug)]
 struct Report {
@@ -188,8 +198,8 @@ impl NewDisks {
         broker: &Broker,
         directory: Uuid,
     ) -> Option<Refusal> {
-        let key = (found.0.id(), found.1, broker.id);
-        let is_new = found.2.leader() < 0 && hold.comes_online(found.2, broker, directory);
+        let key = (found.key(), broker.id);
+        let is_new = found.state.leader() < 0 && hold.comes_online(found.state, broker, directory);
         let refusal = hold.refusal(found, broker, directory);
         // With `*`, the replica waits for the next unfencing or periodic election, as in Kafka.
         let is_wanted = is_new && (hold.trusted.0 != Some("*") || self.reports.contains_key(&key));
@@ -203,7 +213,7 @@ impl NewDisks {
                     has_run,
                 },
             );
-        } else if found.2.directory_of(broker.id.0) != Some(directory) {
+        } else if found.state.directory_of(broker.id.0) != Some(directory) {
             self.reports.remove(&key);
         }
         refusal
@@ -216,7 +226,7 @@ impl NewDisks {
         found: FoundPartition<'_>,
         id: NodeId,
     ) -> Option<Uuid> {
-        let directory = self.reports.get(&(found.0.id(), found.1, id))?.directory;
+        let directory = self.reports.get(&(found.key(), id))?.directory;
         image
             .broker(id)?
             .directories
@@ -253,13 +263,13 @@ impl NewDisks {
             Some(from) => self.reports.range_mut(from..),
             None => self.reports.range_mut(..),
         };
-        for (&key, report) in reports.by_ref().take(view.settings.slice) {
+        for (&key @ (partition, _), report) in reports.by_ref().take(view.settings.slice) {
             self.unchanged += 1;
             let (epoch, directory) = (report.epoch, report.directory);
             let record = match find(view.image, key).filter(|it| !report.check_outdated(it.1)) {
                 // Each record starts from the state before this step.
-                _ if changed == Some((key.0, key.1)) => None,
-                Some((found, broker)) if hold.comes_online(found.2, broker, directory) => {
+                _ if changed == Some(partition) => None,
+                Some((found, broker)) if hold.comes_online(found.state, broker, directory) => {
                     let write = || {
                         hold.change(found)
                             .directory(broker.id.0, directory)
@@ -278,7 +288,7 @@ impl NewDisks {
                 Some((found, broker))
                     if broker.epoch == epoch
                         && found
-                            .2
+                            .state
                             .directory_of(broker.id.0)
                             .is_some_and(|it| it != directory) =>
                 {
@@ -286,13 +296,13 @@ impl NewDisks {
                 }
                 other => {
                     done.push(key);
-                    let leaderless = other.map(|it| it.0).filter(|it| it.2.leader() < 0);
+                    let leaderless = other.map(|it| it.0).filter(|it| it.state.leader() < 0);
                     leaderless.and_then(|it| hold.change(it).election_record())
                 }
             };
             if let Some(record) = record {
                 records.push(record);
-                changed = Some((key.0, key.1));
+                changed = Some(partition);
             }
         }
         let rest = reports.next().map(|it| *it.0);
@@ -314,6 +324,6 @@ impl NewDisks {
 }
 
 /// `None` if the partition or the broker no longer exists.
-fn find(image: &Image, (topic, index, id): Key) -> Option<(FoundPartition<'_>, &Broker)> {
-    image.partition(topic, index).zip(image.broker(id))
+fn find(image: &Image, (partition, id): Key) -> Option<(FoundPartition<'_>, &Broker)> {
+    image.find(partition).zip(image.broker(id))
 }

@@ -155,7 +155,7 @@ impl<'a> Change<'a> {
     /// factor.
     #[must_use]
     pub fn new(rules: Rules<'a>, partition: FoundPartition<'a>, min_isr: usize) -> Self {
-        let (_, _, old) = partition;
+        let old = partition.state;
         Self {
             partition,
             rules,
@@ -295,7 +295,7 @@ impl<'a> Change<'a> {
     }
 
     fn empty_record(&self) -> PartitionChangeRecord {
-        let (topic, index, _) = self.partition;
+        let FoundPartition { topic, index, .. } = self.partition;
         PartitionChangeRecord {
             topic_id: topic.id(),
             partition_id: index.0,

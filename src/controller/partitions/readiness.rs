@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::partition_change::Rules;
 use crate::controller::View;
+use crate::image::FoundPartition;
 use crate::types::{Instant, NodeId};
 
 /// The time between two checks while a broker catches up. Each reads all partitions.
@@ -47,10 +48,10 @@ impl Readiness {
         let (rules, now) = (Rules::of(view.image), view.now.instant);
         // Of each broker: the replicas that could be in sync, and are not.
         let mut lagging = BTreeMap::<i32, u64>::new();
-        for (.., it) in view
+        for FoundPartition { state: it, .. } in view
             .image
             .partitions()
-            .filter(|it| !it.2.is_whole() && it.2.leader() >= 0)
+            .filter(|it| !it.state.is_whole() && it.state.leader() >= 0)
         {
             let lags = |id: &&i32| {
                 !it.isr().contains(id) && !it.adding().contains(id) && rules.may_lead(it, **id)
@@ -62,7 +63,7 @@ impl Readiness {
         }
         if percent > 0 && !lagging.is_empty() {
             let mut all = BTreeMap::from_iter(lagging.keys().map(|id| (*id, 0)));
-            for id in view.image.partitions().flat_map(|it| it.2.replicas()) {
+            for id in view.image.partitions().flat_map(|it| it.state.replicas()) {
                 all.entry(*id).and_modify(|count| *count += 1);
             }
             lagging.retain(|id, count| *count * 100 > all[id] * percent);

@@ -136,7 +136,11 @@ fn alter(
             format!("Unable to find partition {}:{id}.", topic.name()),
         ));
     };
-    let partition = (topic, id, old);
+    let partition = FoundPartition {
+        topic,
+        index: id,
+        state: old,
+    };
     let change = Change::new(rules, partition, config.min_isr);
     let change = match &wanted.replicas {
         None => cancel(change.election(config.election), partition, config)?,
@@ -172,7 +176,11 @@ fn add_directories(view: &View<'_>, record: &mut VersionedRecord) {
 /// Restores the replicas from before the reassignment.
 fn cancel<'a>(
     change: Change<'a>,
-    (topic, id, old): FoundPartition<'_>,
+    FoundPartition {
+        topic,
+        index: id,
+        state: old,
+    }: FoundPartition<'_>,
     config: ElectionConfig,
 ) -> Result<Change<'a>, ApiError> {
     if !old.reassigning() {
@@ -263,16 +271,20 @@ pub(in crate::controller) fn list(
     let found: Vec<Vec<FoundPartition<'_>>> = match &request.topics {
         None => {
             let mut all: Vec<_> = image.partitions_reassigning().collect();
-            all.sort_unstable_by_key(|(topic, id, _)| (topic.name(), *id));
-            let topics = all.chunk_by(|(a, ..), (b, ..)| a.id() == b.id());
+            all.sort_unstable_by_key(|found| (found.topic.name(), found.index));
+            let topics = all.chunk_by(|a, b| a.topic.id() == b.topic.id());
             topics.map(<[_]>::to_vec).collect()
         }
         Some(topics) => {
             let topics = topics.iter().filter_map(|requested| {
                 let topic = image.topic_by_name(&requested.name)?;
                 let ids = requested.partition_indexes.iter().copied().map(PartitionId);
-                let partitions = ids.filter_map(|id| Some((topic, id, topic.partition(id)?)));
-                Some(partitions.filter(|(.., it)| it.reassigning()).collect())
+                let partitions = ids.filter_map(|id| image.partition(topic.id(), id));
+                Some(
+                    partitions
+                        .filter(|found| found.state.reassigning())
+                        .collect(),
+                )
             });
             topics.collect()
         }
@@ -280,7 +292,7 @@ pub(in crate::controller) fn list(
     let topics = found.iter().filter(|partitions| !partitions.is_empty());
     let topics = topics.map(|partitions| {
         listed::OngoingTopicReassignment::default()
-            .with_name(TopicName(text(partitions[0].0.name())))
+            .with_name(TopicName(text(partitions[0].topic.name())))
             .with_partitions(partitions.iter().map(ongoing).collect())
     });
     let response = ListPartitionReassignmentsResponse::default()
@@ -290,7 +302,13 @@ pub(in crate::controller) fn list(
     Ok(Decision::only(reply))
 }
 
-fn ongoing((_, id, it): &FoundPartition<'_>) -> listed::OngoingPartitionReassignment {
+fn ongoing(
+    FoundPartition {
+        index: id,
+        state: it,
+        ..
+    }: &FoundPartition<'_>,
+) -> listed::OngoingPartitionReassignment {
     let ids = |list: &[i32]| list.iter().copied().map(BrokerId).collect();
     listed::OngoingPartitionReassignment::default()
         .with_partition_index(id.0)

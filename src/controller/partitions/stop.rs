@@ -100,7 +100,7 @@ pub struct Stop<'a> {
 impl Stop<'_> {
     /// `None` if the brokers have no running replica of the partition.
     pub fn effect(&self, found: FoundPartition<'_>) -> Option<Effect> {
-        let partition = found.2;
+        let partition = found.state;
         let replicas = partition.replicas().iter().copied();
         let runs = |id| self.rules.may_lead(partition, id);
         let is_up = |id| runs(id) || (self.is_starting)(id);
@@ -149,12 +149,13 @@ impl Stop<'_> {
     }
 
     /// An unreachable broker works as a follower, and as a leader that needs or has no follower.
-    fn is_useless(&self, it: Partition<'_>, id: i32, is_down: &dyn Fn(i32) -> bool) -> bool {
+    fn is_useless(&self, partition: Partition<'_>, id: i32, is_down: &dyn Fn(i32) -> bool) -> bool {
         let remains = |id: &i32| !is_down(*id) && !(self.stops)(*id);
         let sick = self.sick.iter().find(|it| it.broker.0 == id);
         sick.is_some_and(|sick| match sick.illness {
             Illness::Unreachable => {
-                blocks_writes(sick, it, self.min_isr) && it.replicas().iter().any(remains)
+                blocks_writes(sick, partition, self.min_isr)
+                    && partition.replicas().iter().any(remains)
             }
             illness => illness == Illness::Hung,
         })
@@ -162,7 +163,7 @@ impl Stop<'_> {
 
     /// Applies the controller's rule for fenced brokers.
     fn without(&self, found: FoundPartition<'_>, is_down: &dyn Fn(i32) -> bool) -> State {
-        let old = found.2;
+        let old = found.state;
         let may_lead = |id| !is_down(id);
         let isr = old.isr().iter().copied().filter(|id| may_lead(*id));
         let change = Change::new(self.rules, found, self.min_isr.needed(old))

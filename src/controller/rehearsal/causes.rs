@@ -306,17 +306,17 @@ fn configs_in(records: &[Written]) -> impl Iterator<Item = &ConfigRecord> {
     })
 }
 
-fn heartbeat(image: &Image, it: &BrokerRegistrationChangeRecord) -> VersionedRequest {
-    let broker = image.broker(NodeId(it.broker_id));
+fn heartbeat(image: &Image, change: &BrokerRegistrationChangeRecord) -> VersionedRequest {
+    let broker = image.broker(NodeId(change.broker_id));
     let is_fenced = broker.is_some_and(|it| it.fenced);
     let known = broker.iter().flat_map(|it| it.directories.iter().copied());
-    let lost = known.filter(|id| !it.log_dirs.is_empty() && !it.log_dirs.contains(id));
+    let lost = known.filter(|id| !change.log_dirs.is_empty() && !change.log_dirs.contains(id));
     let request = BrokerHeartbeatRequest {
-        broker_id: it.broker_id,
-        broker_epoch: it.broker_epoch,
+        broker_id: change.broker_id,
+        broker_epoch: change.broker_epoch,
         current_metadata_offset: i64::MAX,
-        want_fence: it.fenced == 1 || (it.fenced == 0 && is_fenced),
-        want_shut_down: it.in_controlled_shutdown == 1 || (it.fenced == 1 && is_fenced),
+        want_fence: change.fenced == 1 || (change.fenced == 0 && is_fenced),
+        want_shut_down: change.in_controlled_shutdown == 1 || (change.fenced == 1 && is_fenced),
         offline_log_dirs: lost.collect(),
         cordoned_log_dirs: None,
         ..BrokerHeartbeatRequest::default()
@@ -324,9 +324,9 @@ fn heartbeat(image: &Image, it: &BrokerRegistrationChangeRecord) -> VersionedReq
     (2, Request::BrokerHeartbeat(request))
 }
 
-fn registration(it: &RegisterBrokerRecord, previous_epoch: i64) -> VersionedRequest {
+fn registration(record: &RegisterBrokerRecord, previous_epoch: i64) -> VersionedRequest {
     use km::broker_registration_request::{Feature, Listener};
-    let listeners = it.end_points.iter().map(|it| {
+    let listeners = record.end_points.iter().map(|it| {
         let listener = Listener::default()
             .with_name(text(&it.name))
             .with_host(text(&it.host));
@@ -334,39 +334,39 @@ fn registration(it: &RegisterBrokerRecord, previous_epoch: i64) -> VersionedRequ
             .with_port(it.port)
             .with_security_protocol(it.security_protocol)
     });
-    let features = it.features.iter().map(|it| {
+    let features = record.features.iter().map(|it| {
         Feature::default()
             .with_name(text(&it.name))
             .with_min_supported_version(it.min_supported_version)
             .with_max_supported_version(it.max_supported_version)
     });
     let request = km::BrokerRegistrationRequest::default()
-        .with_broker_id(BrokerId(it.broker_id))
-        .with_incarnation_id(it.incarnation_id)
+        .with_broker_id(BrokerId(record.broker_id))
+        .with_incarnation_id(record.incarnation_id)
         .with_listeners(listeners.collect())
         .with_features(features.collect())
-        .with_rack(it.rack.as_deref().map(text))
-        .with_is_migrating_zk_broker(it.is_migrating_zk_broker)
-        .with_log_dirs(it.log_dirs.clone())
+        .with_rack(record.rack.as_deref().map(text))
+        .with_is_migrating_zk_broker(record.is_migrating_zk_broker)
+        .with_log_dirs(record.log_dirs.clone())
         .with_previous_broker_epoch(previous_epoch);
     (4, Request::BrokerRegistration(request))
 }
 
 fn alter_isr(
     old: Partition<'_>,
-    it: &PartitionChangeRecord,
+    change: &PartitionChangeRecord,
     isr: &[i32],
     epoch: i64,
 ) -> VersionedRequest {
     use km::alter_partition_request::{PartitionData, TopicData};
-    let recovery = Some(it.leader_recovery_state).filter(|it| *it >= 0);
+    let recovery = Some(change.leader_recovery_state).filter(|it| *it >= 0);
     let partition = PartitionData::default()
-        .with_partition_index(it.partition_id)
+        .with_partition_index(change.partition_id)
         .with_leader_epoch(old.leader_epoch())
         .with_partition_epoch(old.partition_epoch())
         .with_new_isr(isr.iter().copied().map(BrokerId).collect())
         .with_leader_recovery_state(recovery.unwrap_or_else(|| old.recovering().into()));
-    let topic = TopicData::default().with_topic_id(it.topic_id);
+    let topic = TopicData::default().with_topic_id(change.topic_id);
     let request = km::AlterPartitionRequest::default()
         .with_broker_id(BrokerId(old.leader()))
         .with_broker_epoch(epoch)

@@ -252,7 +252,7 @@ impl Rehearsal {
             let decided = decided.map(|it| causes::comparable(it, records));
             if decided
                 .as_ref()
-                .is_ok_and(|it| it.iter().eq(records.iter().map(|it| &it.1)))
+                .is_ok_and(|written| written.iter().eq(records.iter().map(|it| &it.1)))
             {
                 first = Some(decided);
                 break;

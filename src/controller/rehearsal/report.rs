@@ -231,9 +231,9 @@ fn is_unclean(image: &Image, it: &PartitionChangeRecord) -> bool {
 /// Whether the log waits where the rehearsal elects a replica that may lack messages.
 fn waits(image: &Image, log: Option<&PartitionChangeRecord>, own: &PartitionChangeRecord) -> bool {
     let found = image.partition(own.topic_id, PartitionId(own.partition_id));
-    let offline = found.filter(|it| it.2.leader() < 0 && it.2.replicas().len() > 1);
+    let offline = found.filter(|it| it.state.leader() < 0 && it.state.replicas().len() > 1);
     let returns =
-        offline.is_some_and(|it| it.2.isr() == [own.leader] || image.is_blank(it, own.leader));
+        offline.is_some_and(|it| it.state.isr() == [own.leader] || image.is_blank(it, own.leader));
     log.is_none_or(|it| it.leader < 0) && (returns || is_unclean(image, own))
 }
 
@@ -250,8 +250,9 @@ fn overrules(image: &Image, log: &PartitionChangeRecord, own: &PartitionChangeRe
 /// The value of a configuration may be a password.
 fn without_secrets(record: &VersionedRecord) -> VersionedRecord {
     let mut record = record.clone();
-    if let Record::Config(it) = &mut record.record {
-        it.value
+    if let Record::Config(config) = &mut record.record {
+        config
+            .value
             .iter_mut()
             .for_each(|it| "[redacted]".clone_into(it));
     }

@@ -14,7 +14,7 @@ use super::watch::limit;
 use crate::controller::configs::own;
 use crate::controller::copies::Comparisons;
 use crate::controller::{Settings, View};
-use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::keys::{BROKER_CLIENT_LISTENER, SICK_ACTION, SICK_BROKERS};
 use crate::records::{Record, VersionedRecord};
 use crate::types::format::list;
@@ -157,7 +157,11 @@ impl Sickness {
         isr: &[i32],
         min_isr: usize,
     ) -> bool {
-        let (old, leader, now) = (found.2.isr(), NodeId(found.2.leader()), view.now.instant);
+        let (old, leader, now) = (
+            found.state.isr(),
+            NodeId(found.state.leader()),
+            view.now.instant,
+        );
         let action = Action::current(view);
         if action != Action::Off {
             self.watch.isr_requested(view.image, found, isr, now);
@@ -182,10 +186,12 @@ impl Sickness {
 
     /// Each change of a partition tests the disks of its stalled followers.
     pub(in crate::controller) fn written(&mut self, view: &View<'_>, records: &[VersionedRecord]) {
-        for (it, offset) in records.iter().zip(view.next_offset.0..) {
-            if let Record::PartitionChange(it) = &it.record {
-                self.watch
-                    .changed((it.topic_id, PartitionId(it.partition_id)), offset);
+        for (written, offset) in records.iter().zip(view.next_offset.0..) {
+            if let Record::PartitionChange(it) = &written.record {
+                self.watch.changed(
+                    PartitionKey::new(it.topic_id, PartitionId(it.partition_id)),
+                    offset,
+                );
             }
         }
     }
@@ -291,16 +297,19 @@ impl Sickness {
         };
         self.link_tests.retain(|id, _| is_open(*id));
         let mut records = Vec::new();
-        for it in self.diagnoses.clone() {
-            let broker = view.image.broker(it.broker).filter(|it| it.is_active());
+        for diagnosis in self.diagnoses.clone() {
+            let broker = view
+                .image
+                .broker(diagnosis.broker)
+                .filter(|it| it.is_active());
             let Some(broker) = broker.filter(|it| records.is_empty() && self.may_act(view, it.id))
             else {
                 continue;
             };
-            match it.illness {
-                Illness::Hung => self.convict(view, broker, it.illness),
-                Illness::Unreachable if self.is_proven(view, &it, &mut records) => {
-                    self.convict(view, broker, it.illness);
+            match diagnosis.illness {
+                Illness::Hung => self.convict(view, broker, diagnosis.illness),
+                Illness::Unreachable if self.is_proven(view, &diagnosis, &mut records) => {
+                    self.convict(view, broker, diagnosis.illness);
                 }
                 Illness::Lagging => records = self.remove_laggard(view, broker.id),
                 _ => {}
@@ -333,12 +342,13 @@ impl Sickness {
                 .is_some_and(|it| it.is_steady(times, now, now))
         };
         let others = view.image.brokers().values().filter(|it| it.id != id);
-        let others = others.filter(|it| {
+        let others = others.filter(|other| {
             let runs = self
                 .watch
-                .pulse(it.id)
+                .pulse(other.id)
                 .is_some_and(|it| it.is_present(times, now));
-            (runs && self.probations.contains_key(&it.id)) || (it.is_active() && !is_steady(it.id))
+            (runs && self.probations.contains_key(&other.id))
+                || (other.is_active() && !is_steady(other.id))
         });
         others.count() < limit(view.image)
     }
@@ -357,13 +367,13 @@ impl Sickness {
     fn is_proven(
         &mut self,
         view: &View<'_>,
-        it: &Diagnosis,
+        diagnosis: &Diagnosis,
         records: &mut Vec<VersionedRecord>,
     ) -> bool {
         let (image, now, times) = (view.image, view.now.instant, self.watch.times);
         let pattern = Pattern::new(&self.watch, image, now);
         let pairs = pattern
-            .behind(it.broker)
+            .behind(diagnosis.broker)
             .filter(|it| it.stall.began_in_sync);
         let passed = pairs.clone().filter(|it| pattern.has_passed_test(it));
         let passed = BTreeSet::from_iter(passed.map(|it| it.follower.id));
@@ -375,7 +385,7 @@ impl Sickness {
         if passed.iter().any(|id| self.cut_off.contains_key(id)) {
             return false;
         }
-        if let Some(test) = self.link_tests.get(&it.broker) {
+        if let Some(test) = self.link_tests.get(&diagnosis.broker) {
             return test.result(image, now) == Some(true);
         } else if passed
             .iter()
@@ -387,22 +397,31 @@ impl Sickness {
         let moves = Moves::new(view, &self.watch);
         let test = passed.iter().find_map(|&id| {
             let all = image.partitions_with_isr_member_around(id, ScanPosition::default());
-            let mut all = all
-                .map(|it| it.1)
-                .filter(|found| found.2.leader() != it.broker.0 && moves.has_spare(*found));
+            let mut all = all.map(|it| it.1).filter(|found| {
+                found.state.leader() != diagnosis.broker.0 && moves.has_spare(*found)
+            });
             all.find_map(|found| Some((id, found, moves.remove(found, id)?)))
         });
-        let Some((follower, (topic, index, partition), record)) = test else {
+        let Some((
+            follower,
+            FoundPartition {
+                topic,
+                index,
+                state: partition,
+            },
+            record,
+        )) = test
+        else {
             return true;
         };
         records.push(record);
         let test = LinkTest {
-            key: (topic.id(), index),
+            key: PartitionKey::new(topic.id(), index),
             leader: partition.leader(),
             follower: Some(follower.0),
             deadline: now.plus_ms(times.long),
         };
-        self.link_tests.insert(it.broker, test);
+        self.link_tests.insert(diagnosis.broker, test);
         false
     }
 
@@ -415,11 +434,9 @@ impl Sickness {
         let changes = pattern
             .of(id)
             .filter(|it| pattern.is_lagging(it))
-            .filter_map(|it| {
-                let found = image
-                    .partition(it.key.0, it.key.1)
-                    .filter(|it| moves.has_spare(*it))?;
-                Some((it.key, moves.remove(found, id)?))
+            .filter_map(|pair| {
+                let found = image.find(pair.key).filter(|it| moves.has_spare(*it))?;
+                Some((pair.key, moves.remove(found, id)?))
             });
         let (keys, records): (Vec<_>, Vec<_>) = changes.take(view.settings.slice).unzip();
         if !keys.is_empty() {
@@ -459,7 +476,7 @@ fn test_disks(moves: &Moves<'_>) -> Vec<VersionedRecord> {
             let unsampled = track
                 .stalls()
                 .find(|it| it.0.is_in_sync && it.1.dropped_at.is_some());
-            records.extend(view.image.partition(key.0, key.1).and_then(|found| {
+            records.extend(view.image.find(*key).and_then(|found| {
                 let spare = unsampled.filter(|_| moves.has_spare(found));
                 let removal = spare.and_then(|it| moves.remove(found, it.0.id));
                 removal.or_else(|| moves.touch(found))

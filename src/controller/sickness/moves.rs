@@ -4,10 +4,9 @@
 use super::watch::Watch;
 use crate::controller::View;
 use crate::controller::configs::min_isr::Defaults;
-use crate::controller::copies::doubts::Key;
 use crate::controller::partitions::leaders::{CHECKS_MAX, ElectionConfigs, registration_change};
 use crate::controller::partitions::partition_change::{Change, Rules};
-use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{Illness, Instant, NodeId};
 
@@ -41,7 +40,12 @@ impl<'a> Moves<'a> {
     }
 
     /// Whether the ISR can lose a follower, and then still takes writes and has another candidate.
-    pub(super) fn has_spare(&self, (topic, _, it): FoundPartition<'_>) -> bool {
+    pub(super) fn has_spare(
+        &self,
+        FoundPartition {
+            topic, state: it, ..
+        }: FoundPartition<'_>,
+    ) -> bool {
         let minimum = self.minimums.with_config(topic.config());
         let suffices =
             |id: &i32| it.isr().len() > minimum.needed_with(*id, it.replicas().len()).max(2);
@@ -50,15 +54,27 @@ impl<'a> Moves<'a> {
 
     /// Whether the ISR has just enough members for writes. Taking a hung one out restores no
     /// writes, and ends them if only the metadata of that broker hangs.
-    fn needs_all(&self, (topic, _, it): FoundPartition<'_>) -> bool {
+    fn needs_all(
+        &self,
+        FoundPartition {
+            topic, state: it, ..
+        }: FoundPartition<'_>,
+    ) -> bool {
         it.isr().len() == self.minimums.with_config(topic.config()).needed(it)
     }
 
     /// Whether a leader that applies no metadata may still commit messages of this partition.
-    fn may_commit(&self, (topic, index, partition): FoundPartition<'_>) -> bool {
+    fn may_commit(
+        &self,
+        FoundPartition {
+            topic,
+            index,
+            state: partition,
+        }: FoundPartition<'_>,
+    ) -> bool {
         let signs = self.watch.signs(NodeId(partition.leader()));
         let output = signs.and_then(|signs| signs.output.as_ref());
-        let (key, now) = ((topic.id(), index), self.view.now.instant);
+        let (key, now) = (PartitionKey::new(topic.id(), index), self.view.now.instant);
         !output.is_some_and(|output| output.stands_still(key, self.watch.times, now))
     }
 
@@ -70,23 +86,28 @@ impl<'a> Moves<'a> {
         leader: i32,
         isr: Vec<i32>,
     ) -> Option<VersionedRecord> {
-        let is_leader = |id| id == leader && self.rules.may_lead(found.2, id);
-        let change = Change::new(self.rules, found, self.configs.of_topic(found.0).min_isr);
+        let is_leader = |id| id == leader && self.rules.may_lead(found.state, id);
+        let change = Change::new(
+            self.rules,
+            found,
+            self.configs.of_topic(found.topic).min_isr,
+        );
         change.may_lead(&is_leader).isr(isr).clean_record()
     }
 
     /// Takes a follower out of the ISR.
     pub(super) fn remove(&self, found: FoundPartition<'a>, id: NodeId) -> Option<VersionedRecord> {
-        let leader = found.2.leader();
-        let is_possible = found.2.isr().contains(&id.0) && leader != id.0 && self.is_well(leader);
+        let leader = found.state.leader();
+        let is_possible =
+            found.state.isr().contains(&id.0) && leader != id.0 && self.is_well(leader);
         self.change(found, is_possible.then_some(leader)?, without(found, id.0))
     }
 
     /// Changes nothing but the order of the ISR. A leader that misses a change can no longer shrink
     /// its ISR.
     pub(super) fn touch(&self, found: FoundPartition<'a>) -> Option<VersionedRecord> {
-        let isr = found.2.isr().iter().rev().copied().collect();
-        let leader = Some(found.2.leader()).filter(|id| self.applies(*id))?;
+        let isr = found.state.isr().iter().rev().copied().collect();
+        let leader = Some(found.state.leader()).filter(|id| self.applies(*id))?;
         self.change(found, leader, isr)
     }
 
@@ -106,7 +127,7 @@ impl<'a> Moves<'a> {
         found: FoundPartition<'a>,
         illness: Option<Illness>,
     ) -> Option<VersionedRecord> {
-        let (old, is_alone) = (found.2, found.2.isr().len() == 1);
+        let (old, is_alone) = (found.state, found.state.isr().len() == 1);
         if !self.applies(old.leader()) && (self.needs_all(found) || self.may_commit(found)) {
             return None;
         }
@@ -130,7 +151,7 @@ impl<'a> Moves<'a> {
 
 pub(super) fn without(found: FoundPartition<'_>, id: i32) -> Vec<i32> {
     found
-        .2
+        .state
         .isr()
         .iter()
         .copied()
@@ -160,7 +181,7 @@ impl Pass {
         &mut self,
         moves: &Moves<'_>,
         (broker, illness): (&Broker, Option<Illness>),
-        spared: Option<Key>,
+        spared: Option<PartitionKey>,
         records: &mut Vec<VersionedRecord>,
     ) -> bool {
         let (image, id, from) = (moves.view.image, broker.id, self.position);
@@ -168,7 +189,7 @@ impl Pass {
         let (next, stage) = match self.stage {
             Stage::Leaders => {
                 let led = image.partitions_with_leader_from(id, from);
-                let led = led.filter(|(_, it)| spared != Some((it.0.id(), it.1)));
+                let led = led.filter(|(_, it)| spared != Some(it.key()));
                 (
                     slice(led, max, records, |it| moves.hand_over(it, illness)),
                     Stage::Followers,
@@ -224,7 +245,7 @@ fn slice<'a>(
 /// controller has taken the follower out of one ISR, and only a fetch brings it back.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LinkTest {
-    pub key: Key,
+    pub key: PartitionKey,
     pub leader: i32,
     /// Without a follower to spare, the test passes if the leader drops none until the deadline.
     pub follower: Option<i32>,
@@ -234,8 +255,10 @@ pub(super) struct LinkTest {
 impl LinkTest {
     /// `None` while the test runs.
     pub(super) fn result(&self, image: &Image, now: Instant) -> Option<bool> {
-        let found = image.partition(self.key.0, self.key.1);
-        let Some((.., it)) = found.filter(|it| it.2.leader() == self.leader) else {
+        let found = image.find(self.key);
+        let Some(FoundPartition { state: it, .. }) =
+            found.filter(|it| it.state.leader() == self.leader)
+        else {
             return Some(false);
         };
         match self.follower {

@@ -7,9 +7,8 @@
 use std::collections::BTreeMap;
 
 use super::times::Times;
-use crate::controller::copies::doubts::Key;
 use crate::controller::copies::{queried, query_of};
-use crate::image::{Broker, Image, ScanPosition};
+use crate::image::{Broker, Image, PartitionKey, ScanPosition};
 use crate::records::Endpoint;
 use crate::types::Instant;
 use crate::types::log_end::{LogAnswer, LogQuery, Wanted};
@@ -25,7 +24,7 @@ struct Mark {
 #[derive(Debug)]
 pub(super) struct Output {
     since: Instant,
-    marks: BTreeMap<Key, Mark>,
+    marks: BTreeMap<PartitionKey, Mark>,
     /// The time of the query that has no answer yet.
     queried_at: Option<Instant>,
     answered_at: Instant,
@@ -76,7 +75,7 @@ impl Output {
                 watermark: log.end,
                 advanced_at: None,
             };
-            let key = (partition.topic_id, partition.index);
+            let key = PartitionKey::new(partition.topic_id, partition.index);
             let mark = self.marks.entry(key).or_insert(first);
             if log.end > mark.watermark {
                 (mark.watermark, mark.advanced_at) = (log.end, Some(now));
@@ -88,7 +87,7 @@ impl Output {
     /// Whether the high watermark has not advanced lately, although there was time to see that. A
     /// slow answer extends the time, but a broker that has stopped answering acknowledges nothing
     /// either.
-    pub(super) fn stands_still(&self, key: Key, times: Times, now: Instant) -> bool {
+    pub(super) fn stands_still(&self, key: PartitionKey, times: Times, now: Instant) -> bool {
         let advanced_at = self.marks.get(&key).and_then(|mark| mark.advanced_at);
         let advances = advanced_at.is_some_and(|at| self.answered_at.since(at) < times.long)
             && now.since(self.answered_at) < times.session;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::verdict::Pattern;
 use super::watch::Watch;
-use crate::image::{Broker, Image};
+use crate::image::{Broker, FoundPartition, Image};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{Diagnosis, Illness, Instant, NodeId};
@@ -72,7 +72,9 @@ impl OutsideWatch {
         self.silent.retain(|id| runs(*id));
         if self.next_scan <= now {
             self.next_scan = now.plus_ms(Self::SESSION_MS);
-            for found @ (.., it) in image.partitions().filter(|it| !it.2.is_whole()) {
+            for found @ FoundPartition { state: it, .. } in
+                image.partitions().filter(|it| !it.state.is_whole())
+            {
                 let lags = |id: &i32| !it.isr().contains(id) && runs(NodeId(*id));
                 if it.leader() >= 0 && it.replicas().iter().any(lags) {
                     self.watch.include(image, found, now);
@@ -101,16 +103,16 @@ impl OutsideWatch {
         self.read_isrs(now);
         let pattern = Pattern::new(&self.watch, image, now);
         let mut all = pattern.diagnoses();
-        for it in &mut all {
-            let mut ends = pattern.of(it.broker).map(|it| it.follower.end);
-            let is_unclear = match it.illness {
+        for diagnosis in &mut all {
+            let mut ends = pattern.of(diagnosis.broker).map(|it| it.follower.end);
+            let is_unclear = match diagnosis.illness {
                 // A broker that creates many replicas fetches for none until the last one exists.
-                Illness::Hung | Illness::Lagging => ends.all(|it| it.is_some_and(|it| it.0 == 0)),
-                Illness::Outdated => self.silent.contains(&it.broker),
+                Illness::Hung | Illness::Lagging => ends.all(|end| end.is_some_and(|it| it.0 == 0)),
+                Illness::Outdated => self.silent.contains(&diagnosis.broker),
                 _ => false,
             };
             if is_unclear {
-                it.illness = Illness::Unknown;
+                diagnosis.illness = Illness::Unknown;
             }
         }
         all
@@ -137,13 +139,14 @@ impl OutsideWatch {
         let (times, test) = (self.watch.times, self.newest.saturating_add(2));
         for track in self.watch.sample.tracks.values_mut() {
             let mut unseen = Vec::new();
-            for it in track.replicas.iter_mut().filter(|it| !it.is_in_sync) {
-                if let Some(stall) = &mut it.stall {
+            for replica in track.replicas.iter_mut().filter(|it| !it.is_in_sync) {
+                if let Some(stall) = &mut replica.stall {
                     stall.test.get_or_insert(test);
                 }
-                if self.silent.contains(&it.id) && it.stall.is_none_or(|it| it.dropped_at.is_none())
+                if self.silent.contains(&replica.id)
+                    && replica.stall.is_none_or(|it| it.dropped_at.is_none())
                 {
-                    unseen.push(it.id);
+                    unseen.push(replica.id);
                 }
             }
             for id in unseen {

@@ -4,7 +4,7 @@
 use super::moves::{LinkTest, Moves, Pass, without};
 use crate::controller::View;
 use crate::controller::partitions::leaders::CHECKS_MAX;
-use crate::image::{Broker, FoundPartition, ScanPosition};
+use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{BrokerEpoch, Illness, Instant};
 
@@ -28,7 +28,7 @@ pub(super) fn pause_ms(view: &View<'_>, failures: u32) -> u64 {
 fn lacks_followers(moves: &Moves<'_>, broker: &Broker) -> bool {
     let image = moves.view.image;
     let led = image.partitions_with_leader_from(broker.id, ScanPosition::default());
-    let led = led.take(CHECKS_MAX).map(|it| it.1.2).filter(|it| {
+    let led = led.take(CHECKS_MAX).map(|it| it.1.state).filter(|it| {
         let could_follow = |id: &i32| moves.is_well(*id) && moves.rules.may_lead(*it, *id);
         !it.reassigning() && it.replicas().iter().any(could_follow)
     });
@@ -139,7 +139,10 @@ impl Probation {
             records.extend(self.begin_trial(moves, broker));
             let is_shared = |it: &[i32]| it.len() > 1 && it.contains(&broker.id.0);
             return self.trial.is_none()
-                && !view.image.partitions().any(|it| is_shared(it.2.replicas()));
+                && !view
+                    .image
+                    .partitions()
+                    .any(|it| is_shared(it.state.replicas()));
         }
         false
     }
@@ -149,18 +152,20 @@ impl Probation {
         let all = view
             .image
             .partitions_with_isr_member_around(broker.id, ScanPosition::default());
-        let fits = |(.., it): &FoundPartition<'_>| {
-            moves.is_well(it.leader())
-                && !it.reassigning()
-                && moves.rules.may_lead(*it, id)
-                && it.isr().iter().all(|it| moves.applies(*it))
+        let fits = |FoundPartition {
+                        state: partition, ..
+                    }: &FoundPartition<'_>| {
+            moves.is_well(partition.leader())
+                && !partition.reassigning()
+                && moves.rules.may_lead(*partition, id)
+                && partition.isr().iter().all(|it| moves.applies(*it))
         };
         // After a passed trial, a partition with this first replica need not move again.
         let rank = |it: &FoundPartition<'_>| {
             (
                 !moves.has_spare(*it),
-                it.2.replicas().first() != Some(&id),
-                it.0.name().starts_with("__"),
+                it.state.replicas().first() != Some(&id),
+                it.topic.name().starts_with("__"),
             )
         };
         let found = all
@@ -168,7 +173,11 @@ impl Probation {
             .filter(fits)
             .take(CHECKS_MAX)
             .min_by_key(rank)?;
-        let (topic, index, old) = found;
+        let FoundPartition {
+            topic,
+            index,
+            state: old,
+        } = found;
         let mut followers = old
             .isr()
             .iter()
@@ -186,7 +195,7 @@ impl Probation {
             topic.name()
         );
         self.trial = Some(LinkTest {
-            key: (topic.id(), index),
+            key: PartitionKey::new(topic.id(), index),
             leader: id,
             follower,
             deadline: view.now.instant.plus_ms(ms),

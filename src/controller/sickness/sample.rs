@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 
 use super::times::Times;
 use super::track::Track;
-use crate::controller::copies::doubts::Key;
-use crate::image::{FoundPartition, Image, ScanPosition};
+use crate::image::{FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::types::{Instant, NodeId, Uuid};
 
 const PLACES_MIN: usize = 6;
@@ -32,7 +31,7 @@ struct Share {
 
 #[derive(Debug, Default)]
 pub(super) struct Sample {
-    pub tracks: BTreeMap<Key, Track>,
+    pub tracks: BTreeMap<PartitionKey, Track>,
     size: usize,
     shares: BTreeMap<NodeId, Share>,
     denied: BTreeMap<Uuid, Instant>,
@@ -65,9 +64,9 @@ impl Sample {
         found: FoundPartition<'_>,
         kept_until: Instant,
     ) -> Option<&mut Track> {
-        let (key, places) = ((found.0.id(), found.1), self.places(image));
+        let (key, places) = (found.key(), self.places(image));
         if !self.tracks.contains_key(&key) {
-            let share = self.shares.entry(NodeId(found.2.leader())).or_default();
+            let share = self.shares.entry(NodeId(found.state.leader())).or_default();
             if share.count >= 2 * places {
                 return None;
             }
@@ -88,8 +87,8 @@ impl Sample {
         self.shares.retain(|id, _| image.broker(*id).is_some());
         let mut counts = BTreeMap::<NodeId, usize>::new();
         self.tracks.retain(|key, track| {
-            let found = image.partition(key.0, key.1);
-            let Some(found) = found.filter(|it| it.2.leader() >= 0) else {
+            let found = image.find(*key);
+            let Some(found) = found.filter(|it| it.state.leader() >= 0) else {
                 return false;
             };
             follow(track, image, found);
@@ -127,8 +126,8 @@ impl Sample {
                 if share.count >= places || tries >= TRIES * places {
                     return true;
                 }
-                let key = (found.0.id(), found.1);
-                if found.2.replicas().len() > 1 && !self.denied.contains_key(&key.0) {
+                let key = found.key();
+                if found.state.replicas().len() > 1 && !self.denied.contains_key(&key.topic_id) {
                     let track = self.tracks.entry(key).or_insert_with(|| {
                         share.count += 1;
                         Track::new(kept_until)
@@ -146,7 +145,15 @@ impl Sample {
     }
 }
 
-fn follow(track: &mut Track, image: &Image, (topic, _, partition): FoundPartition<'_>) {
+fn follow(
+    track: &mut Track,
+    image: &Image,
+    FoundPartition {
+        topic,
+        state: partition,
+        ..
+    }: FoundPartition<'_>,
+) {
     let value = |key| topic.config()?.get(key);
     let is_set = |key| value(key).is_some_and(|it| !it.trim().is_empty());
     track.follow(image, partition, || THROTTLES.into_iter().any(is_set));

@@ -6,8 +6,7 @@ use super::pulse::Pulse;
 use super::times::Times;
 use super::track::{Replica, Stall, Track};
 use super::watch::{Watch, limit};
-use crate::controller::copies::doubts::Key;
-use crate::image::Image;
+use crate::image::{Image, PartitionKey};
 use crate::types::{Diagnosis, Illness, Instant, NodeId};
 
 /// What the other followers of the partition do.
@@ -22,7 +21,7 @@ pub(super) enum Others {
 /// A stalled follower with its leader.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pair<'a> {
-    pub key: Key,
+    pub key: PartitionKey,
     pub leader: NodeId,
     pub follower: &'a Replica,
     pub stall: &'a Stall,
@@ -89,10 +88,14 @@ impl<'a> Pattern<'a> {
 
     /// A follower at its leader's end advances: one stalled replica blocks the producers.
     fn others(&self, track: &Track, follower: &Replica, stall: &Stall) -> Others {
-        let is_slow = |it: &Replica| it.stall.is_some_and(|it| self.has_begun(&it));
+        let is_slow = |replica: &Replica| replica.stall.is_some_and(|it| self.has_begun(&it));
         let is_ahead = |it: &Replica| it.end.zip(follower.end).is_some_and(|(a, b)| a.0 > b.0);
         let advances = |it| !is_slow(it) && (is_ahead(it) || stall.dropped_at.is_some());
-        let stalls = |it: &Replica| it.stall.is_some_and(|it| it.counts(self.times, self.now));
+        let stalls = |replica: &Replica| {
+            replica
+                .stall
+                .is_some_and(|it| it.counts(self.times, self.now))
+        };
         let others = track.followers().filter(|it| it.id != follower.id);
         let mut others = others.filter(|it| it.is_in_sync || is_slow(it));
         if others.clone().next().is_none() {
@@ -183,20 +186,20 @@ impl<'a> Pattern<'a> {
         let pairs = self
             .behind(id)
             .filter(|it| served_at <= Some(it.stall.last_seen()));
-        let is_sound = |it: &Pair<'_>| {
+        let is_sound = |pair: &Pair<'_>| {
             let is_steady =
-                |pulse: &Pulse| pulse.is_steady(self.times, it.stall.last_seen(), self.now);
-            let wrote = self.watch.signs(it.follower.id).and_then(|it| it.wrote);
+                |pulse: &Pulse| pulse.is_steady(self.times, pair.stall.last_seen(), self.now);
+            let wrote = self.watch.signs(pair.follower.id).and_then(|it| it.wrote);
             let writes = wrote
-                .is_some_and(|time| time.after > it.stall.since && self.is_recent(Some(time.by)));
-            [id, it.follower.id]
+                .is_some_and(|time| time.after > pair.stall.since && self.is_recent(Some(time.by)));
+            [id, pair.follower.id]
                 .into_iter()
                 .all(|id| self.watch.pulse(id).is_none_or(is_steady))
                 && self
                     .slow_behind
-                    .get(&it.follower.id)
+                    .get(&pair.follower.id)
                     .is_some_and(|all| all.len() == 1)
-                && (writes || self.has_passed_test(it))
+                && (writes || self.has_passed_test(pair))
         };
         let followers = ids(pairs.clone().map(|it| it.follower.id));
         followers.len() > 1

@@ -7,9 +7,8 @@ use super::pulse::Pulse;
 use super::sample::Sample;
 use super::times::Times;
 use super::track::Between;
-use crate::controller::copies::doubts::Key;
 use crate::controller::copies::{queried, query_of};
-use crate::image::{Broker, FoundPartition, Image};
+use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::{BrokerEpoch, Instant, NodeId};
@@ -155,9 +154,9 @@ impl Watch {
         isr: &[i32],
         now: Instant,
     ) {
-        let (old, times) = (found.2.isr(), self.times);
+        let (old, times) = (found.state.isr(), self.times);
         if let Some(leader) = image
-            .broker(NodeId(found.2.leader()))
+            .broker(NodeId(found.state.leader()))
             .filter(|_| isr.len() > 1)
         {
             self.signs_mut(leader).served_at = Some(now);
@@ -165,7 +164,7 @@ impl Watch {
         let mut dropped = old.iter().filter(|id| !isr.contains(id)).peekable();
         let track = match dropped.peek() {
             Some(_) => self.sample.include(image, found, now),
-            None => self.sample.tracks.get_mut(&(found.0.id(), found.1)),
+            None => self.sample.tracks.get_mut(&found.key()),
         };
         let Some(track) = track else {
             return;
@@ -174,22 +173,22 @@ impl Watch {
             track.drop_follower(times, id, now);
             let known = self.brokers.get(&id).and_then(|it| it.1.known.as_ref());
             if let Some((known, replica)) = known.zip(track.replica(id)) {
-                let then = known.partition(found.0.id(), found.1);
+                let then = known.partition(found.topic.id(), found.index);
                 replica.is_unaware |=
-                    then.is_none_or(|it| it.2.leader_epoch() != found.2.leader_epoch());
+                    then.is_none_or(|it| it.state.leader_epoch() != found.state.leader_epoch());
             }
         }
-        for it in track
+        for replica in track
             .replicas
             .iter_mut()
             .filter(|it| isr.contains(&it.id.0))
         {
-            it.stall.take_if(|it| it.dropped_at.is_some());
+            replica.stall.take_if(|it| it.dropped_at.is_some());
         }
     }
 
     /// The record at `offset` changes the partition, which tests the disks of stalled followers.
-    pub(super) fn changed(&mut self, key: Key, offset: i64) {
+    pub(super) fn changed(&mut self, key: PartitionKey, offset: i64) {
         let replicas = self.sample.tracks.get_mut(&key).into_iter();
         let stalls = replicas
             .flat_map(|it| &mut it.replicas)
@@ -235,7 +234,7 @@ impl Watch {
         let silent = self.silent(image, now, cycle_ms + times.period);
         let mut keys = BTreeMap::from_iter(ids().map(|id| (id, [Vec::new(), Vec::new()])));
         let tracks = self.sample.tracks.iter();
-        for (key, track) in tracks.filter(|it| !self.sample.is_denied(it.0.0)) {
+        for (key, track) in tracks.filter(|it| !self.sample.is_denied(it.0.topic_id)) {
             for it in &track.replicas {
                 keys.entry(it.id).and_modify(|[ends, _]| ends.push(*key));
             }
@@ -259,7 +258,9 @@ impl Watch {
                 .into_iter()
                 .zip(keys)
             {
-                let partitions = keys.iter().filter_map(|it| image.partition(it.0, it.1));
+                let partitions = keys
+                    .iter()
+                    .filter_map(|it| image.partition(it.topic_id, it.index));
                 let partitions = partitions.map(|found| queried(found, []));
                 queries.extend(query_of(broker, listener, wanted, partitions.collect()));
             }
@@ -287,12 +288,12 @@ impl Watch {
     }
 
     fn forget(&mut self, image: &Image, now: Instant) {
-        self.brokers.retain(|id, (epoch, it)| {
-            let has_left = it
+        self.brokers.retain(|id, (epoch, signs)| {
+            let has_left = signs
                 .pulse
                 .is_none_or(|it| now.since(it.heard_at) > self.times.session);
             if has_left {
-                (it.known, it.output) = (None, None);
+                (signs.known, signs.output) = (None, None);
             }
             image
                 .broker(*id)
@@ -345,7 +346,7 @@ impl Watch {
         }
         let time = Between { after, by: now };
         for (partition, end) in query.partitions.iter().zip(answer.ends.iter().flatten()) {
-            let key = (partition.topic_id, partition.index);
+            let key = PartitionKey::new(partition.topic_id, partition.index);
             let track = self.sample.tracks.get_mut(&key);
             let Some(track) = track.filter(|it| it.leader_epoch == partition.leader_epoch) else {
                 continue;
@@ -358,7 +359,7 @@ impl Watch {
                         self.read(key, id, log.end, time);
                     }
                 }
-                Err(NoLogEnd::Denied) => self.sample.deny(key.0, now),
+                Err(NoLogEnd::Denied) => self.sample.deny(key.topic_id, now),
                 Err(NoLogEnd::Throttled) => {}
                 Err(NoLogEnd::Unavailable) => {
                     if let Some(it) = track.replica(broker.id) {
@@ -369,7 +370,7 @@ impl Watch {
         }
     }
 
-    fn read(&mut self, key: Key, id: NodeId, end: i64, query: Between) {
+    fn read(&mut self, key: PartitionKey, id: NodeId, end: i64, query: Between) {
         let Some(track) = self.sample.tracks.get_mut(&key) else {
             return;
         };

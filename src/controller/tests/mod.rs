@@ -10,7 +10,7 @@ use kafka_protocol::messages::{BrokerId, BrokerRegistrationRequest, broker_regis
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Context, Decision, Reply, Request, Settings, SoftState, View, decide};
-use crate::image::Image;
+use crate::image::{FoundPartition, Image};
 use crate::records::{
     BrokerRegistrationChangeRecord, ConfigRecord, FeatureLevelRecord, PartitionChangeRecord,
     PartitionRecord, Record, RegisterBrokerRecord, SupportedFeature, TopicRecord, VersionedRecord,
@@ -192,13 +192,17 @@ impl World {
     /// How many partitions the broker leads; -1 for none.
     pub(super) fn led_by(&self, id: i32) -> usize {
         let partitions = self.image.partitions();
-        partitions.filter(|(.., it)| it.leader() == id).count()
+        partitions
+            .filter(|found| found.state.leader() == id)
+            .count()
     }
 
     /// In how many in-sync sets the broker is.
     pub(super) fn memberships(&self, id: i32) -> usize {
         let partitions = self.image.partitions();
-        partitions.filter(|(.., it)| it.isr().contains(&id)).count()
+        partitions
+            .filter(|found| found.state.isr().contains(&id))
+            .count()
     }
 
     /// The epoch of a broker.

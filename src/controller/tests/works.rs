@@ -7,6 +7,7 @@ use crate::controller::partitions::elect_leaders;
 use crate::controller::partitions::leaders::{self, Cause, SLICE};
 use crate::controller::works::*;
 use crate::controller::{RECORDS_PER_OPERATION_MAX, Request};
+use crate::image::FoundPartition;
 use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
 use crate::types::{ErrorCode, NodeId, Ticket, Uuid};
 
@@ -34,7 +35,7 @@ fn topics_of(partition: &PartitionRecord, size: usize) -> World {
 fn elr_count(world: &World) -> usize {
     let partitions = world.image.partitions();
     partitions
-        .filter(|(.., it)| it.elr().contains(&ONE.0))
+        .filter(|found| found.state.elr().contains(&ONE.0))
         .count()
 }
 
@@ -72,10 +73,10 @@ fn at_once(mut world: World, cause: Cause, eligible_too: bool) -> Vec<String> {
     let records = world.rule(|view, _| {
         let mut records = Vec::new();
         let all = || view.image.partitions();
-        let in_sync = all().filter(|(.., it)| it.isr().contains(&ONE.0));
+        let in_sync = all().filter(|found| found.state.isr().contains(&ONE.0));
         leaders::update(view, cause, in_sync, &mut records);
         if eligible_too {
-            let eligible = all().filter(|(.., it)| it.elr().contains(&ONE.0));
+            let eligible = all().filter(|found| found.state.elr().contains(&ONE.0));
             leaders::update(view, cause, eligible, &mut records);
         }
         records

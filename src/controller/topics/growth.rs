@@ -39,7 +39,7 @@ impl Tally {
     fn emptier(&self, id: i32) -> impl Iterator<Item = i32> {
         let own = self.entry(id).0;
         let emptier = self.targets.iter().take_while(move |it| it.0 + 2 <= own);
-        emptier.map(|it| it.2)
+        emptier.map(|(.., id)| *id)
     }
 
     fn transfer(&mut self, from: i32, to: i32) {

@@ -69,7 +69,7 @@ impl Limits {
         let limit = |key| own::value(view, key)?.parse().ok();
         let (replicas_max, mut replicas) = (limit(BROKER_PARTITIONS_MAX), BTreeMap::new());
         if replicas_max.is_some() {
-            let ids = view.image.partitions().flat_map(|it| kept(it.2));
+            let ids = view.image.partitions().flat_map(|it| kept(it.state));
             ids.for_each(|id| *replicas.entry(id).or_default() += 1);
         }
         Self {

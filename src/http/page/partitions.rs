@@ -17,10 +17,21 @@ const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
 
 pub(super) fn all_of(topic: TopicRef<'_>) -> impl Iterator<Item = FoundPartition<'_>> {
     let partitions = topic.partitions();
-    partitions.map(move |(index, it)| (topic, index, it))
+    partitions.map(move |(index, it)| FoundPartition {
+        topic,
+        index,
+        state: it,
+    })
 }
 
-fn worst(page: &Page<'_>, (topic, _, partition): FoundPartition<'_>) -> Option<Condition> {
+fn worst(
+    page: &Page<'_>,
+    FoundPartition {
+        topic,
+        state: partition,
+        ..
+    }: FoundPartition<'_>,
+) -> Option<Condition> {
     let counts = &page.facts.metadata.counts;
     counts.topics.get(topic.name())?;
     let (min_isr, mut all) = (counts.min_isr(topic.name()), Condition::ALL.into_iter());
@@ -40,7 +51,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
     let topics = names.filter_map(|(name, _)| page.image.topic_by_name(name));
     let found = topics.flat_map(|topic| {
         let min_isr = counts.min_isr(topic.name());
-        all_of(topic).filter(move |(.., it)| condition.applies(*it, min_isr))
+        all_of(topic).filter(move |found| condition.applies(found.state, min_isr))
     });
     Ok(html! {
         (table(page, condition.label(), found))
@@ -51,7 +62,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
 /// Those in trouble first, the worst first.
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     let matches = page.matcher();
-    let is_own = |(.., it): &FoundPartition<'_>| it.replicas().contains(&id);
+    let is_own = |found: &FoundPartition<'_>| found.state.replicas().contains(&id);
     let names = page.facts.metadata.counts.troubled().map(|it| it.0);
     let topics = names.filter_map(|name| page.image.topic_by_name(name));
     let own = topics.filter(|it| matches(it.name())).flat_map(all_of);
@@ -79,18 +90,26 @@ pub(super) fn table<'a>(
         "Replicas|name",
     ];
     let table = Table::new("Partitions", Size::Full, columns).note(note);
-    table.render(page, found, |found @ (topic, index, it)| {
-        [
-            html! {
-                @if page.view() == "topic" { b { (index.0) } } @else {
-                    span.whole { (page.topic_link(topic.name())) "-" (index.0) }
-                }
-            },
-            condition(page, found),
-            optional((it.leader() >= 0).then(|| page.broker_link(it.leader()))),
-            html! { @for id in it.replicas() { (replica(page, it, *id)) " " } },
-        ]
-    })
+    table.render(
+        page,
+        found,
+        |found @ FoundPartition {
+             topic,
+             index,
+             state: it,
+         }| {
+            [
+                html! {
+                    @if page.view() == "topic" { b { (index.0) } } @else {
+                        span.whole { (page.topic_link(topic.name())) "-" (index.0) }
+                    }
+                },
+                condition(page, found),
+                optional((it.leader() >= 0).then(|| page.broker_link(it.leader()))),
+                html! { @for id in it.replicas() { (replica(page, it, *id)) " " } },
+            ]
+        },
+    )
 }
 
 /// The worst condition, since when, and after which event.

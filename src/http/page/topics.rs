@@ -152,7 +152,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
             div {
                 @if let Some(topic) = topic {
                     @let all = partitions::all_of(topic);
-                    @let found = all.filter(|(_, index, _)| matches(&index.to_string()));
+                    @let found = all.filter(|found| matches(&found.index.to_string()));
                     (verdict::of(page, Scope::Topic(name)))
                     (partitions::table(page, &note, found))
                     (acls::of_topic(page, name))

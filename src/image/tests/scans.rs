@@ -1,6 +1,7 @@
 //! Scans with filters find what a look at each partition finds.
 
 use super::*;
+use crate::image::FoundPartition;
 use crate::records::RemoveTopicRecord;
 use crate::types::SplitMix;
 
@@ -47,7 +48,7 @@ fn varied() -> Image {
 }
 
 fn keys<'a>(all: impl Iterator<Item = (ScanPosition, FoundPartition<'a>)>) -> Vec<(Uuid, i32)> {
-    all.map(|(_, it)| (it.0.id(), it.1.0)).collect()
+    all.map(|(_, it)| (it.topic.id(), it.index.0)).collect()
 }
 
 fn each(image: &Image, wanted: impl Fn(Partition<'_>) -> bool) -> Vec<(Uuid, i32)> {
@@ -72,7 +73,7 @@ fn scans_keep_the_order_from_any_position() {
         for (done, (from, found)) in scan(start).enumerate().step_by(5) {
             assert_eq!(keys(scan(from)), led[done..]);
             let mut around = keys(image.partitions_with_isr_member_around(id, from));
-            let first = members.iter().position(|it| it.0 == found.0.id());
+            let first = members.iter().position(|it| it.0 == found.topic.id());
             around.rotate_right(first.unwrap_or(0));
             assert_eq!(around, members);
         }
@@ -86,7 +87,9 @@ fn search_for_a_leaderless_member_resumes_and_wraps() {
     for id in [0, 5, BROKERS - 1] {
         for (done, (from, _)) in all.iter().enumerate() {
             let mut around = all[done..].iter().chain(&all);
-            let next = around.find(|it| it.1.2.isr().contains(&id)).map(|it| it.0);
+            let next = around
+                .find(|it| it.1.state.isr().contains(&id))
+                .map(|it| it.0);
             assert_eq!(image.find_leaderless_in_sync(NodeId(id), *from), next);
         }
     }

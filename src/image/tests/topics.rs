@@ -4,6 +4,7 @@ use super::super::*;
 use super::{
     TOPIC_ID, change, config, fault, one_topic, partition, replayed, the_partition, topic,
 };
+use crate::image::FoundPartition;
 use crate::records::{
     AbortTransactionRecord, BeginTransactionRecord, ClearElrRecord, EndTransactionRecord,
     PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
@@ -235,7 +236,7 @@ fn partitions_can_be_replayed_in_any_order() {
         let partitions = order.map(|index| partition(index).into());
         let records = [topic("t", TOPIC_ID)].into_iter().chain(partitions);
         let image = replayed(&Image::empty(), records);
-        let indexes = image.partitions().map(|(_, id, _)| id.0);
+        let indexes = image.partitions().map(|found| found.index.0);
         assert_eq!(indexes.collect::<Vec<_>>(), [0, 1, 2], "{order:?}");
     }
     let indexes = [i32::MAX, 3, 1, 0, 2, 2, 500];
@@ -288,7 +289,7 @@ fn scans_find_partitions_by_broker_and_directory() {
     };
     let image = replayed(&one_topic(), [moved.into()]);
     let found = |partitions: Vec<FoundPartition<'_>>| {
-        let ids = partitions.into_iter().map(|(_, id, _)| id.0);
+        let ids = partitions.into_iter().map(|found| found.index.0);
         ids.collect::<Vec<_>>()
     };
     let (one, two) = (NodeId(1), NodeId(2));

@@ -77,25 +77,31 @@ impl Brokers<'_> {
     /// proofs have a limited number of them.
     pub(crate) async fn collect(&self, partitions: &[FoundPartition<'_>]) -> Answers {
         let mut answers = Answers::new();
-        let mut queries = Vec::from_iter(partitions.iter().flat_map(|found @ (.., partition)| {
-            partition
-                .replicas()
-                .iter()
-                .map(|id| (*id, first_query(*found)))
-        }));
+        let mut queries = Vec::from_iter(partitions.iter().flat_map(
+            |found @ FoundPartition {
+                 state: partition, ..
+             }| {
+                partition
+                    .replicas()
+                    .iter()
+                    .map(|id| (*id, first_query(*found)))
+            },
+        ));
         while !queries.is_empty() {
             answers.append(&mut self.query(queries).await);
-            queries = Vec::from_iter(partitions.iter().flat_map(|found @ (topic, index, _)| {
-                let log = |id| {
-                    answers
-                        .get(&(topic.id(), *index, id))?
-                        .as_ref()
-                        .ok()?
-                        .as_ref()
-                        .ok()
-                };
-                next_queries(*found, log)
-            }));
+            queries = Vec::from_iter(partitions.iter().flat_map(
+                |found @ FoundPartition { topic, index, .. }| {
+                    let log = |id| {
+                        answers
+                            .get(&(topic.id(), *index, id))?
+                            .as_ref()
+                            .ok()?
+                            .as_ref()
+                            .ok()
+                    };
+                    next_queries(*found, log)
+                },
+            ));
         }
         answers
     }

@@ -11,7 +11,7 @@
 
 use kafka_protocol::messages::BrokerRegistrationRequest as Registration;
 use kraftd::controller::{Reply, Request};
-use kraftd::image::{Image, Partition};
+use kraftd::image::{FoundPartition, Image, Partition};
 use kraftd::records::{Record, RegisterBrokerRecord};
 use kraftd::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use kraftd::types::{ErrorCode as Code, Uuid};
@@ -171,7 +171,7 @@ pub(super) fn is_record_of(
         it.doubts
             .registers(it.after, id, is_clean(it.before, (version, request)));
     }
-    let is_eligible = || it.after.partitions().any(|it| it.2.elr().contains(&id));
+    let is_eligible = || it.after.partitions().any(|it| it.state.elr().contains(&id));
     error(it, soft, request).is_none()
         && (record.broker_id, record.incarnation_id) == (id, request.incarnation_id)
         && (
@@ -206,7 +206,12 @@ pub(super) fn removal(it: &mut Decision<'_>, id: i32, outcome: Outcome<'_>) -> b
 
 /// The broker neither leads nor is in sync in the selected partitions.
 fn has_left(image: &Image, id: i32, record: &Record, is_wanted: impl Fn(Partition<'_>) -> bool) {
-    for (topic, index, it) in image.partitions().filter(|it| is_wanted(it.2)) {
+    for FoundPartition {
+        topic,
+        index,
+        state: it,
+    } in image.partitions().filter(|it| is_wanted(it.state))
+    {
         let may_stay = it.isr().len() == 1 && !model::has_elr(image);
         law!(
             it.leader() != id && (may_stay || !it.isr().contains(&id)),

@@ -70,7 +70,7 @@ fn step(
     (request, reply): (&BrokerHeartbeatRequest, &BrokerHeartbeatResponse),
 ) -> Step {
     let id = broker.id.0;
-    let leads = || it.before.partitions().any(|it| it.2.leader() == id);
+    let leads = || it.before.partitions().any(|it| it.state.leader() == id);
     let is_held = || it.has_guard && model::is_active(it.after, id) && !request.want_fence;
     if let Some(Some(offset)) = soft.shutdowns.get(&id) {
         let may_stop = !leads() && is_known_to_all(it.before, soft, *offset);

@@ -222,7 +222,7 @@ pub(super) fn queried(it: &mut Decision<'_>, query: &LogQuery) {
     for named in &query.partitions {
         let found = it.before.partition(named.topic_id, named.index);
         let is_member =
-            found.is_some_and(|it| it.2.isr().contains(&id) || it.2.elr().contains(&id));
+            found.is_some_and(|it| it.state.isr().contains(&id) || it.state.elr().contains(&id));
         let may_be_test =
             query.partitions.len() == 1 && (is_member || it.doubts.deniers.contains(&id));
         if let Some(wait) = it.doubts.waits.get_mut(&(named.topic_id, named.index.0))

@@ -1,6 +1,6 @@
 //! Brokers and partitions as the laws see them. They read only stored values from an image.
 
-use kraftd::image::{Broker, ConfigResource, Image, Partition, TopicRef};
+use kraftd::image::{Broker, ConfigResource, FoundPartition, Image, Partition, TopicRef};
 use kraftd::records::PartitionChangeRecord;
 use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd::types::ids::{DIR_LOST, DIR_MIGRATING, DIR_UNASSIGNED};
@@ -191,8 +191,10 @@ impl<'a> Found<'a> {
     }
 
     pub(super) fn all(image: &'a Image, is_wanted: impl Fn(Partition<'_>) -> bool) -> Vec<Self> {
-        let wanted = image.partitions().filter(|it| is_wanted(it.2));
-        let found = wanted.filter_map(|(topic, index, _)| Self::new(image, Some(topic), index.0));
+        let wanted = image.partitions().filter(|it| is_wanted(it.state));
+        let found = wanted.filter_map(|FoundPartition { topic, index, .. }| {
+            Self::new(image, Some(topic), index.0)
+        });
         found.collect()
     }
 

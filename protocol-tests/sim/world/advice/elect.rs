@@ -61,7 +61,12 @@ impl Admin for Command<'_> {
 impl World {
     /// Those of the active brokers, after all rounds of questions.
     fn answers(&self, image: &Image, found: FoundPartition<'_>) -> BTreeMap<i32, Answer> {
-        let (mut answers, (.., partition)) = (BTreeMap::<i32, Answer>::new(), found);
+        let (
+            mut answers,
+            FoundPartition {
+                state: partition, ..
+            },
+        ) = (BTreeMap::<i32, Answer>::new(), found);
         let is_active = |id: &&i32| {
             image
                 .broker(NodeId(**id))
@@ -93,7 +98,7 @@ impl World {
             let image = world.laws.images.newest();
             let offline = image
                 .partitions_without_leader()
-                .filter(|it| it.0.name() == topic);
+                .filter(|it| it.topic.name() == topic);
             Vec::from_iter(offline.map(|found| {
                 let answers = world.answers(image, found);
                 let case = |broker| {

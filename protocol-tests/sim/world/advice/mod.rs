@@ -10,7 +10,7 @@ mod undo;
 use kraftd::advice::remedy::{Action, MayLose};
 use kraftd::advice::{Counts, Defaults, Scope, Subject, Timeline, node};
 use kraftd::controller::Request;
-use kraftd::image::{ConfigResource, Image, QuotaEntity};
+use kraftd::image::{ConfigResource, FoundPartition, Image, QuotaEntity};
 use kraftd::keys::TRUSTED_DISKS;
 use kraftd::node::Answer;
 use kraftd::types::Timestamp;
@@ -64,7 +64,7 @@ impl World {
     fn keys(&self) -> Vec<Key> {
         let partitions = admin::partitions(self.laws.images.newest());
         partitions
-            .map(|(topic, index, _)| (topic.id(), index.0))
+            .map(|FoundPartition { topic, index, .. }| (topic.id(), index.0))
             .collect()
     }
 

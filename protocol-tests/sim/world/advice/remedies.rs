@@ -50,7 +50,7 @@ fn report(subject: Subject<'_>) -> Report {
                 offline.extend(
                     listed
                         .iter()
-                        .map(|it| ((found.0.id(), found.1.0), it.clone())),
+                        .map(|it| ((found.topic.id(), found.index.0), it.clone())),
                 );
                 own.extend(listed);
             }
@@ -65,7 +65,8 @@ fn report(subject: Subject<'_>) -> Report {
     }
     let mut partitions = subject.image().partitions();
     Report {
-        is_reassigning: partitions.any(|it| it.2.reassigning() && it.0.name().starts_with(SPARED)),
+        is_reassigning: partitions
+            .any(|it| it.state.reassigning() && it.topic.name().starts_with(SPARED)),
         findings,
         remedies,
         offline,

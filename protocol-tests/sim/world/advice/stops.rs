@@ -25,7 +25,7 @@ impl World {
         let has_default = image
             .config(&ConfigResource::all_brokers())
             .is_some_and(|it| it.get(MIN_ISR).is_some());
-        let topics = admin::partitions(image).map(|it| it.0);
+        let topics = admin::partitions(image).map(|it| it.topic);
         let bare = any(rng, topics).filter(|_| !has_default).and_then(|topic| {
             Some((
                 ConfigResource::topic(topic.name()),

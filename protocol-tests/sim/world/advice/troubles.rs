@@ -58,7 +58,7 @@ impl World {
 
     fn cause(&mut self, at: usize, trouble: Trouble) {
         let mut partitions = admin::partitions(self.laws.images.newest());
-        let is_spare = partitions.all(|it| it.2.replicas().len() < self.brokers.len())
+        let is_spare = partitions.all(|it| it.state.replicas().len() < self.brokers.len())
             && !self.brokers.iter().any(|it| it.troubles.is_retired);
         drop(partitions);
         let broker = &mut self.brokers[at];

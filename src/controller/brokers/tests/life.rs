@@ -300,7 +300,7 @@ fn fenced_broker_is_not_elected_in_a_directory_that_it_reports_as_failed() {
         let decision = world.beat(1, |it| it.offline_log_dirs = vec![dir(1)]);
         assert_eq!(status(&decision.unwrap()), (true, is_fenced, false));
     }
-    let leaders = world.image.partitions().map(|(.., it)| it.leader());
+    let leaders = world.image.partitions().map(|found| found.state.leader());
     assert_eq!(Vec::from_iter(leaders), [-1, 1]);
 }
 

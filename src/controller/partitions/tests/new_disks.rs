@@ -173,7 +173,12 @@ fn report_before_the_registration_waits_for_it() {
     world.work_for_a_moment();
     world.start_on(1, dir(11));
     world.work_for_a_moment();
-    let places = Vec::from_iter(world.image.partitions().flat_map(|it| it.2.directory_of(1)));
+    let places = Vec::from_iter(
+        world
+            .image
+            .partitions()
+            .flat_map(|it| it.state.directory_of(1)),
+    );
     assert_eq!(places, [1, 1, 1, 11].map(dir));
     assert_eq!(world.soft.new_disks.refusals.len(), 1, "for `status`");
 }
@@ -186,7 +191,12 @@ fn move_to_the_remaining_disk_before_the_registration_waits_for_it() {
     world.work_for_a_moment();
     world.start_on(1, dir(11));
     world.work_for_a_moment();
-    let places = Vec::from_iter(world.image.partitions().flat_map(|it| it.2.directory_of(1)));
+    let places = Vec::from_iter(
+        world
+            .image
+            .partitions()
+            .flat_map(|it| it.state.directory_of(1)),
+    );
     assert_eq!(places, [1, 1, 1, 11].map(dir));
 }
 
@@ -198,5 +208,5 @@ fn report_is_dropped_when_the_old_disk_is_back() {
     world.config(BROKER, "", TRUSTED_DISKS, "1");
     world.work_for_a_moment();
     let mut offline = world.image.partitions().take(3);
-    assert!(offline.all(|it| it.2.directory_of(1) == Some(dir(1))));
+    assert!(offline.all(|it| it.state.directory_of(1) == Some(dir(1))));
 }

@@ -100,7 +100,7 @@ impl Cluster {
             .image
             .partition(ID, PartitionId(index as i32))
             .unwrap()
-            .2
+            .state
     }
 
     fn watermark(&self, index: usize) -> i64 {
