@@ -66,11 +66,8 @@ fn returns_as_candidate(image: &Image, change: &PartitionChangeRecord, id: i32) 
     let old = image
         .topic_by_id(change.topic_id)?
         .partition(PartitionId(change.partition_id))?;
-    let (rules, candidates) = (
-        Rules::of(image),
-        [old.isr(), old.elr(), old.last_known_elr()],
-    );
-    (!rules.has_online_replica(old, id)).then(|| {
-        old.leader() < 0 && rules.is_active(id) && candidates.iter().any(|it| it.contains(&id))
+    let candidates = [old.isr(), old.elr(), old.last_known_elr()];
+    (!image.has_online_replica(old, id)).then(|| {
+        old.leader() < 0 && image.is_active(id) && candidates.iter().any(|it| it.contains(&id))
     })
 }

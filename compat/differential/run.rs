@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::{
     BrokerId, ControllerRegistrationRequest, DescribeAclsRequest, UnregisterBrokerRequest,
 };
-use kraftd::keys::{COMPARE_MS, TRUSTED_DISKS};
+use kraftd::controller::safeguards::AS_JAVA;
 use kraftd::records::Record;
 use serde_json::{Value, json};
 
@@ -57,9 +57,6 @@ const SETTINGS: [&str; 9] = [
     "log.retention.hours=100",
     "metadata.log.max.record.bytes.between.snapshots=1073741824",
 ];
-
-/// Set except in a run with the defaults: after a hold or a wait, all later states would differ.
-const AS_JAVA: [(&str, &str); 2] = [(TRUSTED_DISKS, "*"), (COMPARE_MS, "0")];
 
 /// With an authorizer, in every second run; unauthenticated clients are super users.
 const AUTHORIZER: [&str; 2] = [
@@ -152,6 +149,7 @@ impl Run {
             None => Vec::new(),
         };
         if !has_defaults {
+            // After a hold or a wait, all later states would differ.
             lines.extend(AS_JAVA.map(|(key, value)| format!("{key}={value}")));
         }
         let java = Side::start(Kind::Java("4.4.0"), &lines, &format);

@@ -9,6 +9,11 @@ use super::finding::Finding;
 
 /// The paths in `src` (one after `!` is exempt), the pattern, and what to use instead.
 const RULES: &[[&str; 3]] = &[
+    [
+        " ! controller/safeguards/policy",
+        r"(value|stored|lookup|get)\([^;]{0,30}?\b(DEMOTED|SICK_BROKERS|TRUSTED_DISKS|CRASH_DETECTION)\)",
+        "a method of `Policy`",
+    ],
     ["", "const SILENT_MS", "a limit of `types::silence`"],
     [
         "",

@@ -15,14 +15,6 @@ use kraftd::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, T
 
 use crate::overrulings::Elections;
 
-/// With these lines, `make diff-java` shows that kraftd decides as Java's controller does.
-pub(crate) const AS_JAVA: [(&str, &str); 4] = [
-    (COMPARE_MS, "0"),
-    (CRASH_DETECTION, "false"),
-    (TRUSTED_DISKS, "*"),
-    (SICK_ACTION, "off"),
-];
-
 pub(crate) fn settings(lines: &[(&str, &str)]) -> Settings {
     let lines = lines
         .iter()

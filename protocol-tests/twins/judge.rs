@@ -2,9 +2,10 @@
 //! harm disappears, in the situation that `docs/differences.md` lists for that rule.
 
 use kraftd::controller::Settings;
+use kraftd::controller::safeguards::AS_JAVA;
 use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, TRUSTED_DISKS};
 
-use crate::controller::{AS_JAVA, settings};
+use crate::controller::settings;
 use crate::logs::Messages;
 use crate::play::{Fate, Stage};
 use crate::scene::{Action, Step};

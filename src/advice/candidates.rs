@@ -55,12 +55,12 @@ pub(super) fn numbers<'a>(
 
 /// Whether the controller compares the replicas of the partition, and then elects by itself.
 pub(super) fn is_compared(subject: &Subject<'_>, found: FoundPartition<'_>) -> bool {
-    let (image, rules) = (subject.image(), Rules::of(subject.image()));
+    let (image, rules) = (subject.image(), subject.rules());
     let mut notes = subject.notes(NoteKind::Comparing);
     found.state.leader() < 0
         && notes.any(|it| {
             elected(change(rules, found), Election::Online).is_some()
-                || (rules.may_lead(found.state, it.broker.0)
+                || (rules.image.may_lead(found.state, it.broker.0)
                     && allows_unclean(image)(found.topic.config()))
                 || numbers(subject, found, NoteKind::Comparing).is_some()
         })

@@ -53,7 +53,7 @@ pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Expla
     };
     let event = after.as_ref().map(|it| format!(", after {it}"));
     let clause = Since::clause(since, subject.now);
-    let rules = Rules::of(subject.image());
+    let rules = subject.rules();
     let line = |id: &i32| match would_erase(subject, partition, *id) {
         true => (
             *id,
@@ -82,7 +82,7 @@ fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
         return String::new();
     }
     let (image, quorum) = (subject.image(), subject.quorum);
-    let unclean = elected(change(Rules::of(image), found), Election::Unclean);
+    let unclean = elected(change(subject.rules(), found), Election::Unclean);
     let text = match unclean.filter(|_| allows_unclean(image)(found.topic.config())) {
         _ if is_compared(subject, found) => " The controller compares its replicas.".to_owned(),
         Some(id) => format!(
@@ -175,7 +175,7 @@ pub(super) fn would_erase(subject: &Subject<'_>, partition: Partition<'_>, id: i
         && partition.replicas().len() > 1
         && candidates.iter().any(|it| it.contains(&id))
         && subject.is_starting(id)
-        && !Rules::of(subject.image()).has_online_replica(partition, id)
+        && !subject.image().has_online_replica(partition, id)
 }
 
 /// The risk if a replica is the only one that runs.
@@ -194,7 +194,7 @@ fn prospect(rules: Rules<'_>, found: FoundPartition<'_>, broker: i32) -> MayLose
 
 fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String {
     let (phase, is_offline) = (
-        ReplicaPhase::of(rules, found.state, id),
+        ReplicaPhase::of(rules.image, found.state, id),
         found.state.leader() < 0,
     );
     let state = match phase {
@@ -234,8 +234,8 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
             state: partition,
         },
         rules,
-    ) = (found, Rules::of(subject.image()));
-    let action = |id: i32| match ReplicaPhase::of(rules, partition, id) {
+    ) = (found, subject.rules());
+    let action = |id: i32| match ReplicaPhase::of(rules.image, partition, id) {
         _ if would_erase(subject, partition, id) => Action::StopBroker(id),
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),
         ReplicaPhase::Down(_) => Action::StartBroker(id),
@@ -258,7 +258,7 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
         actions.dedup();
         return actions.into_iter().map(Remedy::from).collect();
     }
-    let runs = |id: i32| rules.may_lead(partition, id);
+    let runs = |id: i32| rules.image.may_lead(partition, id);
     let running = replicas.clone().filter(|id| runs(*id));
     let has_old = running.clone().any(|id| !is_new(rules.image, found, id));
     let (unclean, is_compared) = (guess(subject, found, running), is_compared(subject, found));
@@ -283,7 +283,7 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
     let name = PartitionName::of(topic, index);
     let is_given_up = |id| {
         subject.may_be_retired(id)
-            || ReplicaPhase::of(rules, partition, id) == ReplicaPhase::DirectoryOffline
+            || ReplicaPhase::of(rules.image, partition, id) == ReplicaPhase::DirectoryOffline
     };
     if is_compared {
         remedies.push(Action::AwaitComparison.into());
@@ -303,8 +303,8 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
 
 /// Whether a candidate has ended cleanly. With ELR, its registration has shown that.
 fn has_flushed(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool {
-    let rules = Rules::of(subject.image());
-    match ReplicaPhase::of(rules, partition, id) {
+    let rules = subject.rules();
+    match ReplicaPhase::of(rules.image, partition, id) {
         ReplicaPhase::Down(BrokerPhase::ShutDown) => true,
         _ => subject.is_starting(id) && partition.elr().contains(&id),
     }

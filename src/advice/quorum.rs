@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::controller::configs::own;
-use crate::controller::sickness::Action;
+use crate::controller::partitions::partition_change::Rules;
+use crate::controller::safeguards::{Action, FileValues, Policy};
 use crate::image::{Broker, Image};
-use crate::keys::{COMPARE_MS, SICK_ACTION};
 use crate::node::Replica;
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
@@ -162,7 +161,7 @@ impl QuorumView {
 
     /// The active brokers that wait for their trial. Java neither reads nor updates that list.
     pub fn listed_as_sick<'a>(&self, image: &'a Image) -> impl Iterator<Item = i32> + use<'a> {
-        let list = (!self.is_led_by_java()).then(|| own::sick_brokers(image));
+        let list = (!self.is_led_by_java()).then(|| Policy::sick(image));
         let is_active = |id: &i32| image.broker(NodeId(*id)).is_some_and(Broker::is_active);
         list.unwrap_or_default().ids().filter(is_active)
     }
@@ -185,20 +184,22 @@ impl QuorumView {
             Unidentified,
             QueryFailed,
         ];
+        let policy = Policy::resolve(image, self);
         (self.is_led_by_java()
-            || self.setting(image, COMPARE_MS) == Some("0")
+            || policy.compare_ms() == 0
             || self.notes.iter().any(|it| obstacles.contains(&it.kind)))
-            && Action::of(self.setting(image, SICK_ACTION)) != Action::Off
+            && policy.sick_action() != Action::Off
             && image.brokers().len() > 1
     }
 
-    /// The dynamic value of one of kraftd's keys, or else that of the leader's file.
-    pub(super) fn setting<'a>(&'a self, image: &'a Image, key: &str) -> Option<&'a str> {
-        let mut settings = self.notes.iter().filter(|it| it.kind == NoteKind::Setting);
-        let of_file = settings.find_map(|it| it.sentence.strip_prefix(key)?.strip_prefix('='));
-        own::stored(image, key)
-            .or(of_file)
-            .filter(|it| !it.is_empty())
+    /// The rules by which the leader elects.
+    pub(super) fn rules<'a>(&'a self, image: &'a Image) -> Rules<'a> {
+        let rules = Rules::new(Policy::resolve(image, self));
+        if self.is_led_by_java() {
+            rules.as_java()
+        } else {
+            rules
+        }
     }
 
     pub fn voter_ids(&self) -> impl Iterator<Item = NodeId> + Clone {
@@ -225,5 +226,19 @@ impl QuorumView {
         let mut own = self.voters.iter().filter(|it| it.key.id == id);
         own.any(|it| it.contact(STOP_EVIDENCE_MS) == Contact::InSync && !it.is_doubted)
             && !self.unproven.contains(&id)
+    }
+}
+
+impl FileValues for QuorumView {
+    fn node(&self) -> Option<NodeId> {
+        self.leader
+    }
+
+    fn value(&self, key: &str) -> Option<&str> {
+        let mut settings = self
+            .notes
+            .iter()
+            .filter(|note| note.kind == NoteKind::Setting);
+        settings.find_map(|note| note.sentence.strip_prefix(key)?.strip_prefix('='))
     }
 }

@@ -6,9 +6,10 @@ use super::counts::Load;
 use super::finding::{Finding, Severity};
 use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
-use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::configs::own;
 use crate::controller::levels::metadata_version;
-use crate::controller::sickness;
+use crate::controller::partitions::partition_change::Rules;
+use crate::controller::safeguards::{self, BrokerList, Policy};
 use crate::image::FoundPartition;
 use crate::keys::{
     self, BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
@@ -21,9 +22,17 @@ use crate::types::{BrokerNote, NoteKind, quote};
 const NEAR_PERCENT: usize = 90;
 
 impl<'a> Subject<'a> {
+    pub(super) fn policy(&self) -> Policy<'a> {
+        Policy::resolve(self.image(), self.quorum)
+    }
+
+    pub(super) fn rules(&self) -> Rules<'a> {
+        self.quorum.rules(self.image())
+    }
+
     /// A dynamic value, or else that in the file of the leader.
     fn setting(&self, key: &str) -> Option<&'a str> {
-        self.quorum.setting(self.image(), key)
+        self.policy().value(key).filter(|text| !text.is_empty())
     }
 
     pub(super) fn notes(
@@ -34,11 +43,11 @@ impl<'a> Subject<'a> {
     }
 
     pub(super) fn has_failover(&self) -> bool {
-        sickness::Action::of(self.setting(SICK_ACTION)) == sickness::Action::Failover
+        self.policy().sick_action() == safeguards::Action::Failover
     }
 
     pub fn demoted(&self) -> BrokerList<'a> {
-        BrokerList(self.setting(DEMOTED))
+        self.policy().demoted()
     }
 }
 
@@ -69,7 +78,6 @@ fn reminder(subject: &Subject<'_>, key: &str, finding: Finding) -> Finding {
 }
 
 fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
-    let rules = crate::controller::partitions::partition_change::Rules::of(subject.image());
     let waits = |id: &i32| {
         let mut offline = subject.image().partitions_without_leader();
         offline.any(
@@ -80,7 +88,7 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
                 // A reassignment can leave a former replica among the eligible ones.
                 partition.replicas().contains(id)
                     && candidates.iter().any(|it| it.contains(id))
-                    && !rules.has_online_replica(partition, *id)
+                    && !subject.image().has_online_replica(partition, *id)
             },
         )
     };
@@ -142,7 +150,7 @@ fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
-    let value = own::stored(subject.image(), TRUSTED_DISKS).filter(|it| !it.is_empty())?;
+    let value = subject.setting(TRUSTED_DISKS)?;
     let text = format!(
         "An empty disk may lead, and erase the other replicas: {TRUSTED_DISKS}={}.",
         quote(value)

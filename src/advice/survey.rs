@@ -8,7 +8,6 @@ use smallvec::{SmallVec, smallvec};
 
 use super::condition::Condition;
 use crate::controller::configs::min_isr::Defaults;
-use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::image::{FoundPartition, Image, Partition, TopicRef};
 use crate::types::format::{EXAMPLES_MAX, examples};
@@ -140,7 +139,7 @@ impl Survey {
         scope: Scope<'_>,
         limit: usize,
     ) -> Self {
-        let (mut survey, rules) = (Self::default(), Rules::of(image));
+        let mut survey = Self::default();
         for topic in topics {
             let min_isr = defaults.with_config(topic.config());
             for (index, partition) in topic.partitions().filter(|it| !it.1.is_whole()) {
@@ -165,11 +164,11 @@ impl Survey {
                     }
                 }
                 if let Some(worst) = worst.filter(|it| *it != Condition::Reassigning) {
-                    for cause in causes(rules, partition) {
+                    for cause in causes(image, partition) {
                         add(&mut survey.causes.entry(cause).or_default()[worst as usize]);
                     }
                 }
-                let is_down = |id: &i32| !rules.may_lead(partition, *id);
+                let is_down = |id: &i32| !image.may_lead(partition, *id);
                 // A list that shrinks needs all its remaining replicas in sync.
                 let (adding, removing) = (partition.adding(), partition.removing());
                 let is_needed = |id: &&i32| {
@@ -185,13 +184,13 @@ impl Survey {
     }
 }
 
-fn causes(rules: Rules<'_>, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
+fn causes(image: &Image, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
     let is_offline = partition.leader() < 0;
     let missing = partition.replicas().iter().copied().filter(|id| {
         is_offline || !(partition.isr().contains(id) || partition.adding().contains(id))
     });
     let (up, mut down): (SmallVec<[i32; 4]>, SmallVec<[i32; 4]>) =
-        missing.partition(|id| rules.may_lead(partition, *id));
+        missing.partition(|id| image.may_lead(partition, *id));
     // Only the return of a candidate helps an offline partition.
     let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
     let is_candidate = |id: &i32| candidates.iter().any(|it| it.contains(id));
@@ -202,7 +201,7 @@ fn causes(rules: Rules<'_>, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
         return smallvec![Cause::Unfollowed(partition.leader())];
     }
     let lagging = up.into_iter().filter(|_| !is_offline);
-    let cause = |id| match ReplicaPhase::of(rules, partition, id) {
+    let cause = |id| match ReplicaPhase::of(image, partition, id) {
         ReplicaPhase::Down(_) => Cause::Down(id),
         ReplicaPhase::DirectoryOffline => Cause::Directory(id),
         _ => Cause::Lagging(id),

@@ -15,7 +15,6 @@ use super::sick;
 use super::subject::Subject;
 use super::survey::{Cause, Listed, Lists, Scope, Survey};
 use super::timeline::{BrokerEvent, Since};
-use crate::controller::partitions::partition_change::Rules;
 use crate::image::{BrokerPhase, Partition};
 use crate::node::Replica;
 use crate::types::NoteKind;
@@ -76,8 +75,11 @@ fn mention_election(
         );
         finding.remedies.push(Action::AwaitComparison.into());
     }
-    let rules = Rules::of(subject.image());
-    let runs = |it: Partition<'_>| it.replicas().iter().any(|id| rules.may_lead(it, *id));
+    let runs = |it: Partition<'_>| {
+        it.replicas()
+            .iter()
+            .any(|id| subject.image().may_lead(it, *id))
+    };
     if others.iter().any(|it| runs(it.state))
         && !matches!(subject.scope, Scope::Topic(_))
         && !std::mem::replace(has_command, true)

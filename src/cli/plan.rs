@@ -119,6 +119,7 @@ pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
     let (silent, _) = absent(&basis.image, &basis.quorum, &BTreeSet::new());
     let request = Request {
         silent: &Vec::from_iter(silent),
+        quorum: &basis.quorum,
         goal: match args.replication_factor {
             Some(factor) => Goal::Factor(factor.into()),
             None if args.balance => Goal::Balance,

@@ -22,11 +22,12 @@ pub mod periodic;
 pub mod rehearsal;
 mod requests;
 mod response_size;
+pub mod safeguards;
 pub mod security;
 mod settings;
 pub mod sickness;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub mod topics;
 mod unfinished;
 mod view;

@@ -72,7 +72,7 @@ pub struct Settings {
 const PER_RUN: &str = "leader.imbalance.election.max.per.run";
 
 /// See [`Settings::compare_ms`].
-const COMPARE_MS: u64 = 5_000;
+pub(super) const DEFAULT_COMPARE_MS: u64 = 5_000;
 
 /// See [`Settings::slice`]: a few milliseconds.
 pub(super) const SLICE: usize = 2_000;
@@ -129,7 +129,7 @@ impl Settings {
             has_audit_records: file.is_true("kraftd.audit.records"),
             compare_ms: file
                 .value(keys::COMPARE_MS)
-                .map_or(COMPARE_MS, |_| file.number(keys::COMPARE_MS)),
+                .map_or(DEFAULT_COMPARE_MS, |_| file.number(keys::COMPARE_MS)),
             slice: SLICE,
             static_configs,
         }

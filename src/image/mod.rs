@@ -34,6 +34,7 @@ mod quotas;
 mod replay;
 mod replay_topics;
 pub mod replayer;
+mod replicas;
 mod scan;
 mod scram;
 mod store;

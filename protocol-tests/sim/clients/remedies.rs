@@ -8,6 +8,7 @@ use kafka_protocol::messages::{
 };
 use kraftd::advice::PartitionName;
 use kraftd::advice::plan::{self, Goal, Plan};
+use kraftd::advice::quorum::QuorumView;
 use kraftd::advice::remedy::Action;
 use kraftd::controller::Request;
 use kraftd::controller::configs::quotas::AlterClientQuotas;
@@ -76,6 +77,7 @@ fn drain(image: &Image, id: i32) -> Vec<(i16, Request)> {
         ignores_racks: false,
         min_isr: None,
         silent: &[],
+        quorum: &QuorumView::default(),
     };
     let moves = Plan::new(image, request)
         .expect("the broker has replicas")

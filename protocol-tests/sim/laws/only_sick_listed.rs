@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::controller::Settings;
-use kraftd::controller::configs::own::{BrokerList, stored};
+use kraftd::controller::configs::own::stored;
+use kraftd::controller::safeguards::BrokerList;
 use kraftd::image::Image;
 use kraftd::keys::{SICK_ACTION, SICK_BROKERS};
 use kraftd::records::Record;

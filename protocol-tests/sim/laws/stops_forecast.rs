@@ -57,7 +57,6 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
     let is_yes = answer.reply == Reply::Yes;
     let document: serde_json::Value = serde_json::from_slice(&answer.json().line()).expect("JSON");
     let changes = document["changes"].as_array().expect("a list");
-    let rules = Rules::of(image);
     let all = admin::partitions(before).zip(admin::partitions(after));
     for (
         (
@@ -71,7 +70,7 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         FoundPartition { state: known, .. },
     ) in all.zip(admin::partitions(image))
     {
-        let is_online = |id: &i32| rules.has_online_replica(old, *id);
+        let is_online = |id: &i32| image.has_online_replica(old, *id);
         if !ids.iter().any(is_online) {
             continue;
         }
@@ -92,13 +91,13 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         };
         let forecast = changes.iter().find(|it| it["partition"] == name);
         let forecast = forecast.cloned().unwrap_or_else(|| state(known));
-        let is_settled = known == old && old.isr().iter().all(|id| rules.may_lead(old, *id));
+        let is_settled = known == old && old.isr().iter().all(|id| image.may_lead(old, *id));
         let is_exact = is_settled && matches!(ids, [id] if old.isr().contains(id));
         let is_unclean = |id| !old.isr().contains(&id) && !old.elr().contains(&id);
         let choice = forecast["leader"].as_i64();
         let waits = new.leader() < 0
             && is_unclean_allowed(image, topic.name())
-            && choice.is_some_and(|id| is_unclean(id as i32) && rules.may_lead(new, id as i32));
+            && choice.is_some_and(|id| is_unclean(id as i32) && image.may_lead(new, id as i32));
         law!(
             !is_exact || waits || forecast == state(new),
             "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"

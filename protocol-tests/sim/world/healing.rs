@@ -1,6 +1,7 @@
 //! After the faults, the controller must bring the brokers and their partitions back.
 
 use kraftd::controller::partitions::partition_change::Rules;
+use kraftd::controller::safeguards::Policy;
 use kraftd::image::{FoundPartition, Partition};
 use kraftd::types::NodeId;
 
@@ -35,9 +36,9 @@ impl World {
         }
         self.until_cluster("all brokers are unfenced", Self::are_brokers_unfenced);
         self.until_cluster("leaders are elected", |world| {
-            let rules = Rules::of(world.laws.images.newest());
+            let image = world.laws.images.newest();
             world.all(|it| {
-                let has_data = |id: &i32| rules.has_online_replica(it, *id);
+                let has_data = |id: &i32| image.has_online_replica(it, *id);
                 let eligible = it.elr().iter().filter(|_| it.isr().is_empty());
                 let mut members = it.isr().iter().chain(eligible);
                 // Only an unclean election helps if the candidates have left, or have new disks.
@@ -58,7 +59,8 @@ impl World {
         self.until_cluster(
             "leadership returns to brokers that are not demoted",
             |world| {
-                let demoted = Rules::of(world.laws.images.newest()).demoted;
+                let demoted =
+                    Policy::resolve(world.laws.images.newest(), &world.settings).demoted();
                 world.all(|it| {
                     it.replicas()
                         .iter()

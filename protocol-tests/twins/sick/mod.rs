@@ -6,9 +6,10 @@ mod scene;
 
 use std::collections::BTreeMap;
 
+use kraftd::controller::safeguards::AS_JAVA;
 use kraftd::keys::SICK_ACTION;
 
-use crate::controller::{AS_JAVA, settings};
+use crate::controller::settings;
 use crate::play::{COMPARE_TICKS, Stage};
 use crate::scene::Variant;
 use play::{Moment, play};

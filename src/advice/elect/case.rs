@@ -6,7 +6,6 @@ use super::reorder::Reorder;
 use crate::advice::candidates::{change, elected, guess, is_compared, is_new};
 use crate::advice::subject::Subject;
 use crate::advice::survey::PartitionName;
-use crate::controller::configs::own::BrokerList;
 use crate::controller::partitions::partition_change::{Election, Rules};
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::image::FoundPartition;
@@ -116,15 +115,12 @@ impl Case {
             index,
             state: it,
         } = found;
-        let rules = Rules {
-            demoted: subject.demoted(),
-            ..Rules::of(subject.image())
-        };
+        let rules = Rules::new(subject.policy());
         let replicas = it.replicas().iter().map(|&broker| Replica {
             broker,
-            phase: ReplicaPhase::of(rules, it, broker),
-            can_lead: rules.may_lead(it, broker),
-            is_starting: subject.is_starting(broker) && rules.has_online_replica(it, broker),
+            phase: ReplicaPhase::of(rules.image, it, broker),
+            can_lead: rules.image.may_lead(it, broker),
+            is_starting: subject.is_starting(broker) && rules.image.has_online_replica(it, broker),
             is_complete: it.isr().contains(&broker) || it.elr().contains(&broker),
             answer: answer(broker),
         });
@@ -241,20 +237,15 @@ pub(super) fn wins(
     list: &[i32],
     choice: i32,
 ) -> Result<(), Obstacle> {
-    let winner = |demoted, sick| {
-        let change = change(
-            Rules {
-                demoted,
-                sick,
-                ..rules
-            },
-            found,
-        );
-        elected(change.replicas(list.to_vec()), Election::Unclean)
+    let winner = |rules| {
+        elected(
+            change(rules, found).replicas(list.to_vec()),
+            Election::Unclean,
+        )
     };
-    match winner(BrokerList(None), BrokerList(None)).ok_or(Obstacle::NoReplica)? {
+    match winner(rules.as_java()).ok_or(Obstacle::NoReplica)? {
         other if other != choice => Err(Obstacle::Preferred(other)),
-        _ if winner(rules.demoted, rules.sick) != Some(choice) => Err(Obstacle::Demoted(choice)),
+        _ if winner(rules) != Some(choice) => Err(Obstacle::Demoted(choice)),
         _ => Ok(()),
     }
 }

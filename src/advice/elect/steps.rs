@@ -2,9 +2,9 @@
 
 use super::case::{Case, Outcome, wins};
 use super::reorder::Reorder;
+use crate::advice::quorum::QuorumView;
 use crate::advice::survey::PartitionName;
 use crate::controller::RECORDS_PER_OPERATION_MAX;
-use crate::controller::partitions::partition_change::Rules;
 use crate::image::{FoundPartition, Image};
 use crate::types::{Failure, NodeId, PartitionId};
 
@@ -138,7 +138,7 @@ impl Case {
         let found @ FoundPartition { state: new, .. } = now.partition(self.topic_id, index)?;
         let state = |image: &Image, partition, id| {
             let broker = image.broker(NodeId(id))?;
-            let is_online = Rules::of(image).has_online_replica(partition, id);
+            let is_online = image.has_online_replica(partition, id);
             Some((broker.epoch, broker.is_active(), is_online))
         };
         let has_list = match &self.reorder {
@@ -150,11 +150,14 @@ impl Case {
             list.unwrap_or_else(|| new.replicas()),
             old.replicas().iter(),
         );
+        // The plan has considered the controller's file. Only the metadata has changed since.
+        let no_file = QuorumView::default();
+        let rules = no_file.rules(now);
         Some(
             has_list
                 && new.leader_epoch() == old.leader_epoch()
                 && ids.all(|id| state(then, old, *id) == state(now, new, *id))
-                && wins(Rules::of(now), found, list, self.choice?).is_ok(),
+                && wins(rules, found, list, self.choice?).is_ok(),
         )
     }
 }

@@ -15,10 +15,11 @@ use smallvec::SmallVec;
 use self::placement::{Node, Placement, Row};
 use super::subject::brokers_have;
 use super::survey::{LISTED_MAX, Listed, PartitionName};
+use crate::advice::quorum::QuorumView;
 use crate::controller::configs::min_isr::Defaults;
-use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, Image};
-use crate::keys::{BROKER_PARTITIONS_MAX, DEMOTED};
+use crate::keys::BROKER_PARTITIONS_MAX;
 use crate::types::format::count;
 use crate::types::{Failure, NodeId};
 
@@ -41,6 +42,8 @@ pub struct Request<'a> {
     pub min_isr: Option<usize>,
     /// Brokers that have stopped fetching, but are not fenced yet. They get nothing.
     pub silent: &'a [i32],
+    /// Has the values in the leader's file.
+    pub quorum: &'a QuorumView,
 }
 
 /// The new replicas of a partition.
@@ -158,7 +161,7 @@ impl<'a> Plan<'a> {
             failures: failures(&partitions, &placement, request.goal),
             warnings: [
                 warnings(image, request, &moves, &placement),
-                cautions(image, &moves),
+                cautions(Policy::resolve(image, request.quorum), &moves),
             ]
             .concat(),
             moves,
@@ -190,6 +193,7 @@ pub(super) fn check_drain(
         ignores_racks: false,
         min_isr: None,
         silent: &[],
+        quorum: &QuorumView::default(),
     };
     let ids = broker_ids(image, partitions.iter().copied());
     let nodes = nodes(image, &ids, &[id], request)?;
@@ -207,16 +211,8 @@ pub(super) fn check_drain(
 }
 
 /// A running reassignment counts as done.
-fn row(
-    FoundPartition {
-        index,
-        state: partition,
-        ..
-    }: FoundPartition<'_>,
-    ids: &Ids,
-    nodes: &[Node],
-    goal: Goal<'_>,
-) -> Row {
+fn row(found: FoundPartition<'_>, ids: &Ids, nodes: &[Node], goal: Goal<'_>) -> Row {
+    let (index, partition) = (found.index, found.state);
     let removing = partition.removing();
     let kept = partition
         .replicas()
@@ -421,7 +417,8 @@ fn warnings(
 }
 
 /// What the plan does against racks, demotions and the limit of replicas.
-fn cautions(image: &Image, moves: &[Move<'_>]) -> Vec<String> {
+fn cautions(policy: Policy<'_>, moves: &[Move<'_>]) -> Vec<String> {
+    let image = policy.image;
     let racks = |ids: &[i32]| {
         let brokers = ids.iter().filter_map(|id| image.broker(NodeId(*id)));
         BTreeSet::from_iter(brokers.map(|it| &it.rack)).len()
@@ -436,9 +433,10 @@ fn cautions(image: &Image, moves: &[Move<'_>]) -> Vec<String> {
         let added = it.replicas.iter().filter(|id| !old.contains(id));
         added.for_each(|id| *gains.entry(*id).or_default() += 1);
     }
-    let demoted = BrokerList(own::stored(image, DEMOTED));
-    let demoted = Vec::from_iter(demoted.ids().filter(|id| gains.contains_key(id)));
-    let limit = own::stored(image, BROKER_PARTITIONS_MAX).and_then(|it| it.parse::<usize>().ok());
+    let demoted = Vec::from_iter(policy.demoted().ids().filter(|id| gains.contains_key(id)));
+    let limit = policy
+        .value(BROKER_PARTITIONS_MAX)
+        .and_then(|it| it.parse::<usize>().ok());
     let beyond = limit.map(|limit| {
         for id in image.partitions().flat_map(|it| it.state.replicas()) {
             gains.entry(*id).and_modify(|it| *it += 1);

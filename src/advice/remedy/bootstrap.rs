@@ -1,6 +1,6 @@
 //! The address and the login in a printed command.
 
-use crate::controller::configs::own;
+use crate::controller::safeguards::Policy;
 use crate::image::Image;
 use crate::node::Replica;
 use crate::records::Endpoint;
@@ -60,7 +60,7 @@ impl Connection {
         }
         let own = login.map_or(PLAINTEXT, |it| it.protocol.id());
         let brokers = image.into_iter().flat_map(|it| it.brokers().values());
-        let sick = image.map(own::sick_brokers).unwrap_or_default();
+        let sick = image.map(Policy::sick).unwrap_or_default();
         let endpoints = brokers
             .filter(|it| it.is_active() && !sick.contains(it.id.0))
             .flat_map(|it| &it.endpoints);

@@ -9,7 +9,7 @@ use crate::advice::survey::Listed;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::stop::{Outcome, State, Stop, allows_unclean};
-use crate::image::{FoundPartition, Image, Partition};
+use crate::image::{FoundPartition, Partition};
 use crate::types::Diagnosis;
 
 /// The outcomes in their order, with their keys in JSON.
@@ -51,7 +51,7 @@ impl Forecast {
     /// The brokers in `silent` count as stopped already; those in `starting` are fenced, but run.
     /// Lists have at most `limit` entries.
     pub(super) fn new(
-        image: &Image,
+        rules: Rules<'_>,
         defaults: &Defaults,
         nodes: &BTreeSet<i32>,
         (silent, starting): (&BTreeSet<i32>, &BTreeSet<i32>),
@@ -59,12 +59,12 @@ impl Forecast {
         limit: usize,
     ) -> Self {
         let is_touched = |it: Partition<'_>| it.replicas().iter().any(|id| nodes.contains(id));
-        let topics = image.topics_unordered();
+        let topics = rules.image.topics_unordered();
         let topics = topics.filter(|topic| topic.partitions().any(|(_, it)| is_touched(it)));
         let mut topics = Vec::from_iter(topics);
         topics.sort_unstable_by_key(|it| it.name());
-        let (mut forecast, rules) = (Self::default(), Rules::of(image));
-        let allows_unclean = allows_unclean(image);
+        let mut forecast = Self::default();
+        let allows_unclean = allows_unclean(rules.image);
         for topic in topics {
             let config = topic.config();
             let stop = Stop {
@@ -102,7 +102,8 @@ impl Forecast {
         self.leaders += usize::from((stop.stops)(partition.leader()) && after.leader >= 0);
         match (effect.outcome, effect.missing) {
             (outcome, _) if effect.is_cure => {
-                let runs = |id: &i32| !(stop.stops)(*id) && stop.rules.may_lead(partition, *id);
+                let runs =
+                    |id: &i32| !(stop.stops)(*id) && stop.rules.image.may_lead(partition, *id);
                 let is_offline = outcome == Some(Outcome::GoesOffline);
                 self.stranded += usize::from(is_offline && partition.replicas().iter().any(runs));
             }

@@ -53,7 +53,7 @@ impl Cost {
         let sick = Vec::from_iter(subject.quorum.diagnoses().into_values());
         let defaults = &subject.counts.default_min_isr;
         let it = Forecast::new(
-            image,
+            subject.rules(),
             defaults,
             &nodes,
             (&silent, &BTreeSet::new()),
@@ -86,7 +86,14 @@ impl Question<'_> {
         let starting = starting(evidence);
         let sick = Vec::from_iter(evidence.quorum.diagnoses().into_values());
         let without = |silent: &BTreeSet<i32>, limit| {
-            Forecast::new(image, &defaults, &nodes, (silent, &starting), &sick, limit)
+            Forecast::new(
+                evidence.quorum.rules(image),
+                &defaults,
+                &nodes,
+                (silent, &starting),
+                &sick,
+                limit,
+            )
         };
         let forecast = without(&silent, limit);
         let (voters, mut wait_for) = match self.removes {

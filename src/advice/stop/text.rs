@@ -10,7 +10,6 @@ use crate::advice::quorum::QuorumView;
 use crate::advice::subject::{Subject, brokers_have};
 use crate::advice::survey::Listed;
 use crate::advice::topics::STATE_MIN_ISR;
-use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::stop::Outcome;
 use crate::image::BrokerPhase;
 use crate::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
@@ -113,8 +112,7 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
     }
     let all = || evidence.image.partitions().map(|it| it.state);
     let own = || all().filter(|it| it.replicas().contains(&id));
-    let rules = Rules::of(evidence.image);
-    if own().any(|it| !rules.has_online_replica(it, id)) {
+    if own().any(|it| !evidence.image.has_online_replica(it, id)) {
         return format!("Repair the offline log directory of broker {id}; see `kraftd status`.");
     }
     let (in_sync, all) = own().fold((0, 0), |(in_sync, all), it| {

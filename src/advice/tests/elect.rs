@@ -62,11 +62,19 @@ impl Cluster {
             if new.is_empty() { old.to_vec() } else { new }
         };
         let old = found.state.replicas();
-        let change = change(Rules::of(&self.image), found)
+        let change = change(self.quorum.rules(&self.image), found)
             .replicas([target, &missing(old, target, &[])].concat())
             .removing(missing(old, target, found.state.removing()))
             .adding(missing(target, old, found.state.adding()));
         self.replay(change.record());
+    }
+
+    pub(super) fn demote_in_file(&mut self, id: i32) {
+        self.note(
+            -1,
+            NoteKind::Setting,
+            &format!("kraftd.demoted.brokers={id}"),
+        );
     }
 
     fn note(&mut self, id: i32, kind: NoteKind, sentence: &str) {
@@ -135,8 +143,7 @@ impl Scene {
             self.cluster.subject(Scope::Cluster),
         );
         let answer = |id: i32| {
-            Rules::of(&then)
-                .is_active(id)
+            then.is_active(id)
                 .then(|| match self.ends[id as usize - 1] {
                     -1 => Err("timeout".into()),
                     -2 => Ok(Err(NoLogEnd::Unavailable)),
@@ -197,7 +204,10 @@ impl Admin for Scene {
         let refusal = self.call("elect")?;
         assert!(partitions.len() <= 10_000);
         for it in partitions.iter().filter(|_| refusal.is_none()) {
-            let change = change(Rules::of(&self.cluster.image), self.cluster.found(it.index));
+            let change = change(
+                self.cluster.quorum.rules(&self.cluster.image),
+                self.cluster.found(it.index),
+            );
             self.cluster
                 .replay(change.election(Election::Unclean).record());
         }
@@ -335,7 +345,7 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
             ..Default::default()
         })
     };
-    let demote: Event = |it| it.note(-1, NoteKind::Setting, "kraftd.demoted.brokers=3");
+    let demote: Event = |it| it.demote_in_file(3);
     let list: Event = |it| it.set(configs::BROKER, "", crate::keys::SICK_BROKERS, "3");
     let rows: [(Event, _, _, _); 12] = [
         (|it| it.change_broker(3, 1, 0), [0; 4], Empty(2), Some(2)),
@@ -441,7 +451,7 @@ fn saved_list_does_not_apply_to_a_new_topic_of_the_same_name() {
 #[test]
 fn running_reassignment_reaches_its_target_whenever_it_ends() {
     let ends: Event = |it| {
-        let change = change(Rules::of(&it.image), it.found(0));
+        let change = change(it.quorum.rules(&it.image), it.found(0));
         it.replay(change.isr(vec![3, 2, 4]).record());
     };
     for target in [[4, 2, 3], [4, 2, 1]] {

@@ -1,11 +1,14 @@
 //! Plans for random clusters. `compat/brokers/failures/maintenance.rs` executes one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use super::*;
 use crate::advice::plan::{Goal, Move, Plan, Request};
 use crate::image::FoundPartition;
 use crate::types::SplitMix;
+
+static NO_QUORUM: LazyLock<QuorumView> = LazyLock::new(QuorumView::default);
 
 fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
     let request = Request {
@@ -14,6 +17,7 @@ fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
         ignores_racks: false,
         min_isr: Some(1),
         silent: &[],
+        quorum: &NO_QUORUM,
     };
     Plan::new(image, request).unwrap()
 }
@@ -198,6 +202,7 @@ fn each_obstacle_has_its_sentence() {
         ignores_racks: true,
         min_isr: Some(1),
         silent: &[],
+        quorum: &NO_QUORUM,
     };
     let drain = Plan::new(&cluster.image, request(Goal::Drain(&[3]))).unwrap();
     assert_eq!(
@@ -240,6 +245,7 @@ fn silent_broker_gets_no_replica() {
         ignores_racks: false,
         min_isr: Some(1),
         silent: &[2],
+        quorum: &NO_QUORUM,
     };
     let moves = Plan::new(&cluster.image, request).unwrap().moves;
     assert_eq!(
@@ -285,6 +291,7 @@ fn missing_rack_is_refused_and_an_unknown_minimum_is_named() {
         ignores_racks,
         min_isr: None,
         silent: &[],
+        quorum: &NO_QUORUM,
     };
     let error = Plan::new(&cluster.image, request(Goal::Balance, false)).err();
     assert!(error.unwrap().text.starts_with("Broker 3 has no rack"));
@@ -470,4 +477,24 @@ fn running_replica_out_of_sync_may_be_a_hidden_reassignment() {
     assert!(!is_at_rest(&cluster));
     cluster.change_broker(3, 1, 0);
     assert!(is_at_rest(&cluster));
+}
+
+#[test]
+fn demotion_in_the_leaders_file_gives_a_warning() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[1]]);
+    cluster.demote_in_file(2);
+    let request = Request {
+        goal: Goal::Drain(&[1]),
+        selects: &|_| true,
+        ignores_racks: false,
+        min_isr: Some(1),
+        silent: &[],
+        quorum: &cluster.quorum,
+    };
+    let warnings = Plan::new(&cluster.image, request).unwrap().warnings;
+    assert_eq!(
+        warnings,
+        ["Broker 2 has been demoted, but the plan adds replicas there."]
+    );
 }

@@ -348,3 +348,36 @@ fn shared_command_touches_only_the_partitions_that_it_names() {
     assert_eq!(counts, [2, 3, 0], "{mixed}");
     assert!(mixed.contains("[1]") && mixed.contains("[3]"), "{mixed}");
 }
+
+#[test]
+fn predicted_leader_follows_a_demotion_in_the_leaders_file() {
+    use crate::controller::tests::{World, partition};
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    cluster.take_offline("t", &[1], 1);
+    cluster.change_broker(1, 1, 0);
+    cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
+    cluster.demote_in_file(2);
+    assert!(cluster.explained("t")[0].contains("will elect broker 3 by itself"));
+
+    let mut world = World::with_brokers(&[1, 2, 3]);
+    world.change(1, |change| change.fenced = 1);
+    world.topic(
+        "t",
+        Uuid::from_u128(0x70),
+        vec![partition(&[1, 2, 3], &[1], -1)],
+    );
+    world.config(configs::TOPIC, "t", UNCLEAN, "true");
+    world
+        .settings
+        .static_configs
+        .insert(crate::keys::DEMOTED.into(), "2".into());
+    world.reset_soft();
+    for record in world.rule(crate::controller::periodic::run) {
+        world.replay(&record);
+    }
+    assert_eq!(world.led_by(3), 1);
+
+    (cluster.quorum.leader, cluster.quorum.java_voters) = (Some(NodeId(9)), vec![NodeId(9)]);
+    assert!(cluster.explained("t")[0].contains("will elect broker 2 by itself"));
+}

@@ -15,11 +15,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ports::{Knock, Ports, is_on};
+use super::ports::{Knock, Ports};
 use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::partitions::leaders::ElectionConfigs;
-use crate::controller::partitions::partition_change::Rules;
+use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, ScanPosition};
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState};
 
@@ -190,7 +190,10 @@ impl Crashes {
     }
 
     fn open_case(&mut self, view: &View<'_>, id: NodeId, retries: usize) {
-        let suspect = view.image.broker(id).filter(|it| !it.fenced && is_on(view));
+        let suspect = view
+            .image
+            .broker(id)
+            .filter(|it| !it.fenced && Policy::of(view).detects_crashes());
         if let Some(suspect) = suspect.filter(|_| !self.cases.contains_key(&id)) {
             let case = Case {
                 epoch: suspect.epoch,
@@ -380,7 +383,7 @@ impl Crashes {
         let lively = BTreeSet::from_iter(lively.map(|it| it.id));
         let mut chosen = BTreeSet::from_iter(case.witnesses.keys().copied());
         chosen.retain(|id| lively.contains(id));
-        let (rules, configs) = (Rules::of(view.image), ElectionConfigs::new(view));
+        let configs = ElectionConfigs::new(view);
         let members = view
             .image
             .partitions_with_isr_member_around(suspect, ScanPosition::default());
@@ -398,7 +401,7 @@ impl Crashes {
             let heirs = if is_last { it.elr() } else { it.isr() }.iter();
             let mut heirs = heirs
                 .map(|id| NodeId(*id))
-                .filter(|id| *id != suspect && rules.may_lead(it, id.0));
+                .filter(|id| *id != suspect && view.image.may_lead(it, id.0));
             if !silent.is_empty() && heirs.clone().any(|id| silent.contains(&id)) {
                 return Err(Objection::NoWitness);
             }

@@ -14,9 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::configs::min_isr::Defaults;
-use crate::controller::configs::{number, topic::Layers};
 use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::stop::{Outcome, Stop, allows_unclean};
+use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::keys::SHUTDOWN_GUARD as KEY;
 use crate::types::format::{duration, list};
@@ -46,13 +46,6 @@ pub struct Guard {
     holds: BTreeMap<NodeId, Hold>,
 }
 
-/// 0 if the guard is off. The value can change while the node runs, which releases held brokers.
-pub fn limit_ms(view: &View<'_>) -> u64 {
-    let mut values = Layers::usable(view.image, view.settings).lookup(KEY);
-    let value = values.find_map(|(_, text)| number(KEY, text));
-    value.map_or(0, i64::unsigned_abs)
-}
-
 fn is_current(image: &Image, id: NodeId, hold: &Hold) -> bool {
     let broker = image.broker(id);
     broker.is_some_and(|it| it.epoch == hold.epoch && it.is_active())
@@ -79,7 +72,7 @@ impl Guard {
         sick: &[Diagnosis],
         broker: &Broker,
     ) -> bool {
-        let (id, now, limit) = (broker.id, view.now.instant, limit_ms(view));
+        let (id, now, limit) = (broker.id, view.now.instant, Policy::of(view).guard_ms());
         self.holds.retain(|id, it| is_current(view.image, *id, it));
         let known = self.holds.get(&id);
         if limit == 0 && known.is_none() {
@@ -142,7 +135,7 @@ impl<'a> Check<'a> {
         sender: NodeId,
     ) -> Self {
         let others = view.image.brokers().values().filter(|it| it.id != sender);
-        let rules = Rules::new(view);
+        let rules = Rules::new(Policy::of(view)).gated(view);
         let is_sick =
             |id: NodeId| rules.sick.contains(id.0) || sick.iter().any(|it| it.broker == id);
         let absent =
@@ -213,7 +206,7 @@ impl<'a> Check<'a> {
         let (min_isr, count) = (self.defaults.with_config(config), left.clone().count());
         let has_enough = |leader: &i32| {
             count >= min_isr.needed_with(*leader, size)
-                && self.rules.has_online_replica(partition, *leader)
+                && self.rules.image.has_online_replica(partition, *leader)
         };
         if count > 0 && !partition.reassigning() && left.clone().all(has_enough) {
             return None;
@@ -229,7 +222,7 @@ impl<'a> Check<'a> {
         };
         let effect = stop.effect(found)?;
         let can_return = |other: &i32| {
-            let has_directory = self.rules.has_online_replica(partition, *other);
+            let has_directory = self.rules.image.has_online_replica(partition, *other);
             self.absent.contains(other) || has_directory
         };
         let missing = Vec::from_iter(effect.missing?.into_iter().filter(can_return));

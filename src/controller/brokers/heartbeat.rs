@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::messages::BrokerHeartbeatResponse;
 
-use super::guard;
 use super::handover::{Task, shutdown_record};
 use super::register_broker::check_epoch;
 use super::sessions::BrokerState;
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
+use crate::controller::safeguards::Policy;
 use crate::controller::{Decision, Reply, Request, SoftState, View};
 use crate::image::Broker;
 use crate::records::rpc::BrokerHeartbeatRequest;
@@ -109,7 +109,7 @@ pub(in crate::controller) fn decide(
         tracing::info!("Broker {id} changes from {current:?} to {next:?}");
     }
     // The guard counts a shutdown by its record, which a broker that leads nothing would not get.
-    if next == State::ShutdownNow && broker.is_active() && guard::limit_ms(view) > 0 {
+    if next == State::ShutdownNow && broker.is_active() && Policy::of(view).guard_ms() > 0 {
         records.push(shutdown_record(broker));
     }
     // A controlled shutdown without an offset is continued: its task may have been replaced when

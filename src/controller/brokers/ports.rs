@@ -5,9 +5,8 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::controller::View;
-use crate::controller::configs::own;
+use crate::controller::safeguards::Policy;
 use crate::image::Broker;
-use crate::keys::CRASH_DETECTION;
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState, quote};
 
 /// A broker opens its ports after its unfencing. The pause before an attempt doubles up to a
@@ -58,10 +57,6 @@ pub struct Ports {
     pub(super) last_round: u64,
     /// For the shell.
     pub knocks: Vec<Knock>,
-}
-
-pub(super) fn is_on(view: &View<'_>) -> bool {
-    own::value(view, CRASH_DETECTION).is_none_or(|it| it.eq_ignore_ascii_case("true"))
 }
 
 impl Ports {
@@ -119,7 +114,7 @@ impl Ports {
             .flat_map(|it| &mut it.1);
         for (at, it) in listeners.enumerate() {
             let is_wanted = it.knock.address.is_none() && !(has_one && it.attempts >= ATTEMPTS);
-            if is_wanted && !it.is_pending && is_on(view) {
+            if is_wanted && !it.is_pending && Policy::of(view).detects_crashes() {
                 it.is_pending = true;
                 self.last_first = self.last_first.plus_ms(PACE_MS).max(view.now.instant);
                 let pause_ms = FIRST_PAUSE_MS << it.attempts.min(DOUBLINGS_MAX);
@@ -134,7 +129,8 @@ impl Ports {
             && let Some((_, id, at)) = self.timers.pop_first()
         {
             if let Some(it) = self.brokers.get_mut(&id).map(|it| &mut it.1[at]) {
-                it.is_pending = unfenced(view, &it.knock).is_some() && is_on(view);
+                it.is_pending =
+                    unfenced(view, &it.knock).is_some() && Policy::of(view).detects_crashes();
                 self.knocks.extend(it.is_pending.then(|| it.knock.clone()));
             }
         }
@@ -183,7 +179,7 @@ impl Ports {
             .filter(move |it| it.1.iter().all(has_failed));
         failed
             .filter_map(|it| Some(&it.1.first()?.knock))
-            .filter(|it| unfenced(view, it).is_some() && is_on(view))
+            .filter(|it| unfenced(view, it).is_some() && Policy::of(view).detects_crashes())
             .map(|it| (it.broker, format!("{}:{}", quote(&it.host), it.port)))
     }
 }

@@ -7,7 +7,7 @@ use super::doubts::{Claim, Deferred, Known, Shutdown, listener};
 use super::sources::Sources;
 use super::verdict::{Copies, Missing, Replica, Verdict};
 use super::wait::{Judge, Wait};
-use crate::controller::configs::own;
+use crate::controller::safeguards::Policy;
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::rescue::{Candidate, Rescue};
@@ -147,7 +147,7 @@ impl Comparisons {
                 Arc::make_mut(&mut self.known).shutdowns.remove(&broker.id);
             }
         }
-        if view.doubts.is_some() && own::compare_ms(view) > 0 {
+        if view.doubts.is_some() && Policy::of(view).compare_ms() > 0 {
             self.sources.test(view, broker);
         }
     }
@@ -158,7 +158,7 @@ impl Comparisons {
         view: &View<'_>,
         broker: &'a Broker,
     ) -> Option<&'a Endpoint> {
-        let works = self.sources.works(broker) && own::compare_ms(view) > 0;
+        let works = self.sources.works(broker) && Policy::of(view).compare_ms() > 0;
         works.then(|| listener(view.settings, broker))?
     }
 

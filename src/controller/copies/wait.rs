@@ -15,12 +15,11 @@ use super::doubts::{Choice, Claim, Known};
 use super::sources::Sources;
 use super::verdict::{Copies, Replica, Verdict};
 use crate::controller::View;
-use crate::controller::configs::own;
 use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::partitions::new_disks::NewDisks;
 use crate::controller::partitions::partition_change::{Change, Election, Rules};
+use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition};
-use crate::keys::COMPARE_MS;
 use crate::records::VersionedRecord;
 use crate::types::log_end::LogEnd;
 use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
@@ -93,9 +92,9 @@ impl<'a> Judge<'a> {
     pub(in crate::controller) fn new(view: &'a View<'a>, new_disks: &'a NewDisks) -> Self {
         Self {
             view,
-            wait_ms: own::compare_ms(view),
-            waits_for_all: own::value(view, COMPARE_MS).is_some(),
-            rules: Rules::new(view),
+            wait_ms: Policy::of(view).compare_ms(),
+            waits_for_all: Policy::of(view).waits_for_all(),
+            rules: Rules::new(Policy::of(view)).gated(view),
             configs: ElectionConfigs::new(view),
             new_disks,
         }
@@ -104,14 +103,14 @@ impl<'a> Judge<'a> {
     /// The new directory of a replica whose report is on hold.
     pub(super) fn new_directory(&self, found: FoundPartition<'_>, id: i32) -> Option<Uuid> {
         let directory = self.new_disks.reported(self.view.image, found, NodeId(id));
-        directory.filter(|_| !self.rules.has_online_replica(found.state, id))
+        directory.filter(|_| !self.rules.image.has_online_replica(found.state, id))
     }
 
     /// Whether a later choice of Java replaces this one. A replica on hold yields to an online one.
     pub(super) fn is_replaced(&self, found: FoundPartition<'_>, old: i32, new: i32) -> bool {
         let is_on_hold = |id| self.new_directory(found, id).is_some();
-        let stays = self.rules.may_lead(found.state, old)
-            || (self.rules.is_active(old) && is_on_hold(old) && is_on_hold(new));
+        let stays = self.rules.image.may_lead(found.state, old)
+            || (self.rules.image.is_active(old) && is_on_hold(old) && is_on_hold(new));
         !stays
     }
 
@@ -133,7 +132,11 @@ impl<'a> Judge<'a> {
         {
             return false;
         }
-        if !self.rules.has_online_replica(partition, wait.choice.broker) {
+        if !self
+            .rules
+            .image
+            .has_online_replica(partition, wait.choice.broker)
+        {
             // The wait begins when the hold ends.
             (wait.deadline, wait.extension) = (Instant::NEVER, Instant(0));
             return self.wait_ms > 0 && !wait.is_requested;
@@ -165,11 +168,12 @@ impl<'a> Judge<'a> {
     ) -> bool {
         let (view, replicas) = (self.view, partition.replicas().iter());
         let is_loading = |id: &i32| {
-            sources.is_starting(view, NodeId(*id)) && self.rules.has_online_replica(partition, *id)
+            sources.is_starting(view, NodeId(*id))
+                && self.rules.image.has_online_replica(partition, *id)
         };
         let running = replicas
             .clone()
-            .filter(|id| self.rules.may_lead(partition, **id));
+            .filter(|id| self.rules.image.may_lead(partition, **id));
         let has_answered = |broker| wait.answer_of(broker).is_some();
         replicas.clone().any(is_loading)
             && view
@@ -198,7 +202,7 @@ impl<'a> Judge<'a> {
             is_early || (is_extended && self.has_time_for_loading(sources, found, wait));
         let replicas = partition.replicas().iter().filter_map(|&id| {
             let broker = view.image.broker(NodeId(id))?;
-            let is_online = self.rules.has_online_replica(partition, id);
+            let is_online = self.rules.image.has_online_replica(partition, id);
             let can_lead =
                 broker.is_active() && (is_online || self.new_directory(found, id).is_some());
             let is_worth_waiting = if awaits_all {

@@ -10,6 +10,7 @@ use kafka_protocol::messages::{
 use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING, Rules};
 use crate::controller::brokers::register_broker::check_epoch;
+use crate::controller::safeguards::Policy;
 use crate::controller::sickness::Sickness;
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{FoundPartition, Partition, TopicRef};
@@ -38,7 +39,7 @@ pub(in crate::controller) fn decide(
         sickness: &mut soft.sickness,
         sender: id,
         version,
-        rules: Rules::new(view),
+        rules: Rules::new(Policy::of(view)).gated(view),
         changed: BTreeSet::new(),
         records: Vec::new(),
     };

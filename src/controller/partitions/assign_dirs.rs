@@ -12,6 +12,7 @@ use super::leaders::{self, Cause, ElectionConfigs};
 use super::new_disks::{Hold, NewDisks, Refusal};
 use super::partition_change::{Change, Rules, keep_directory};
 use crate::controller::brokers::register_broker::check_epoch;
+use crate::controller::safeguards::Policy;
 use crate::controller::{Decision, Reply, SoftState, View, bounded_items, check_item_limit};
 use crate::image::{Broker, FoundPartition, TopicRef};
 use crate::records::{Record, VersionedRecord};
@@ -28,7 +29,7 @@ pub(in crate::controller) fn decide(
     soft: &mut SoftState,
     request: AssignReplicasToDirsRequest,
 ) -> Result<Decision, ApiError> {
-    let rules = Rules::new(view);
+    let rules = Rules::new(Policy::of(view)).gated(view);
     if !rules.metadata_version.directory_assignment() {
         return Err(ApiError::new(
             ErrorCode::UnsupportedVersion,

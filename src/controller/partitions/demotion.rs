@@ -3,6 +3,7 @@
 use super::leaders::{ElectionType, Elections};
 use super::partition_change::Rules;
 use crate::controller::View;
+use crate::controller::safeguards::Policy;
 use crate::image::ScanPosition;
 use crate::records::VersionedRecord;
 use crate::types::format::list;
@@ -25,7 +26,7 @@ impl Demotion {
     pub(in crate::controller) fn skip_if_idle(&mut self, view: &View<'_>) {
         if self.due <= view.now.instant
             && self.known.is_empty()
-            && Rules::new(view).demoted.ids().next().is_none()
+            && Policy::of(view).demoted().ids().next().is_none()
         {
             self.due = Instant::NEVER;
         }
@@ -34,7 +35,7 @@ impl Demotion {
     /// Also returns whether a demotion has ended.
     pub(in crate::controller) fn step(&mut self, view: &View<'_>) -> (Vec<VersionedRecord>, bool) {
         let (rules, elections) = (
-            Rules::new(view),
+            Rules::new(Policy::of(view)).gated(view),
             Elections::new(view, ElectionType::Preferred),
         );
         let ids = Vec::from_iter(rules.demoted.ids());
@@ -58,7 +59,7 @@ impl Demotion {
                 return (records, has_ended);
             }
             let can_lead =
-                |it: &i32| !rules.demoted.contains(*it) && rules.may_lead(found.state, *it);
+                |it: &i32| !rules.demoted.contains(*it) && rules.image.may_lead(found.state, *it);
             if found.state.isr().iter().any(can_lead) {
                 records.extend(elections.elect(found));
             }

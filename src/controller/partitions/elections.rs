@@ -8,6 +8,7 @@
 use super::leaders::{ElectionType, Elections};
 use super::partition_change::Rules;
 use super::readiness::Readiness;
+use crate::controller::safeguards::Policy;
 use crate::controller::{Settings, View};
 use crate::image::{Partition, ScanPosition};
 use crate::records::VersionedRecord;
@@ -106,7 +107,7 @@ impl Round {
         }
         let elections = Elections::new(view, self.kind);
         let mut tries = 0;
-        let rules = Rules::new(view);
+        let rules = Rules::new(Policy::of(view)).gated(view);
         let must_wait = |it: Partition<'_>| {
             let first = || rules.first_of(it.replicas(), |_| true);
             it.leader() >= 0 && first().is_some_and(|id| readiness.must_wait(view, id))

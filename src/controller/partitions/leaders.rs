@@ -5,8 +5,9 @@ use super::partition_change::{Change, Election, NO_LEADER, Rules};
 use super::stop::UNCLEAN;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::topic::{cluster_min_isr, cluster_value, effective_value};
+use crate::controller::safeguards::Policy;
 pub(in crate::controller) use crate::controller::settings::SLICE;
-use crate::controller::{Settings, View};
+use crate::controller::{Settings, View, levels};
 use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
 use crate::records::{BrokerRegistrationChangeRecord, Record, VersionedRecord};
 use crate::types::{BrokerEpoch, NodeId, PartitionId, Uuid};
@@ -69,7 +70,7 @@ struct Updates<'a> {
 impl<'a> Updates<'a> {
     fn new(view: &View<'a>, cause: Cause) -> Self {
         Self {
-            rules: Rules::new(view),
+            rules: Rules::new(Policy::of(view)).gated(view),
             configs: ElectionConfigs::new(view),
             cause,
             last_topic: None,
@@ -116,8 +117,11 @@ impl<'a> Updates<'a> {
     }
 
     fn may_lead(&self, partition: Partition<'_>, broker: i32) -> bool {
-        let is_active = self.cause == Cause::Comes(NodeId(broker)) || self.rules.is_active(broker);
-        is_active && !self.is_leaving(broker) && self.rules.has_online_replica(partition, broker)
+        let is_active =
+            self.cause == Cause::Comes(NodeId(broker)) || self.rules.image.is_active(broker);
+        is_active
+            && !self.is_leaving(broker)
+            && self.rules.image.has_online_replica(partition, broker)
     }
 
     /// A cheap check for the most frequent partitions without a change: without eligible leader
@@ -169,7 +173,7 @@ pub(super) struct Elections<'a> {
 impl<'a> Elections<'a> {
     pub(super) fn new(view: &View<'a>, kind: ElectionType) -> Self {
         Self {
-            rules: Rules::new(view),
+            rules: Rules::new(Policy::of(view)).gated(view),
             configs: ElectionConfigs::new(view),
             kind,
         }
@@ -197,7 +201,7 @@ impl<'a> Elections<'a> {
     /// holds for all partitions that it led.
     pub(super) fn is_futile(&self, partition: Partition<'_>) -> bool {
         let can_lead = |broker: i32| {
-            partition.isr().contains(&broker) && self.rules.may_lead(partition, broker)
+            partition.isr().contains(&broker) && self.rules.image.may_lead(partition, broker)
         };
         let first = self.rules.first_of(partition.replicas(), |_| true);
         self.kind == ElectionType::Preferred
@@ -279,7 +283,7 @@ pub(in crate::controller) fn remove_incarnation(
     from: ScanPosition,
     records: &mut Vec<VersionedRecord>,
 ) -> Option<ScanPosition> {
-    if Rules::of(view.image).elr_enabled && !clean {
+    if levels::elr_enabled(view.image) && !clean {
         let members = view.image.partitions_with_member_around(id, from);
         update_slice(view, Cause::LostRecords(id), members, usize::MAX, records)
     } else {

@@ -20,9 +20,8 @@ use super::leaders::ElectionConfigs;
 use super::partition_change::{Change, Rules};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
-use crate::controller::configs::own::{self, BrokerList};
+use crate::controller::safeguards::{BrokerList, Policy};
 use crate::image::{Broker, FoundPartition, Image, Partition, PartitionKey, ScanPosition};
-use crate::keys::TRUSTED_DISKS;
 use crate::records::VersionedRecord;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
@@ -48,9 +47,9 @@ impl<'a> Hold<'a> {
                 .filter(|it| sessions.is_absent(view, it))
                 .map(|it| it.id.0)
                 .collect(),
-            rules: Rules::new(view),
+            rules: Rules::new(Policy::of(view)).gated(view),
             configs: ElectionConfigs::new(view),
-            trusted: BrokerList(own::value(view, TRUSTED_DISKS)),
+            trusted: Policy::of(view).trusted_disks(),
         }
     }
 
@@ -74,7 +73,7 @@ impl<'a> Hold<'a> {
         directory: Uuid,
     ) -> Option<Refusal> {
         let is_protected = |id: &i32| {
-            let is_online = self.rules.has_online_replica(found.state, *id);
+            let is_online = self.rules.image.has_online_replica(found.state, *id);
             (is_online && !self.rules.image.is_blank(found, *id)) || self.trusted.contains(*id)
         };
         let (leader, is_new) = (
@@ -139,7 +138,7 @@ impl<'a> Hold<'a> {
 
     fn comes_online(&self, partition: Partition<'_>, broker: &Broker, directory: Uuid) -> bool {
         partition.replicas().contains(&broker.id.0)
-            && !self.rules.has_online_replica(partition, broker.id.0)
+            && !self.rules.image.has_online_replica(partition, broker.id.0)
             && broker.directories.contains(&directory)
     }
 }

@@ -6,15 +6,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::controller::configs::own::{self, BrokerList};
 use crate::controller::copies::doubts::{Choice, Claim, Doubts};
+use crate::controller::safeguards::{BrokerList, Policy};
 use crate::controller::{View, levels};
-use crate::image::{Broker, FoundPartition, Image, Partition};
-use crate::keys::DEMOTED;
+use crate::image::{FoundPartition, Image, Partition};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
+use crate::types::Uuid;
 use crate::types::features::MetadataVersion;
-use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
-use crate::types::{NodeId, Uuid};
 
 /// "No leader" in a record.
 pub const NO_LEADER: i32 = -1;
@@ -54,26 +52,35 @@ pub struct Rules<'a> {
 }
 
 impl<'a> Rules<'a> {
-    /// The state in `image`.
     #[must_use]
-    pub fn of(image: &'a Image) -> Self {
+    pub fn new(policy: Policy<'a>) -> Self {
+        let image = policy.image;
         Self {
             metadata_version: levels::metadata_version(image),
             elr_enabled: levels::elr_enabled(image),
             image,
-            demoted: BrokerList(own::stored(image, DEMOTED)),
-            sick: own::sick_brokers(image),
+            demoted: policy.demoted(),
+            sick: Policy::sick(image),
             doubts: None,
         }
     }
 
-    /// The same, with the file of the controller.
+    /// With the gate of a running decision.
     #[must_use]
-    pub fn new(view: &View<'a>) -> Self {
+    pub fn gated(self, view: &View<'a>) -> Self {
         Self {
-            demoted: BrokerList(own::value(view, DEMOTED)),
-            doubts: view.doubts.filter(|_| own::compare_ms(view) > 0),
-            ..Self::of(view.image)
+            doubts: view.doubts.filter(|_| Policy::of(view).compare_ms() > 0),
+            ..self
+        }
+    }
+
+    /// Java's controller knows neither demoted nor sick brokers.
+    #[must_use]
+    pub const fn as_java(self) -> Self {
+        Self {
+            demoted: BrokerList(None),
+            sick: BrokerList(None),
+            ..self
         }
     }
 
@@ -91,39 +98,6 @@ impl<'a> Rules<'a> {
     pub fn rank(self, broker: i32) -> (bool, bool) {
         (self.sick.contains(broker), self.demoted.contains(broker))
     }
-
-    /// The directory of a new replica on `broker` (KIP-858): its only one, else "not assigned";
-    /// "migrating" when the broker names no directories.
-    #[must_use]
-    pub fn default_directory(self, broker: i32) -> Uuid {
-        let broker = self.image.broker(NodeId(broker));
-        match broker.map(|it| it.directories.as_slice()) {
-            Some([]) => DIR_MIGRATING,
-            Some([only]) => *only,
-            _ => DIR_UNASSIGNED,
-        }
-    }
-
-    /// Whether `broker` has a replica of the partition in an online directory.
-    #[must_use]
-    pub fn has_online_replica(self, partition: Partition<'_>, broker: i32) -> bool {
-        let directory = partition.directory_of(broker);
-        let broker = self.image.broker(NodeId(broker));
-        broker.is_some_and(|it| directory.is_some_and(|id| it.has_online_dir(id)))
-    }
-
-    /// Whether `broker` may lead the partition: it is active and its replica is online.
-    #[must_use]
-    pub fn may_lead(self, partition: Partition<'_>, broker: i32) -> bool {
-        self.is_active(broker) && self.has_online_replica(partition, broker)
-    }
-
-    /// Whether the broker is neither fenced nor shutting down.
-    #[must_use]
-    pub fn is_active(self, broker: i32) -> bool {
-        let broker = self.image.broker(NodeId(broker));
-        broker.is_some_and(Broker::is_active)
-    }
 }
 
 /// Broker ids, borrowed from the old partition until they change: there may be a hundred thousand
@@ -135,7 +109,7 @@ pub struct Change<'a> {
     partition: FoundPartition<'a>,
     old: Partition<'a>,
     rules: Rules<'a>,
-    /// Overrides [`Rules::may_lead`].
+    /// Overrides [`Image::may_lead`].
     may_lead: Option<&'a dyn Fn(i32) -> bool>,
     min_isr: usize,
     /// Changed directories by broker.
@@ -384,7 +358,7 @@ impl<'a> Change<'a> {
             .filter(|_| choice.broker != self.old.leader());
         let has_running_rival = || {
             let mut others = self.replicas.iter().filter(|id| **id != choice.broker);
-            others.any(|id| self.rules.may_lead(self.old, *id))
+            others.any(|id| self.rules.image.may_lead(self.old, *id))
         };
         doubts.is_some_and(|gate| {
             gate.is_doubtful(image, found, choice, has_running_rival)
@@ -434,7 +408,7 @@ impl<'a> Change<'a> {
     fn is_online(&self, broker: i32) -> bool {
         match self.may_lead {
             Some(may_lead) => may_lead(broker),
-            None => self.rules.may_lead(self.old, broker),
+            None => self.rules.image.may_lead(self.old, broker),
         }
     }
 
@@ -486,7 +460,7 @@ impl<'a> Change<'a> {
         let known = self.directories.get(&broker).copied();
         known
             .or_else(|| self.old.directory_of(broker))
-            .unwrap_or_else(|| self.rules.default_directory(broker))
+            .unwrap_or_else(|| self.rules.image.default_directory(broker))
     }
 
     fn write_assignment(&self, record: &mut PartitionChangeRecord) {

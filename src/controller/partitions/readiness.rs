@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use super::partition_change::Rules;
 use crate::controller::View;
 use crate::image::FoundPartition;
 use crate::types::{Instant, NodeId};
@@ -45,7 +44,7 @@ impl Readiness {
         let Some((percent, _)) = view.settings.wait_for_sync else {
             return false;
         };
-        let (rules, now) = (Rules::of(view.image), view.now.instant);
+        let (image, now) = (view.image, view.now.instant);
         // Of each broker: the replicas that could be in sync, and are not.
         let mut lagging = BTreeMap::<i32, u64>::new();
         for FoundPartition { state: it, .. } in view
@@ -54,7 +53,7 @@ impl Readiness {
             .filter(|it| !it.state.is_whole() && it.state.leader() >= 0)
         {
             let lags = |id: &&i32| {
-                !it.isr().contains(id) && !it.adding().contains(id) && rules.may_lead(it, **id)
+                !it.isr().contains(id) && !it.adding().contains(id) && image.may_lead(it, **id)
             };
             it.replicas()
                 .iter()
@@ -76,7 +75,7 @@ impl Readiness {
         );
         let last = std::mem::replace(&mut self.checked, now);
         before.into_iter().any(|(id, since)| {
-            rules.is_active(id) && !is_overdue(view, since, last) && !self.must_wait(view, id)
+            image.is_active(id) && !is_overdue(view, since, last) && !self.must_wait(view, id)
         })
     }
 }

@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::{Change, Election, Rules};
 use crate::controller::levels::metadata_version;
+use crate::controller::safeguards::Policy;
 use crate::controller::topics::new_partitions::check_assignment;
 use crate::controller::topics::protection::Limits;
 use crate::controller::topics::topic_names;
@@ -47,7 +48,10 @@ pub(in crate::controller) fn decide(
     let any_factor = request.allow_replication_factor_change;
     let mut records = Vec::new();
     let mut changed = BTreeSet::new();
-    let (configs, rules) = (ElectionConfigs::new(view), Rules::new(view));
+    let (configs, rules) = (
+        ElectionConfigs::new(view),
+        Rules::new(Policy::of(view)).gated(view),
+    );
     let mut limits = Limits::new(view);
     let drained = limits.drained(view, targets(view, &request));
     let mut responses = Vec::with_capacity(request.topics.len());

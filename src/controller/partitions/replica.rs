@@ -1,7 +1,6 @@
 //! The state of one replica in the metadata.
 
-use super::partition_change::Rules;
-use crate::image::{BrokerPhase, Partition};
+use crate::image::{BrokerPhase, Image, Partition};
 use crate::types::NodeId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,9 +17,9 @@ pub enum ReplicaPhase {
 
 impl ReplicaPhase {
     #[must_use]
-    pub fn of(rules: Rules<'_>, partition: Partition<'_>, id: i32) -> Self {
-        match BrokerPhase::of(rules.image.broker(NodeId(id))) {
-            BrokerPhase::Active if !rules.has_online_replica(partition, id) => {
+    pub fn of(image: &Image, partition: Partition<'_>, id: i32) -> Self {
+        match BrokerPhase::of(image.broker(NodeId(id))) {
+            BrokerPhase::Active if !image.has_online_replica(partition, id) => {
                 Self::DirectoryOffline
             }
             BrokerPhase::Active => match partition.isr().contains(&id) {

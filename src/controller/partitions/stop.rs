@@ -102,7 +102,7 @@ impl Stop<'_> {
     pub fn effect(&self, found: FoundPartition<'_>) -> Option<Effect> {
         let partition = found.state;
         let replicas = partition.replicas().iter().copied();
-        let runs = |id| self.rules.may_lead(partition, id);
+        let runs = |id| self.rules.image.may_lead(partition, id);
         let is_up = |id| runs(id) || (self.is_starting)(id);
         replicas
             .clone()

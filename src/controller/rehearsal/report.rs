@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::causes::{Cause, RANDOM, UNKNOWN};
 use super::logged::{Key, change_of, key_of, partition_of};
 use crate::controller::levels::metadata_version;
-use crate::controller::partitions::partition_change::Rules;
 use crate::image::Image;
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::{ErrorCode, NodeId, Offset, PartitionId, Timestamp};
@@ -240,7 +239,7 @@ fn waits(image: &Image, log: Option<&PartitionChangeRecord>, own: &PartitionChan
 /// Whether the log has a valid unclean election of another replica than such a one.
 fn overrules(image: &Image, log: &PartitionChangeRecord, own: &PartitionChangeRecord) -> bool {
     let old = partition_of(image, key_of(log));
-    old.is_some_and(|old| Rules::of(image).may_lead(old, log.leader))
+    old.is_some_and(|old| image.may_lead(old, log.leader))
         && log.leader != own.leader
         && log.isr.as_deref() == Some(&[log.leader])
         && is_unclean(image, log)

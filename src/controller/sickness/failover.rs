@@ -13,36 +13,14 @@ use super::watch::Watch;
 use super::watch::limit;
 use crate::controller::configs::own;
 use crate::controller::copies::Comparisons;
+use crate::controller::safeguards::{Action, Policy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
-use crate::keys::{BROKER_CLIENT_LISTENER, SICK_ACTION, SICK_BROKERS};
+use crate::keys::{BROKER_CLIENT_LISTENER, SICK_BROKERS};
 use crate::records::{Record, VersionedRecord};
 use crate::types::format::list;
 use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{Diagnosis, Illness, Instant, NodeId, PartitionId};
-
-/// The values of `kraftd.sick.broker.action`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
-    Off,
-    Report,
-    Failover,
-}
-
-impl Action {
-    #[must_use]
-    pub fn of(value: Option<&str>) -> Self {
-        match value.map(str::trim) {
-            Some("off") => Self::Off,
-            Some("failover") => Self::Failover,
-            _ => Self::Report,
-        }
-    }
-
-    fn current(view: &View<'_>) -> Self {
-        Self::of(own::value(view, SICK_ACTION))
-    }
-}
 
 #[derive(Debug)]
 pub struct Sickness {
@@ -72,7 +50,7 @@ impl Sickness {
             queries: Vec::new(),
             diagnoses: Vec::new(),
             next_round: Instant(0),
-            is_awake: own::sick_brokers(image).0.is_some(),
+            is_awake: Policy::sick(image).0.is_some(),
             probations: BTreeMap::new(),
             relapses: BTreeMap::new(),
             link_tests: BTreeMap::new(),
@@ -98,7 +76,7 @@ impl Sickness {
 
     /// The same, but `off` counts before the next round.
     pub(in crate::controller) fn in_effect(&self, view: &View<'_>) -> &[Diagnosis] {
-        match self.diagnoses.is_empty() || Action::current(view) == Action::Off {
+        match self.diagnoses.is_empty() || Policy::of(view).sick_action() == Action::Off {
             true => &[],
             false => &self.diagnoses,
         }
@@ -127,15 +105,15 @@ impl Sickness {
         self.watch.remember(
             view.image,
             broker,
-            is_still && Action::current(view) == Action::Failover,
+            is_still && Policy::of(view).sick_action() == Action::Failover,
             now,
         );
-        let all = own::sick_brokers(view.image);
+        let all = Policy::sick(view.image);
         let has_facts = || is_still || logins.listener(view, broker).is_some();
         self.is_awake = self.is_awake
             || all.0.is_some()
-            || (has_facts() && Action::current(view) != Action::Off);
-        if !all.contains(id.0) || Action::current(view) != Action::Failover {
+            || (has_facts() && Policy::of(view).sick_action() != Action::Off);
+        if !all.contains(id.0) || Policy::of(view).sick_action() != Action::Failover {
             return true;
         }
         let probation = self
@@ -162,7 +140,7 @@ impl Sickness {
             NodeId(found.state.leader()),
             view.now.instant,
         );
-        let action = Action::current(view);
+        let action = Policy::of(view).sick_action();
         if action != Action::Off {
             self.watch.isr_requested(view.image, found, isr, now);
             self.is_awake |= isr.len() < old.len();
@@ -202,8 +180,8 @@ impl Sickness {
         view: &View<'_>,
         logins: &Comparisons,
     ) -> (Vec<VersionedRecord>, bool) {
-        let action = Action::current(view);
-        let ids = own::sick_brokers(view.image).ids().map(NodeId);
+        let action = Policy::of(view).sick_action();
+        let ids = Policy::sick(view.image).ids().map(NodeId);
         let before = BTreeSet::from_iter(ids);
         let stays = |id: &NodeId| action == Action::Failover && view.image.broker(*id).is_some();
         let count = self.probations.len();

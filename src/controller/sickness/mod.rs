@@ -23,6 +23,6 @@ mod track;
 mod verdict;
 mod watch;
 
-pub use failover::{Action, Sickness};
+pub use failover::Sickness;
 pub use outside::{OutsideWatch, Reaction};
 pub use watch::Watch;

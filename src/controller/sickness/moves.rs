@@ -6,6 +6,7 @@ use crate::controller::View;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::leaders::{CHECKS_MAX, ElectionConfigs, registration_change};
 use crate::controller::partitions::partition_change::{Change, Rules};
+use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{Illness, Instant, NodeId};
@@ -23,7 +24,7 @@ impl<'a> Moves<'a> {
         Self {
             view,
             watch,
-            rules: Rules::new(view),
+            rules: Rules::new(Policy::of(view)).gated(view),
             configs: ElectionConfigs::new(view),
             minimums: Defaults::new(view.image, view.settings.min_isr()),
         }
@@ -86,7 +87,7 @@ impl<'a> Moves<'a> {
         leader: i32,
         isr: Vec<i32>,
     ) -> Option<VersionedRecord> {
-        let is_leader = |id| id == leader && self.rules.may_lead(found.state, id);
+        let is_leader = |id| id == leader && self.rules.image.may_lead(found.state, id);
         let change = Change::new(
             self.rules,
             found,
@@ -139,7 +140,7 @@ impl<'a> Moves<'a> {
         let heir = self.rules.first_of(old.replicas(), |id| {
             heirs.contains(&id)
                 && self.is_well(id)
-                && self.rules.may_lead(old, id)
+                && self.rules.image.may_lead(old, id)
                 && !(is_alone && self.view.image.is_blank(found, id))
         })?;
         match is_alone || illness == Some(Illness::Hung) {

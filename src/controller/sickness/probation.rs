@@ -29,7 +29,7 @@ fn lacks_followers(moves: &Moves<'_>, broker: &Broker) -> bool {
     let image = moves.view.image;
     let led = image.partitions_with_leader_from(broker.id, ScanPosition::default());
     let led = led.take(CHECKS_MAX).map(|it| it.1.state).filter(|it| {
-        let could_follow = |id: &i32| moves.is_well(*id) && moves.rules.may_lead(*it, *id);
+        let could_follow = |id: &i32| moves.is_well(*id) && moves.rules.image.may_lead(*it, *id);
         !it.reassigning() && it.replicas().iter().any(could_follow)
     });
     led.map(|it| it.isr().len()).max() == Some(1)
@@ -157,7 +157,7 @@ impl Probation {
                     }: &FoundPartition<'_>| {
             moves.is_well(partition.leader())
                 && !partition.reassigning()
-                && moves.rules.may_lead(*partition, id)
+                && moves.rules.image.may_lead(*partition, id)
                 && partition.isr().iter().all(|it| moves.applies(*it))
         };
         // After a passed trial, a partition with this first replica need not move again.

@@ -21,9 +21,9 @@ use crate::types::{ApiError, Instant, NodeId, Now, Offset, Ticket, Timestamp, Uu
 pub(super) type Answer = Result<Reply, ApiError>;
 
 /// A controller (node 1) with its image.
-pub(super) struct World {
+pub(crate) struct World {
     pub(super) image: Image,
-    pub(super) settings: Settings,
+    pub(crate) settings: Settings,
     pub(super) soft: SoftState,
     pub(super) context: Context,
     /// The monotonic clock, in milliseconds.
@@ -76,7 +76,7 @@ impl World {
     }
 
     /// The newest level, with unfenced brokers that have one log directory each ([`dir`]).
-    pub(super) fn with_brokers(ids: &[i32]) -> Self {
+    pub(crate) fn with_brokers(ids: &[i32]) -> Self {
         let mut world = Self::at_level(33);
         for id in ids {
             world.broker(*id, &[dir(*id)]);
@@ -120,7 +120,7 @@ impl World {
     }
 
     /// Changes a broker's registration.
-    pub(super) fn change(
+    pub(crate) fn change(
         &mut self,
         id: i32,
         edit: impl FnOnce(&mut BrokerRegistrationChangeRecord),
@@ -135,7 +135,7 @@ impl World {
     }
 
     /// Sets a key.
-    pub(super) fn config(&mut self, kind: i8, name: &str, key: &str, value: &str) {
+    pub(crate) fn config(&mut self, kind: i8, name: &str, key: &str, value: &str) {
         let record = ConfigRecord {
             resource_type: kind,
             resource_name: name.into(),
@@ -157,7 +157,7 @@ impl World {
     }
 
     /// Encodes and replays one record at the next offset.
-    pub(super) fn replay(&mut self, versioned: &VersionedRecord) {
+    pub(crate) fn replay(&mut self, versioned: &VersionedRecord) {
         versioned.encode().unwrap();
         self.image
             .replay(&versioned.record, Offset(self.offset))
@@ -166,7 +166,7 @@ impl World {
     }
 
     /// Creates a topic with these partitions, whose ids are set here.
-    pub(super) fn topic(&mut self, name: &str, id: Uuid, partitions: Vec<PartitionRecord>) {
+    pub(crate) fn topic(&mut self, name: &str, id: Uuid, partitions: Vec<PartitionRecord>) {
         let topic = TopicRecord {
             name: name.into(),
             topic_id: id,
@@ -190,7 +190,7 @@ impl World {
     }
 
     /// How many partitions the broker leads; -1 for none.
-    pub(super) fn led_by(&self, id: i32) -> usize {
+    pub(crate) fn led_by(&self, id: i32) -> usize {
         let partitions = self.image.partitions();
         partitions
             .filter(|found| found.state.leader() == id)
@@ -211,7 +211,7 @@ impl World {
     }
 
     /// Starts with the soft state of a new active controller.
-    pub(super) fn reset_soft(&mut self) {
+    pub(crate) fn reset_soft(&mut self) {
         let now = self.rule(|view, _| view.now);
         self.soft = SoftState::new(&self.settings, &self.image, now, 1);
     }
@@ -222,7 +222,7 @@ impl World {
     }
 
     /// Runs a rule without replaying its records.
-    pub(super) fn rule<T>(&mut self, rule: impl FnOnce(&View<'_>, &mut SoftState) -> T) -> T {
+    pub(crate) fn rule<T>(&mut self, rule: impl FnOnce(&View<'_>, &mut SoftState) -> T) -> T {
         let view = View {
             image: &self.image,
             committed: self.committed.as_ref().unwrap_or(&self.image),
@@ -321,7 +321,7 @@ pub(super) fn dir(broker: i32) -> Uuid {
 }
 
 /// A partition in the directories of [`dir`]; leader -1 for none.
-pub(super) fn partition(replicas: &[i32], isr: &[i32], leader: i32) -> PartitionRecord {
+pub(crate) fn partition(replicas: &[i32], isr: &[i32], leader: i32) -> PartitionRecord {
     PartitionRecord {
         replicas: replicas.to_vec(),
         isr: isr.to_vec(),

@@ -4,7 +4,9 @@ use kafka_protocol::messages::BrokerId;
 
 use super::growth::Growth;
 use super::placement::{self, UsableBroker};
+use crate::controller::levels::metadata_version;
 use crate::controller::partitions::partition_change::Rules;
+use crate::controller::safeguards::Policy;
 use crate::controller::{SoftState, View};
 use crate::image::{Broker, Image, TopicRef};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
@@ -32,14 +34,14 @@ impl NewPartition {
 
     /// The record that creates the partition.
     pub(super) fn record(self, image: &Image, topic_id: Uuid, index: i32) -> VersionedRecord {
-        let rules = Rules::of(image);
-        let directories = if rules.metadata_version.directory_assignment() {
-            let of = |id: &i32| rules.default_directory(*id);
+        let (version, sick) = (metadata_version(image), Policy::sick(image));
+        let directories = if version.directory_assignment() {
+            let of = |id: &i32| image.default_directory(*id);
             self.replicas.iter().map(of).collect()
         } else {
             Vec::new()
         };
-        let well = self.isr.iter().find(|id| !rules.sick.contains(**id));
+        let well = self.isr.iter().find(|id| !sick.contains(**id));
         let record = PartitionRecord {
             partition_id: index,
             topic_id,
@@ -51,7 +53,7 @@ impl NewPartition {
             directories,
             ..PartitionRecord::default()
         };
-        Record::Partition(record).at(rules.metadata_version.partition_record_version())
+        Record::Partition(record).at(version.partition_record_version())
     }
 }
 
@@ -93,7 +95,7 @@ pub(in crate::controller) fn place(
         .collect();
     let mut placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
     if let Some(topic) = topic {
-        growth(Rules::new(view), topic, &usable).fit(&mut placed);
+        growth(Rules::new(Policy::of(view)).gated(view), topic, &usable).fit(&mut placed);
     }
     let placed = placed.into_iter();
     Ok(placed.map(|it| NewPartition::new(image, it)).collect())
@@ -101,7 +103,7 @@ pub(in crate::controller) fn place(
 
 fn growth<'a>(rules: Rules<'_>, topic: TopicRef<'a>, usable: &[UsableBroker<'a>]) -> Growth<'a> {
     let is_target = |id: &i32| {
-        rules.is_active(*id) && !rules.demoted.contains(*id) && !rules.sick.contains(*id)
+        rules.image.is_active(*id) && !rules.demoted.contains(*id) && !rules.sick.contains(*id)
     };
     // A reassignment lists its target first, and then the replicas that it removes.
     let existing = topic.partitions().map(|(_, it)| {

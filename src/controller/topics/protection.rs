@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use regex::Regex;
 
 use crate::controller::View;
-use crate::controller::configs::own;
 use crate::controller::partitions::partition_change::Rules;
+use crate::controller::safeguards::Policy;
 use crate::image::Partition;
 use crate::keys::{self, BROKER_PARTITIONS_MAX, PARTITIONS_MAX, PROTECTED_TOPICS};
 use crate::types::{ApiError, ErrorCode, NodeId};
@@ -28,7 +28,8 @@ pub(super) struct Protected(Vec<Regex>);
 
 impl Protected {
     pub(super) fn new(view: &View<'_>) -> Self {
-        let patterns = keys::split_list(own::value(view, PROTECTED_TOPICS).unwrap_or_default());
+        let patterns =
+            keys::split_list(Policy::of(view).value(PROTECTED_TOPICS).unwrap_or_default());
         Self(
             patterns
                 .iter()
@@ -66,7 +67,7 @@ fn kept(partition: Partition<'_>) -> impl Iterator<Item = i32> {
 
 impl Limits {
     pub(in crate::controller) fn new(view: &View<'_>) -> Self {
-        let limit = |key| own::value(view, key)?.parse().ok();
+        let limit = |key| Policy::of(view).value(key)?.parse().ok();
         let (replicas_max, mut replicas) = (limit(BROKER_PARTITIONS_MAX), BTreeMap::new());
         if replicas_max.is_some() {
             let ids = view.image.partitions().flat_map(|it| kept(it.state));
@@ -127,7 +128,10 @@ impl Limits {
         view: &View<'a>,
         moves: impl Iterator<Item = (Partition<'a>, Vec<i32>)>,
     ) -> Vec<i32> {
-        let (mut removed, rules) = (BTreeMap::<i32, usize>::new(), Rules::new(view));
+        let (mut removed, rules) = (
+            BTreeMap::<i32, usize>::new(),
+            Rules::new(Policy::of(view)).gated(view),
+        );
         for (old, target) in moves.take_while(|_| self.replicas_max.is_some()) {
             kept(old)
                 .filter(|id| !target.contains(id))

@@ -5,7 +5,6 @@ use maud::{Markup, html};
 use super::parts::{Page, Size, Table, optional, state};
 use crate::advice::explain::onset;
 use crate::advice::{Condition, Counts, Severity, Since};
-use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::http::response::Error;
 use crate::image::{FoundPartition, Partition, TopicRef};
@@ -24,14 +23,8 @@ pub(super) fn all_of(topic: TopicRef<'_>) -> impl Iterator<Item = FoundPartition
     })
 }
 
-fn worst(
-    page: &Page<'_>,
-    FoundPartition {
-        topic,
-        state: partition,
-        ..
-    }: FoundPartition<'_>,
-) -> Option<Condition> {
+fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
+    let (topic, partition) = (found.topic, found.state);
     let counts = &page.facts.metadata.counts;
     counts.topics.get(topic.name())?;
     let (min_isr, mut all) = (counts.min_isr(topic.name()), Condition::ALL.into_iter());
@@ -131,7 +124,7 @@ fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Markup {
 fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
     // Without ELR, an offline partition keeps its last replica in the ISR.
     let is_missing = partition.leader() < 0 || !partition.isr().contains(&id);
-    let why = match ReplicaPhase::of(Rules::of(page.image), partition, id) {
+    let why = match ReplicaPhase::of(page.image, partition, id) {
         ReplicaPhase::Down(_) => "down",
         ReplicaPhase::DirectoryOffline => "disk offline",
         _ => "not in sync",

@@ -1,6 +1,7 @@
 //! The rules of elections, eligible replicas, reassignments and directories.
 
 use crate::controller::partitions::partition_change::*;
+use crate::controller::safeguards::Policy;
 use crate::controller::tests::{World, dir, partition, summary};
 use crate::records::{PartitionRecord, VersionedRecord};
 use crate::types::features::MetadataVersion;
@@ -106,7 +107,13 @@ impl Case {
         let image = &self.world.image;
         let found = image.partitions().next().unwrap();
         let may_lead = |broker: i32| self.online.contains(&broker);
-        let change = Change::new(Rules::of(image), found, self.min_isr).may_lead(&may_lead);
+        let settings = crate::controller::Settings::read([].into());
+        let change = Change::new(
+            Rules::new(Policy::resolve(image, &settings)),
+            found,
+            self.min_isr,
+        )
+        .may_lead(&may_lead);
         let record = edit(change).record();
         if let Some(record) = &record {
             record.encode().expect("the version has all fields");
@@ -342,7 +349,10 @@ fn default_directory_depends_on_the_number_of_directories() {
     world.broker(3, &[]);
     let rules = Rules::of(&world.image);
     let expected = [dir(1), DIR_UNASSIGNED, DIR_MIGRATING, DIR_UNASSIGNED];
-    assert_eq!([1, 2, 3, 9].map(|id| rules.default_directory(id)), expected);
+    assert_eq!(
+        [1, 2, 3, 9].map(|id| rules.image.default_directory(id)),
+        expected
+    );
 }
 
 #[test]
@@ -364,7 +374,7 @@ fn replica_in_a_failed_directory_cannot_lead() {
         let topic = world.image.topic_by_id(TOPIC).unwrap();
         let partition = topic.partition(PartitionId(0)).unwrap();
         let rules = Rules::of(&world.image);
-        assert_eq!(rules.may_lead(partition, 1), can_lead, "{directory}");
-        assert!(!rules.may_lead(partition, 2), "no replica");
+        assert_eq!(rules.image.may_lead(partition, 1), can_lead, "{directory}");
+        assert!(!rules.image.may_lead(partition, 2), "no replica");
     }
 }

@@ -1,0 +1,153 @@
+//! The values of kraftd's own keys. The controller and the advice resolve them only here, so both
+//! come to the same result.
+
+use crate::controller::configs::topic::Layers;
+use crate::controller::configs::{number, own};
+use crate::controller::settings::DEFAULT_COMPARE_MS;
+use crate::controller::{Settings, View};
+use crate::image::Image;
+use crate::keys::{
+    COMPARE_MS, CRASH_DETECTION, DEMOTED, SHUTDOWN_GUARD, SICK_ACTION, SICK_BROKERS, TRUSTED_DISKS,
+};
+use crate::types::NodeId;
+
+/// These lines turn off each safeguard that is on by default. `make diff-java` shows that kraftd
+/// then decides as Java's controller does.
+pub const AS_JAVA: [(&str, &str); 4] = [
+    (COMPARE_MS, "0"),
+    (CRASH_DETECTION, "false"),
+    (TRUSTED_DISKS, "*"),
+    (SICK_ACTION, "off"),
+];
+
+/// The file of the active controller, or what that controller has reported of its file.
+pub trait FileValues {
+    fn node(&self) -> Option<NodeId>;
+
+    fn value(&self, key: &str) -> Option<&str>;
+
+    fn compare_ms(&self) -> u64 {
+        DEFAULT_COMPARE_MS
+    }
+}
+
+impl FileValues for Settings {
+    fn node(&self) -> Option<NodeId> {
+        Some(self.node_id)
+    }
+
+    fn value(&self, key: &str) -> Option<&str> {
+        self.static_configs.get(key).map(String::as_str)
+    }
+
+    fn compare_ms(&self) -> u64 {
+        self.compare_ms
+    }
+}
+
+/// Each method reads its key when it is called: a heartbeat needs few of them.
+#[derive(Clone, Copy)]
+pub struct Policy<'a> {
+    pub image: &'a Image,
+    file: &'a dyn FileValues,
+}
+
+impl<'a> Policy<'a> {
+    pub fn resolve(image: &'a Image, file: &'a dyn FileValues) -> Self {
+        Self { image, file }
+    }
+
+    pub fn of(view: &View<'a>) -> Self {
+        Self::resolve(view.image, view.settings)
+    }
+
+    /// A valid dynamic value, or else that of the file.
+    pub fn value(self, key: &str) -> Option<&'a str> {
+        let dynamic = Layers::of_broker(self.image, self.file.node())
+            .lookup(key)
+            .next();
+        dynamic
+            .map(|(_, text)| text)
+            .or_else(|| self.file.value(key))
+            .map(str::trim)
+    }
+
+    pub fn demoted(self) -> BrokerList<'a> {
+        BrokerList(self.value(DEMOTED))
+    }
+
+    /// The brokers whose leaders the controller has moved away. No file has this key.
+    pub fn sick(image: &'a Image) -> BrokerList<'a> {
+        BrokerList(own::stored(image, SICK_BROKERS))
+    }
+
+    pub fn sick_action(self) -> Action {
+        Action::of(self.value(SICK_ACTION))
+    }
+
+    pub fn trusted_disks(self) -> BrokerList<'a> {
+        BrokerList(self.value(TRUSTED_DISKS))
+    }
+
+    /// The longest wait of a doubtful election; 0 turns the comparison off.
+    pub fn compare_ms(self) -> u64 {
+        let value = self.value(COMPARE_MS).and_then(|text| text.parse().ok());
+        value.unwrap_or_else(|| self.file.compare_ms())
+    }
+
+    /// Whether the operator has set that time, which then applies to every replica.
+    pub fn waits_for_all(self) -> bool {
+        self.value(COMPARE_MS).is_some()
+    }
+
+    /// The longest hold of a shutdown; 0 turns the guard off, and releases held brokers.
+    pub fn guard_ms(self) -> u64 {
+        let value = self
+            .value(SHUTDOWN_GUARD)
+            .and_then(|text| number(SHUTDOWN_GUARD, text));
+        value.map_or(0, i64::unsigned_abs)
+    }
+
+    pub fn detects_crashes(self) -> bool {
+        self.value(CRASH_DETECTION)
+            .is_none_or(|text| text.eq_ignore_ascii_case("true"))
+    }
+}
+
+/// The values of `kraftd.sick.broker.action`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Off,
+    Report,
+    Failover,
+}
+
+impl Action {
+    #[must_use]
+    pub fn of(value: Option<&str>) -> Self {
+        match value.map(str::trim) {
+            Some("off") => Self::Off,
+            Some("failover") => Self::Failover,
+            _ => Self::Report,
+        }
+    }
+}
+
+/// The value of a key with broker ids.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BrokerList<'a>(pub Option<&'a str>);
+
+impl BrokerList<'_> {
+    pub fn ids(self) -> impl Iterator<Item = i32> {
+        self.0
+            .into_iter()
+            .flat_map(|it| it.split(','))
+            .filter_map(|it| it.trim().parse().ok())
+    }
+
+    pub fn contains(self, id: i32) -> bool {
+        let matches = |entry: &str| entry == "*" || entry.parse() == Ok(id);
+        self.0
+            .is_some_and(|it| it.split(',').map(str::trim).any(matches))
+    }
+}

@@ -1,0 +1,40 @@
+//! What the registrations of the brokers say about their replicas.
+
+use super::{Broker, Image, Partition};
+use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
+use crate::types::{NodeId, Uuid};
+
+impl Image {
+    /// The directory of a new replica on `broker` (KIP-858): its only one, else "not assigned";
+    /// "migrating" when the broker names no directories.
+    #[must_use]
+    pub fn default_directory(&self, broker: i32) -> Uuid {
+        let broker = self.broker(NodeId(broker));
+        match broker.map(|it| it.directories.as_slice()) {
+            Some([]) => DIR_MIGRATING,
+            Some([only]) => *only,
+            _ => DIR_UNASSIGNED,
+        }
+    }
+
+    /// Whether `broker` has a replica of the partition in an online directory.
+    #[must_use]
+    pub fn has_online_replica(&self, partition: Partition<'_>, broker: i32) -> bool {
+        let directory = partition.directory_of(broker);
+        let broker = self.broker(NodeId(broker));
+        broker.is_some_and(|it| directory.is_some_and(|id| it.has_online_dir(id)))
+    }
+
+    /// Whether `broker` may lead the partition: it is active and its replica is online.
+    #[must_use]
+    pub fn may_lead(&self, partition: Partition<'_>, broker: i32) -> bool {
+        self.is_active(broker) && self.has_online_replica(partition, broker)
+    }
+
+    /// Whether the broker is neither fenced nor shutting down.
+    #[must_use]
+    pub fn is_active(&self, broker: i32) -> bool {
+        let broker = self.broker(NodeId(broker));
+        broker.is_some_and(Broker::is_active)
+    }
+}
