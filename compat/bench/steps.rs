@@ -349,7 +349,6 @@ impl Core {
             next_offset: self.end,
             kraft_version: 1,
             voters: &[],
-            doubts: None,
         };
         let records = rule(&view, &mut self.soft)?;
         let mut bytes = Vec::new();

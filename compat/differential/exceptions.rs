@@ -1,7 +1,6 @@
 //! Recognizes the exceptions of `docs/differences.md` that requests alone can cause: a replica
 //! returns on a new disk, or an election is doubtful.
 
-use kraftd::controller::partitions::partition_change::Rules;
 use kraftd::image::{FoundPartition, Image};
 use kraftd::records::{PartitionChangeRecord, Record, RegisterBrokerRecord};
 use kraftd::types::ids::is_reserved;

@@ -77,7 +77,6 @@ impl<'a> Controller<'a> {
             next_offset: Offset(self.end),
             kraft_version: 0,
             voters: &[],
-            doubts: None,
         };
         rule(&view, &mut self.soft)
     }

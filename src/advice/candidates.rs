@@ -1,7 +1,9 @@
 //! Which replica of a partition without a leader the controller elects, and which one seems best.
 
 use super::subject::Subject;
-use crate::controller::partitions::partition_change::{Change, Election, Rules};
+use crate::controller::partitions::election::Election;
+use crate::controller::partitions::partition_change::Change;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::allows_unclean;
 use crate::image::{FoundPartition, Image};
 use crate::records::Record;
@@ -14,7 +16,7 @@ pub(super) fn change<'a>(rules: Rules<'a>, found: FoundPartition<'a>) -> Change<
 
 /// The leader by Kafka's rules.
 pub(super) fn elected(change: Change<'_>, election: Election) -> Option<i32> {
-    match change.election(election).record()?.record {
+    match change.election(election).ungated_record()?.record {
         Record::PartitionChange(it) if it.leader >= 0 => Some(it.leader),
         _ => None,
     }

@@ -9,8 +9,9 @@ use super::remedy::{Action, MayLose, Remedy};
 use super::subject::Subject;
 use super::survey::{Listed, PartitionName};
 use super::timeline::{BrokerEvent, Since};
-use crate::controller::partitions::partition_change::{Election, Rules};
+use crate::controller::partitions::election::Election;
 use crate::controller::partitions::replica::ReplicaPhase;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::allows_unclean;
 use crate::image::{BrokerPhase, FoundPartition, Partition};
 use crate::types::NoteKind;
@@ -37,11 +38,7 @@ pub struct Explanation {
 
 /// `None` for a partition that needs no attention.
 pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Explanation> {
-    let FoundPartition {
-        topic,
-        index,
-        state: partition,
-    } = found;
+    let (topic, index, partition) = (found.topic, found.index, found.state);
     let min_isr = subject.counts.min_isr(topic.name());
     let mut conditions = Condition::ALL.into_iter();
     let condition = conditions.find(|it| it.applies(partition, min_isr))?;
@@ -103,12 +100,8 @@ fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
 }
 
 /// `1 in sync, 2 needed`
-pub(super) fn shortage(
-    subject: &Subject<'_>,
-    FoundPartition {
-        topic, state: it, ..
-    }: FoundPartition<'_>,
-) -> String {
+pub(super) fn shortage(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
+    let (topic, it) = (found.topic, found.state);
     let needed = subject.counts.min_isr(topic.name()).needed(it);
     format!("{} in sync, {needed} needed", it.isr().len())
 }
@@ -116,13 +109,10 @@ pub(super) fn shortage(
 /// Since when a partition has been in a condition, and after which event.
 pub fn onset(
     subject: &Subject<'_>,
-    FoundPartition {
-        topic,
-        index,
-        state: partition,
-    }: FoundPartition<'_>,
+    found: FoundPartition<'_>,
     condition: Condition,
 ) -> (Option<Since>, Option<String>) {
+    let (topic, index, partition) = (found.topic, found.index, found.state);
     let (timeline, key) = (subject.timeline, (topic.id(), index.0));
     let settled = partition.replicas().len();
     let settled = settled.saturating_sub(partition.adding().len());
@@ -227,14 +217,8 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
 }
 
 fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
-    let (
-        FoundPartition {
-            topic,
-            index,
-            state: partition,
-        },
-        rules,
-    ) = (found, subject.rules());
+    let (topic, index, partition) = (found.topic, found.index, found.state);
+    let rules = subject.rules();
     let action = |id: i32| match ReplicaPhase::of(rules.image, partition, id) {
         _ if would_erase(subject, partition, id) => Action::StopBroker(id),
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),

@@ -7,7 +7,8 @@ use indexmap::IndexMap;
 use smallvec::SmallVec;
 
 use crate::controller::configs::min_isr::MinIsr;
-use crate::controller::partitions::stop::{UNCLEAN, allows_unclean, is_true};
+use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::stop::{allows_unclean, is_true};
 use crate::image::{ConfigMap, Image, TopicRef};
 
 /// All consumer groups or transactions depend on these.

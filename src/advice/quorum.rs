@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::controller::partitions::partition_change::Rules;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::{Action, FileValues, Policy};
 use crate::image::{Broker, Image};
 use crate::node::Replica;

@@ -8,7 +8,7 @@ use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use crate::controller::configs::own;
 use crate::controller::levels::metadata_version;
-use crate::controller::partitions::partition_change::Rules;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::{self, BrokerList, Policy};
 use crate::image::FoundPartition;
 use crate::keys::{

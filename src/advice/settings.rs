@@ -11,7 +11,7 @@ use super::survey::Scope;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::own;
 use crate::controller::configs::releases::{has_kafka_3, why_unreadable};
-use crate::controller::partitions::stop::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN;
 use crate::image::{ConfigResource, Image};
 use crate::keys::{self, BROKER, Mode};
 use crate::types::format::{examples, list};

@@ -11,7 +11,7 @@ use super::remedy::Action;
 use super::subject::Subject;
 use super::survey::{Scope, Survey};
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::controller::partitions::stop::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN;
 use crate::image::ConfigResource;
 use crate::types::format::{count, examples, form};
 

@@ -2,7 +2,6 @@
 
 use super::brokers::{heartbeat, producer_ids, register_broker, register_controller, unregister};
 use super::configs::{self, quotas};
-use super::copies::gate::gated;
 use super::partitions::{alter_partition, assign_dirs, elect_leaders, reassign};
 use super::security::{acls, scram, tokens};
 use super::topics::{create_partitions, create_topics, delete_topics};
@@ -30,23 +29,10 @@ pub fn decide(
         }
         _ => {}
     }
-    gated(view, soft, Result::is_ok, |view, soft| {
-        dispatch(view, soft, version, context, request)
-    })
-}
-
-/// Without a gate in the view, doubtful elections take Java's choice at once.
-pub(super) fn dispatch(
-    view: &View<'_>,
-    soft: &mut SoftState,
-    version: i16,
-    context: &Context,
-    request: Request,
-) -> Result<Decision, ApiError> {
     match request {
         Request::AllocateProducerIds(body) => producer_ids::decide(view, &body),
         Request::AlterPartition(body) => alter_partition::decide(view, soft, version, body),
-        Request::AlterPartitionReassignments(body) => reassign::decide(view, body),
+        Request::AlterPartitionReassignments(body) => reassign::decide(view, soft, body),
         Request::AssignReplicasToDirs(body) => assign_dirs::decide(view, soft, body),
         Request::BrokerHeartbeat(body) => heartbeat::decide(view, soft, body),
         Request::BrokerRegistration(body) => register_broker::decide(view, soft, version, body),
@@ -62,7 +48,7 @@ pub(super) fn dispatch(
         Request::CreateTopics(body) => create_topics::decide(view, soft, version, context, body),
         Request::DeleteAcls(body) => acls::delete(view, &body),
         Request::DeleteTopics(body) => delete_topics::decide(view, soft, context, version, &body),
-        Request::ElectLeaders(body) => elect_leaders::decide(view, body),
+        Request::ElectLeaders(body) => elect_leaders::decide(view, soft, body),
         Request::ExpireDelegationToken(body) => Ok(tokens::expire(view, soft, context, &body)),
         Request::IncrementalAlterConfigs(body) => {
             configs::incremental::decide(view, context, &body)

@@ -41,6 +41,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use self::partitions::elections::Round;
 use self::partitions::leaders::ElectionType;
+use crate::controller::safeguards::Draft;
 use crate::image::Image;
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, Instant, Now, SplitMix};
@@ -115,6 +116,24 @@ impl SoftState {
             preferred: Round::new(ElectionType::Preferred, settings, now.instant),
             unclean: Round::new(ElectionType::Unclean, settings, now.instant),
         }
+    }
+
+    fn draft<'a>(&self, view: &View<'a>) -> Draft<'a> {
+        Draft {
+            gate: self.comparisons.gate(view),
+            ..Draft::default()
+        }
+    }
+
+    /// The deferred elections begin to wait. The caller must write the returned records.
+    fn finish(&mut self, view: &View<'_>, draft: Draft<'_>) -> Vec<VersionedRecord> {
+        if !draft.deferred.is_empty() {
+            let judge = copies::wait::Judge::new(view, &self.new_disks);
+            for deferred in draft.deferred {
+                self.comparisons.add(&judge, deferred);
+            }
+        }
+        draft.records
     }
 }
 

@@ -1,12 +1,12 @@
 //! Periodic work of the active controller: fencing silent brokers, elections, NoOp records.
 
 use super::brokers::handover;
-use super::copies::gate::gated;
 use super::copies::wait::Judge;
 use super::levels::metadata_version;
 use super::security::tokens;
 pub use super::settings::noop_due;
 use super::{SoftState, View};
+use crate::controller::safeguards::Draft;
 use crate::records::{NoOpRecord, Record, VersionedRecord};
 use crate::types::Instant;
 
@@ -28,10 +28,12 @@ pub fn next_due(soft: &SoftState) -> Instant {
 /// something is due, with other events in between. Unfinished requests are handled by
 /// [`super::works::step`].
 pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
-    gated(view, soft, |_| true, run_task)
+    let mut records = soft.draft(view);
+    run_task(view, soft, &mut records);
+    soft.finish(view, records)
 }
 
-fn run_task(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
+fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut Draft<'_>) {
     let now = view.now.instant;
     soft.crashes
         .run_timers(view, soft.noop_due.min(soft.fencing_due));
@@ -46,36 +48,38 @@ fn run_task(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
         } else {
             fence_silent(view, soft);
         }
-        return Vec::new();
+        return;
     }
     if soft.tokens.due <= now {
-        return tokens::remove_expired(view, soft);
+        return records.extend(tokens::remove_expired(view, soft));
     }
     if soft.noop_due <= now {
         soft.noop_due = noop_due(view.settings, now);
         if metadata_version(view.image).supports_no_op() {
-            return vec![Record::NoOp(NoOpRecord::default()).at(0)];
+            return records.push(Record::NoOp(NoOpRecord::default()).at(0));
         }
     }
     if soft.new_disks.due() <= now {
-        return soft.new_disks.step(view, &soft.brokers);
+        return soft.new_disks.step(view, &soft.brokers, records);
     }
     // A broker that is being fenced still looks active.
     if soft.comparisons.due() <= now && !soft.handovers.pending() {
         let judge = Judge::new(view, &soft.new_disks);
-        let records = soft.comparisons.step(&judge, soft.works.has_elections());
+        soft.comparisons
+            .step(&judge, soft.works.has_elections(), records);
         if soft.comparisons.due() > now {
             soft.works.wake();
         }
-        return records;
+        return;
     }
     if soft.sickness.due() <= now && !soft.handovers.pending() {
-        let (records, has_returned) = soft.sickness.step(view, &soft.comparisons);
+        let (moves, has_returned) = soft.sickness.step(view, &soft.comparisons);
+        records.extend(moves);
         if has_returned {
             soft.preferred.start(now);
         }
         if !records.is_empty() {
-            return records;
+            return;
         }
     }
     if soft.readiness.due() <= now && soft.readiness.check(view) {
@@ -83,18 +87,17 @@ fn run_task(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
     }
     for round in [&mut soft.preferred, &mut soft.unclean] {
         if round.due() <= now {
-            return round.step(view, &mut soft.readiness);
+            return round.step(view, &mut soft.readiness, records);
         }
     }
     // Partitions without a leader come before those with a demoted one.
     if soft.demotion.due <= now && !soft.handovers.pending() {
-        let (records, has_ended) = soft.demotion.step(view);
-        if has_ended {
+        if soft.demotion.step(view, records) {
             soft.preferred.start(now);
         }
-        return records;
+        return;
     }
-    handover::step(view, &mut soft.handovers, &mut soft.brokers)
+    handover::step(view, &mut soft.handovers, &mut soft.brokers, records);
 }
 
 /// Called when the records of [`run`] could not be written and this controller stays active. A

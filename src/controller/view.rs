@@ -2,7 +2,6 @@
 
 use core::net::IpAddr;
 
-use super::copies::Doubts;
 use super::settings::Settings;
 use crate::image::Image;
 use crate::records::VersionedRecord;
@@ -45,8 +44,6 @@ pub struct View<'a> {
     pub kraft_version: i16,
     /// The newest voter set, committed or not.
     pub voters: &'a [NodeId],
-    /// The gate for doubtful elections. Callers pass `None`: the controller's entry points set it.
-    pub doubts: Option<&'a Doubts<'a>>,
 }
 
 impl View<'_> {

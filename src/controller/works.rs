@@ -11,7 +11,6 @@ pub use super::unfinished::{Work, WorkQueue};
 
 use super::brokers::heartbeat::BrokerRollback;
 use super::brokers::{register_broker, unregister};
-use super::copies::gate::gated;
 use super::partitions::elect_leaders;
 use super::unfinished::Kind;
 use super::{Reply, SoftState, View};
@@ -36,10 +35,6 @@ pub struct Step {
 /// One broker leaves its in-sync sets at a time. Each stays unfenced until its last step, so with
 /// unclean elections two of them would elect each other for ever.
 pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
-    gated(view, soft, |_| true, next_step)
-}
-
-fn next_step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     let broker = match &soft.works.queue.front()?.1.0 {
         Kind::Elect(_) | Kind::Compare(_) => None,
         Kind::Register(left) => Some(left.broker()),
@@ -54,7 +49,7 @@ fn next_step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     let may_park = matches!(work.0, Kind::Compare(_)) && !soft.handovers.pending();
     let decided = match work.0 {
         Kind::Compare(left) => Ok(elect_leaders::compare(view, soft, left)),
-        Kind::Elect(left) => elect_leaders::step(view, left),
+        Kind::Elect(left) => elect_leaders::step(view, soft, left),
         Kind::Register(left) => register_broker::step(view, soft, *left),
         Kind::Unregister(left) => unregister::step(view, soft, left),
     };

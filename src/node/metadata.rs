@@ -102,7 +102,6 @@ impl Metadata {
             next_offset,
             kraft_version: raft.kraft_version().cast_signed(),
             voters,
-            doubts: None,
         }
     }
 

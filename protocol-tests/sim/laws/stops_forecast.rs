@@ -9,7 +9,6 @@
 
 use kraftd::advice::QuorumView;
 use kraftd::advice::stop::{Evidence, Nodes, Question, Reply};
-use kraftd::controller::partitions::partition_change::Rules;
 use kraftd::controller::{self, Context, Request, Settings, SoftState, View};
 use kraftd::image::{FoundPartition, Image, Partition};
 use kraftd::records::rpc::BrokerHeartbeatRequest;
@@ -58,18 +57,9 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
     let document: serde_json::Value = serde_json::from_slice(&answer.json().line()).expect("JSON");
     let changes = document["changes"].as_array().expect("a list");
     let all = admin::partitions(before).zip(admin::partitions(after));
-    for (
-        (
-            FoundPartition {
-                topic,
-                index,
-                state: old,
-            },
-            FoundPartition { state: new, .. },
-        ),
-        FoundPartition { state: known, .. },
-    ) in all.zip(admin::partitions(image))
-    {
+    for ((first, last), judged) in all.zip(admin::partitions(image)) {
+        let FoundPartition { topic, index, .. } = first;
+        let (old, new, known) = (first.state, last.state, judged.state);
         let is_online = |id: &i32| image.has_online_replica(old, *id);
         if !ids.iter().any(is_online) {
             continue;
@@ -140,7 +130,6 @@ fn fenced(image: &Image, settings: &Settings, ids: &[i32]) -> Image {
             next_offset: Offset::ZERO,
             kraft_version: 0,
             voters: &[],
-            doubts: None,
         };
         let mut soft = SoftState::new(settings, &image, view.now, 0);
         let decision = controller::decide(&view, &mut soft, 2, &Context::default(), request);

@@ -1,6 +1,5 @@
 //! After the faults, the controller must bring the brokers and their partitions back.
 
-use kraftd::controller::partitions::partition_change::Rules;
 use kraftd::controller::safeguards::Policy;
 use kraftd::image::{FoundPartition, Partition};
 use kraftd::types::NodeId;

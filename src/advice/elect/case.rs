@@ -6,8 +6,9 @@ use super::reorder::Reorder;
 use crate::advice::candidates::{change, elected, guess, is_compared, is_new};
 use crate::advice::subject::Subject;
 use crate::advice::survey::PartitionName;
-use crate::controller::partitions::partition_change::{Election, Rules};
+use crate::controller::partitions::election::Election;
 use crate::controller::partitions::replica::ReplicaPhase;
+use crate::controller::partitions::rules::Rules;
 use crate::image::FoundPartition;
 use crate::types::log_end::{LogEnd, NoLogEnd};
 use crate::types::proof::{Damage, damage, prove};
@@ -110,11 +111,7 @@ impl Case {
         options: Options,
         answer: impl Fn(i32) -> Option<Answer>,
     ) -> Self {
-        let FoundPartition {
-            topic,
-            index,
-            state: it,
-        } = found;
+        let (topic, index, it) = (found.topic, found.index, found.state);
         let rules = Rules::new(subject.policy());
         let replicas = it.replicas().iter().map(|&broker| Replica {
             broker,
@@ -257,11 +254,7 @@ fn arrange(
     choice: i32,
     options: Options,
 ) -> Result<Option<Reorder>, Obstacle> {
-    let FoundPartition {
-        topic,
-        index,
-        state: it,
-    } = found;
+    let (topic, index, it) = (found.topic, found.index, found.state);
     if wins(rules, found, it.replicas(), choice).is_ok() {
         return Ok(None);
     }

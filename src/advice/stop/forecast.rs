@@ -7,7 +7,7 @@ use indexmap::IndexSet;
 
 use crate::advice::survey::Listed;
 use crate::controller::configs::min_isr::Defaults;
-use crate::controller::partitions::partition_change::Rules;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::{Outcome, State, Stop, allows_unclean};
 use crate::image::{FoundPartition, Partition};
 use crate::types::Diagnosis;

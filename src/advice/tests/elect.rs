@@ -4,7 +4,8 @@ use super::*;
 use crate::advice::candidates::change;
 use crate::advice::elect::*;
 use crate::advice::remedy::{Action, MayLose};
-use crate::controller::partitions::partition_change::{Election, Rules};
+use crate::controller::partitions::election::Election;
+use crate::controller::partitions::rules::Rules;
 use crate::image::FoundPartition;
 use crate::types::log_end::{Details, LogEnd, NoLogEnd};
 use crate::types::{BrokerNote, Failure, NoteKind, PartitionId};
@@ -66,7 +67,7 @@ impl Cluster {
             .replicas([target, &missing(old, target, &[])].concat())
             .removing(missing(old, target, found.state.removing()))
             .adding(missing(target, old, found.state.adding()));
-        self.replay(change.record());
+        self.replay(change.ungated_record());
     }
 
     pub(super) fn demote_in_file(&mut self, id: i32) {
@@ -209,7 +210,7 @@ impl Admin for Scene {
                 self.cluster.found(it.index),
             );
             self.cluster
-                .replay(change.election(Election::Unclean).record());
+                .replay(change.election(Election::Unclean).ungated_record());
         }
         Ok(vec![refusal; partitions.len()])
     }
@@ -452,7 +453,7 @@ fn saved_list_does_not_apply_to_a_new_topic_of_the_same_name() {
 fn running_reassignment_reaches_its_target_whenever_it_ends() {
     let ends: Event = |it| {
         let change = change(it.quorum.rules(&it.image), it.found(0));
-        it.replay(change.isr(vec![3, 2, 4]).record());
+        it.replay(change.isr(vec![3, 2, 4]).ungated_record());
     };
     for target in [[4, 2, 3], [4, 2, 1]] {
         for at in [5, 6, 7] {

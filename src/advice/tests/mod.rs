@@ -10,7 +10,7 @@ mod trouble;
 
 use super::*;
 use crate::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
-use crate::controller::partitions::stop::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN;
 use crate::image::{Image, configs};
 use crate::records::*;
 use crate::types::features::{ELR_VERSION, METADATA_VERSION};

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::configs::min_isr::Defaults;
-use crate::controller::partitions::partition_change::Rules;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::{Outcome, Stop, allows_unclean};
 use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
@@ -135,7 +135,7 @@ impl<'a> Check<'a> {
         sender: NodeId,
     ) -> Self {
         let others = view.image.brokers().values().filter(|it| it.id != sender);
-        let rules = Rules::new(Policy::of(view)).gated(view);
+        let rules = Rules::new(Policy::of(view));
         let is_sick =
             |id: NodeId| rules.sick.contains(id.0) || sick.iter().any(|it| it.broker == id);
         let absent =

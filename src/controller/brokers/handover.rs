@@ -30,6 +30,7 @@ use std::collections::{BTreeSet, VecDeque};
 use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::partitions::leaders::{self, CHECKS_MAX, Cause, registration_change};
+use crate::controller::safeguards::Draft;
 use crate::image::{Broker, FoundPartition, Image, ScanPosition};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset, Uuid};
@@ -116,7 +117,7 @@ impl Handovers {
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        records: &mut Vec<VersionedRecord>,
+        records: &mut Draft<'_>,
     ) -> bool {
         let task = self.resume(broker, Goal::Fence);
         self.run(view, task, records)
@@ -127,7 +128,7 @@ impl Handovers {
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        records: &mut Vec<VersionedRecord>,
+        records: &mut Draft<'_>,
     ) -> bool {
         if !broker.in_controlled_shutdown {
             records.push(shutdown_record(broker));
@@ -142,7 +143,7 @@ impl Handovers {
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        records: &mut Vec<VersionedRecord>,
+        records: &mut Draft<'_>,
     ) -> bool {
         records.push(registration_change(0, broker.id, broker.epoch, |record| {
             record.fenced = UNFENCE;
@@ -164,7 +165,7 @@ impl Handovers {
         view: &View<'_>,
         broker: &Broker,
         offline: &[Uuid],
-        records: &mut Vec<VersionedRecord>,
+        records: &mut Draft<'_>,
     ) {
         let offline: BTreeSet<&Uuid> = offline.iter().collect();
         let known = broker.directories.iter().copied();
@@ -228,7 +229,7 @@ impl Handovers {
     }
 
     /// Runs one step of a task. Returns true if it is done; otherwise the task is queued again.
-    fn run(&mut self, view: &View<'_>, mut task: Task, records: &mut Vec<VersionedRecord>) -> bool {
+    fn run(&mut self, view: &View<'_>, mut task: Task, records: &mut Draft<'_>) -> bool {
         let next = match (task.broker, &task.goal) {
             (Some((id, _)), Goal::Fence | Goal::Shutdown) => leave(view, id, &mut task, records),
             (Some((id, _)), Goal::RemoveDirectories(lost)) => {
@@ -301,28 +302,27 @@ pub(in crate::controller) fn step(
     view: &View<'_>,
     handovers: &mut Handovers,
     brokers: &mut Sessions,
-) -> Vec<VersionedRecord> {
-    let mut records = Vec::new();
+    records: &mut Draft<'_>,
+) {
     let Some(task) = handovers.tasks.pop_front() else {
-        return records;
+        return;
     };
     if !task.is_wanted(view.image) {
-        return records;
+        return;
     }
     let (broker, goal) = (task.broker, task.goal.clone());
-    let done = handovers.run(view, task, &mut records);
+    let done = handovers.run(view, task, records);
     if let Some((id, _)) = broker.filter(|_| done) {
         match goal {
             Goal::Fence => brokers.report(id, true, -1),
             Goal::Shutdown => {
-                let offset = view.last_of(&records).0;
+                let offset = view.last_of(records).0;
                 brokers.set_shutdown_offset(id, offset);
             }
             Goal::RemoveDirectories(_) => brokers.reset_offset(id),
             Goal::Elect => {}
         }
     }
-    records
 }
 
 /// Producers wait for new leaders, so those come first if one step is not enough for all changes.
@@ -330,7 +330,7 @@ fn leave(
     view: &View<'_>,
     id: NodeId,
     task: &mut Task,
-    records: &mut Vec<VersionedRecord>,
+    records: &mut Draft<'_>,
 ) -> Option<ScanPosition> {
     let (start, count) = (ScanPosition::default(), records.len());
     if task.all_checked {
@@ -377,7 +377,7 @@ fn leave_directories(
     id: NodeId,
     lost: &[Uuid],
     task: &Task,
-    records: &mut Vec<VersionedRecord>,
+    records: &mut Draft<'_>,
 ) -> Option<ScanPosition> {
     let (image, cause, from) = (view.image, Cause::Leaves(id), task.position);
     if task.all_checked {
@@ -410,7 +410,7 @@ fn elect(
     cause: Cause,
     all: bool,
     from: ScanPosition,
-    records: &mut Vec<VersionedRecord>,
+    records: &mut Draft<'_>,
 ) -> Option<ScanPosition> {
     let may_lead = |id| all || view.image.broker(id).is_some_and(Broker::is_active);
     let leaderless = view.image.partitions_without_leader_from(may_lead, from);

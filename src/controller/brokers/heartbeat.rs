@@ -102,7 +102,7 @@ pub(in crate::controller) fn decide(
     let applies = soft.sickness.heard(view, &soft.comparisons, broker, offset);
     let is_ready = caught_up && applies;
     let mut next = next_state(view, soft, broker, (current, is_ready), &request);
-    let mut records = Vec::new();
+    let mut records = soft.draft(view);
     let tasks = &mut soft.handovers;
     let mut shutdown = None;
     if next != current {
@@ -155,7 +155,10 @@ pub(in crate::controller) fn decide(
         .with_is_caught_up(caught_up)
         .with_is_fenced(next.is_fenced())
         .with_should_shut_down(next == State::ShutdownNow);
-    Ok(Decision::loose(records, Reply::BrokerHeartbeat(reply)))
+    Ok(Decision::loose(
+        soft.finish(view, records),
+        Reply::BrokerHeartbeat(reply),
+    ))
 }
 
 const fn changes_registration(written: &VersionedRecord) -> bool {

@@ -83,7 +83,7 @@ fn register(
     }
     let mut record = registration(view, request)?;
     check_features(view, request)?;
-    let mut records = Vec::new();
+    let mut records = soft.draft(view);
     if let Some(existing) = same {
         record.fenced = existing.fenced;
         record.in_controlled_shutdown = existing.in_controlled_shutdown;
@@ -107,7 +107,11 @@ fn register(
         if let Some(position) = next {
             registering.position = position;
             let reply = Reply::BrokerRegistration(BrokerRegistrationResponse::default());
-            return Ok(Decision::unfinished(records, reply, registering));
+            return Ok(Decision::unfinished(
+                soft.finish(view, records),
+                reply,
+                registering,
+            ));
         }
         record.broker_epoch = view.next_offset.0;
     }
@@ -118,7 +122,10 @@ fn register(
     let version = metadata_version(view.image).register_broker_record_version();
     records.push(Record::RegisterBroker(record).at(version));
     let reply = BrokerRegistrationResponse::default().with_broker_epoch(epoch);
-    Ok(Decision::loose(records, Reply::BrokerRegistration(reply)))
+    Ok(Decision::loose(
+        soft.finish(view, records),
+        Reply::BrokerRegistration(reply),
+    ))
 }
 
 fn duplicate() -> ApiError {

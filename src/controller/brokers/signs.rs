@@ -1,17 +1,12 @@
 //! Acts on the signs of a crash, which [`super::crashes`] judges.
 
 use super::crashes::Sign;
-use crate::controller::copies::gate::gated;
 use crate::controller::{SoftState, View};
 use crate::records::VersionedRecord;
 
 /// Returns the first records of a fencing, if the sign completes the evidence.
 pub fn observe(view: &View<'_>, soft: &mut SoftState, sign: Sign) -> Vec<VersionedRecord> {
-    gated(view, soft, |_| true, |view, soft| act(view, soft, sign))
-}
-
-fn act(view: &View<'_>, soft: &mut SoftState, sign: Sign) -> Vec<VersionedRecord> {
-    let (due, mut records) = (soft.noop_due.min(soft.fencing_due), Vec::new());
+    let (due, mut records) = (soft.noop_due.min(soft.fencing_due), soft.draft(view));
     if let Some(broker) = soft.crashes.judge(view, &soft.brokers, sign, due) {
         // So its next process can register at once.
         soft.brokers.end(broker.id, broker.epoch);
@@ -19,5 +14,5 @@ fn act(view: &View<'_>, soft: &mut SoftState, sign: Sign) -> Vec<VersionedRecord
             soft.brokers.report(broker.id, true, -1);
         }
     }
-    records
+    soft.finish(view, records)
 }

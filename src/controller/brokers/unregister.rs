@@ -5,11 +5,12 @@ use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse
 
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
+use crate::controller::safeguards::Draft;
 use crate::controller::unfinished::{Phase, Unregistering};
 use crate::controller::{Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, too_large};
 use crate::image::{Broker, ScanPosition};
 use crate::records::rpc::{UnregisterControllerRequest, UnregisterControllerResponse};
-use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord, VersionedRecord};
+use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// Removes a broker from all in-sync sets and then its registration. Its partitions keep their
@@ -24,27 +25,19 @@ pub(in crate::controller) fn broker(
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.broker_id.0);
     let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
-    let mut records = Vec::new();
+    let mut records = soft.draft(view);
     let next = leaders::leave_all(view, id, ScanPosition::default(), &mut records);
     let Some(position) = next else {
-        return Ok(remove(soft, broker, records));
+        return Ok(remove(view, soft, broker, records));
     };
     // Nothing is written before it is known whether there are too many changes.
     let left = Unregistering {
         id,
         epoch: broker.epoch,
-        phase: Phase::Count(count_only(view, &mut records)),
+        phase: Phase::Count(records.len()),
         position,
     };
     Ok(Decision::unfinished(Vec::new(), done(), left))
-}
-
-/// Drops the records, and returns their number.
-fn count_only(view: &View<'_>, records: &mut Vec<VersionedRecord>) -> usize {
-    if let Some(doubts) = view.doubts {
-        doubts.discard();
-    }
-    std::mem::take(records).len()
 }
 
 impl Unregistering {
@@ -65,11 +58,11 @@ pub(in crate::controller) fn step(
         // The broker has registered again, which replaces this request.
         return Ok(Decision::only(done()));
     }
-    let mut records = Vec::new();
+    let mut records = soft.draft(view);
     let (position, next_phase) = match left.phase {
         Phase::Count(count) => {
             let position = leaders::leave_all(view, id, left.position, &mut records);
-            let count = count + count_only(view, &mut records);
+            let count = count + std::mem::take(&mut records).len();
             // The removal of the registration is one more record.
             if count >= RECORDS_PER_OPERATION_MAX {
                 return Err(too_large());
@@ -82,7 +75,7 @@ pub(in crate::controller) fn step(
             (position, Phase::Rest)
         }
         Phase::Rest => match leaders::leave_in_sync(view, id, left.position, &mut records) {
-            None => return Ok(remove(soft, broker, records)),
+            None => return Ok(remove(view, soft, broker, records)),
             position => (position, Phase::Rest),
         },
     };
@@ -90,10 +83,19 @@ pub(in crate::controller) fn step(
         left.phase = next_phase;
     }
     left.position = position.unwrap_or_default();
-    Ok(Decision::unfinished(records, done(), left))
+    Ok(Decision::unfinished(
+        soft.finish(view, records),
+        done(),
+        left,
+    ))
 }
 
-fn remove(soft: &mut SoftState, broker: &Broker, mut records: Vec<VersionedRecord>) -> Decision {
+fn remove(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    broker: &Broker,
+    mut records: Draft<'_>,
+) -> Decision {
     let id = broker.id;
     let record = UnregisterBrokerRecord {
         broker_id: id.0,
@@ -103,7 +105,7 @@ fn remove(soft: &mut SoftState, broker: &Broker, mut records: Vec<VersionedRecor
     records.push(Record::UnregisterBroker(record).at(0));
     tracing::info!("Unregistered broker {id}");
     soft.brokers.remove(id);
-    Decision::loose(records, done())
+    Decision::loose(soft.finish(view, records), done())
 }
 
 fn done() -> Reply {

@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::doubts::{Claim, Deferred, Known, Shutdown, listener};
+use super::doubts::{Deferred, Gate, Known, Shutdown, listener};
 use super::sources::Sources;
 use super::verdict::{Copies, Missing, Replica, Verdict};
 use super::wait::{Judge, Wait};
-use crate::controller::safeguards::Policy;
+use crate::controller::partitions::election::Claim;
+use crate::controller::safeguards::{Draft, Policy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
+use crate::records::Endpoint;
 use crate::records::rescue::{Candidate, Rescue};
-use crate::records::{Endpoint, VersionedRecord};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::proof::Proof;
 use crate::types::{BrokerNote, Instant, NodeId, NoteKind};
@@ -34,7 +35,8 @@ pub struct Tally {
 
 #[derive(Debug)]
 pub struct Comparisons {
-    pub(super) known: Arc<Known>,
+    known: Arc<Known>,
+    is_off: bool,
     waits: BTreeMap<PartitionKey, Wait>,
     unchecked: VecDeque<PartitionKey>,
     next_sweep: Instant,
@@ -68,6 +70,7 @@ impl Comparisons {
             .extend(fenced.map(|broker| (broker.id, soon)));
         Self {
             known: Arc::new(known),
+            is_off: false,
             waits: BTreeMap::new(),
             unchecked: VecDeque::new(),
             next_sweep: Instant::NEVER,
@@ -76,6 +79,19 @@ impl Comparisons {
             last_members: BTreeMap::new(),
             tally: Tally::default(),
         }
+    }
+
+    /// For a rehearsal, which has no brokers to query, whatever the keys say.
+    pub(in crate::controller) const fn turn_off(&mut self) {
+        self.is_off = true;
+    }
+
+    pub(in crate::controller) fn gate<'a>(&self, view: &View<'a>) -> Option<Gate<'a>> {
+        (!self.is_off).then(|| Gate {
+            image: view.image,
+            settings: view.settings,
+            known: Arc::clone(&self.known),
+        })
     }
 
     /// For the shell, which passes each answer to [`Self::answered`].
@@ -147,7 +163,7 @@ impl Comparisons {
                 Arc::make_mut(&mut self.known).shutdowns.remove(&broker.id);
             }
         }
-        if view.doubts.is_some() && Policy::of(view).compare_ms() > 0 {
+        if !self.is_off && Policy::of(view).compare_ms() > 0 {
             self.sources.test(view, broker);
         }
     }
@@ -168,7 +184,7 @@ impl Comparisons {
     }
 
     /// Java's choice stays fixed while it runs, so a broker that starts later does not become it.
-    pub(super) fn add(&mut self, judge: &Judge<'_>, deferred: Deferred) {
+    pub(in crate::controller) fn add(&mut self, judge: &Judge<'_>, deferred: Deferred) {
         let Some(found) = judge.view.image.find(deferred.key) else {
             return;
         };
@@ -247,8 +263,9 @@ impl Comparisons {
         &mut self,
         judge: &Judge<'_>,
         has_requests: bool,
-    ) -> Vec<VersionedRecord> {
-        let (view, mut records) = (judge.view, Vec::new());
+        records: &mut Draft<'_>,
+    ) {
+        let view = judge.view;
         if self.unchecked.is_empty() {
             self.unchecked = self.waits.keys().copied().collect();
             self.examples.retain(|_, key| self.waits.contains_key(key));
@@ -259,14 +276,13 @@ impl Comparisons {
                 break;
             };
             let is_left = has_requests && self.is_requested(key, Instant::NEVER);
-            self.check(judge, key, !is_left, &mut records);
+            self.check(judge, key, !is_left, records);
         }
         if self.unchecked.is_empty() && !self.waits.is_empty() {
             let pause_ms = SWEEP_MS + (self.waits.len() / WAITS_PER_MS) as u64;
             self.next_sweep = self.next_sweep.min(view.now.instant.plus_ms(pause_ms));
         }
         self.send_queries(view);
-        records
     }
 
     /// Whether the partition waits for a requested election that ends by this time.
@@ -281,7 +297,7 @@ impl Comparisons {
         judge: &Judge<'_>,
         key: PartitionKey,
         may_end: bool,
-        records: &mut Vec<VersionedRecord>,
+        records: &mut Draft<'_>,
     ) {
         let view = judge.view;
         let Some(wait) = self.waits.get_mut(&key) else {
@@ -308,7 +324,7 @@ impl Comparisons {
                 return;
             }
             _ if !may_end => return,
-            Some((Verdict::Void, _)) | None => records.extend(judge.start_over(found)),
+            Some((Verdict::Void, _)) | None => records.add_election(judge.start_over(found)),
             Some((verdict, copies)) => {
                 self.tally.compared += 1;
                 self.tally.incomplete += u64::from(copies.all().any(|one| one.log.is_none()));

@@ -8,7 +8,6 @@
 
 mod comparisons;
 pub(super) mod doubts;
-pub(super) mod gate;
 mod sources;
 #[cfg(test)]
 mod tests;
@@ -16,6 +15,5 @@ mod verdict;
 pub(super) mod wait;
 
 pub use comparisons::{Comparisons, Tally};
-pub use doubts::Doubts;
 pub use sources::queried;
 pub(super) use sources::query_of;

@@ -11,13 +11,15 @@
 //!
 //! With a value in `kraftd.election.compare.ms`, the election waits that long for every replica.
 
-use super::doubts::{Choice, Claim, Known};
+use super::doubts::Known;
 use super::sources::Sources;
 use super::verdict::{Copies, Replica, Verdict};
 use crate::controller::View;
+use crate::controller::partitions::election::{Choice, Claim, Election};
 use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::partitions::new_disks::NewDisks;
-use crate::controller::partitions::partition_change::{Change, Election, Rules};
+use crate::controller::partitions::partition_change::Change;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition};
 use crate::records::VersionedRecord;
@@ -94,7 +96,7 @@ impl<'a> Judge<'a> {
             view,
             wait_ms: Policy::of(view).compare_ms(),
             waits_for_all: Policy::of(view).waits_for_all(),
-            rules: Rules::new(Policy::of(view)).gated(view),
+            rules: Rules::new(Policy::of(view)),
             configs: ElectionConfigs::new(view),
             new_disks,
         }
@@ -248,20 +250,17 @@ impl<'a> Judge<'a> {
             found,
             self.configs.of_topic(found.topic).min_isr,
         );
-        let change = change
-            .at_once()
-            .may_lead(&is_leader)
-            .election(Election::Unclean);
+        let change = change.may_lead(&is_leader).election(Election::Unclean);
         match self.new_directory(found, leader) {
-            Some(directory) => change.directory(leader, directory).record(),
-            None => change.record(),
+            Some(directory) => change.directory(leader, directory).ungated_record(),
+            None => change.ungated_record(),
         }
     }
 
     /// Tries the election from the start. Java may have another choice now, which then waits.
-    pub(super) fn start_over(&self, found: FoundPartition<'a>) -> Option<VersionedRecord> {
+    pub(super) fn start_over(&self, found: FoundPartition<'a>) -> Change<'a> {
         let config = self.configs.of_topic(found.topic);
         let change = Change::new(self.rules, found, config.min_isr);
-        change.election(config.election).election_record()
+        change.election(config.election)
     }
 }

@@ -8,13 +8,14 @@ use kafka_protocol::messages::{
 };
 
 use super::leaders::{ElectionConfig, ElectionConfigs};
-use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING, Rules};
+use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING};
+use super::rules::Rules;
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::{Draft, Policy};
 use crate::controller::sickness::Sickness;
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{FoundPartition, Partition, TopicRef};
-use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
+use crate::records::{PartitionChangeRecord, Record};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
 /// Checks and changes each partition on its own. Their number is not limited: a broker reports all
@@ -36,12 +37,12 @@ pub(in crate::controller) fn decide(
     check_epoch(view, id, BrokerEpoch(request.broker_epoch))?;
     let mut changes = Changes {
         view,
+        records: soft.draft(view),
         sickness: &mut soft.sickness,
         sender: id,
         version,
-        rules: Rules::new(Policy::of(view)).gated(view),
+        rules: Rules::new(Policy::of(view)),
         changed: BTreeSet::new(),
-        records: Vec::new(),
     };
     let configs = ElectionConfigs::new(view);
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -57,10 +58,11 @@ pub(in crate::controller) fn decide(
         let topic = reply::TopicData::default().with_topic_id(requested.topic_id);
         topics.push(topic.with_partitions(partitions));
     }
-    changes.sickness.written(view, &changes.records);
+    let records = changes.records;
+    soft.sickness.written(view, &records);
     let reply = AlterPartitionResponse::default().with_topics(topics);
     Ok(Decision::loose(
-        changes.records,
+        soft.finish(view, records),
         Reply::AlterPartition(reply),
     ))
 }
@@ -72,18 +74,18 @@ fn rejected(index: i32, code: ErrorCode) -> reply::PartitionData {
 }
 
 /// The changes of one request.
-struct Changes<'a> {
+struct Changes<'a, 's> {
     view: &'a View<'a>,
-    sickness: &'a mut Sickness,
+    sickness: &'s mut Sickness,
     sender: NodeId,
     version: i16,
     rules: Rules<'a>,
     /// The partitions that have a record.
     changed: BTreeSet<(Uuid, i32)>,
-    records: Vec<VersionedRecord>,
+    records: Draft<'a>,
 }
 
-impl Changes<'_> {
+impl Changes<'_, '_> {
     fn add(
         &mut self,
         topic: TopicRef<'_>,
@@ -128,7 +130,7 @@ impl Changes<'_> {
             .isr(isr)
             .recovery(wanted.leader_recovery_state);
         let mut state = State::of(old);
-        let Some(written) = change.record() else {
+        let Some(written) = self.records.add(change) else {
             return state.reply(index);
         };
         let mut leader = NO_LEADER_CHANGE;
@@ -137,7 +139,6 @@ impl Changes<'_> {
             leader = record.leader;
         }
         self.changed.insert((topic.id(), index));
-        self.records.push(written);
         if leader != self.sender.0 && leader != NO_LEADER_CHANGE {
             // The change is written, but it completed a reassignment that moved the leadership. The
             // sender must read that from the log first.

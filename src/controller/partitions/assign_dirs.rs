@@ -10,12 +10,13 @@ use kafka_protocol::messages::{
 
 use super::leaders::{self, Cause, ElectionConfigs};
 use super::new_disks::{Hold, NewDisks, Refusal};
-use super::partition_change::{Change, Rules, keep_directory};
+use super::partition_change::{Change, keep_directory};
+use super::rules::Rules;
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::{Draft, Policy};
 use crate::controller::{Decision, Reply, SoftState, View, bounded_items, check_item_limit};
 use crate::image::{Broker, FoundPartition, TopicRef};
-use crate::records::{Record, VersionedRecord};
+use crate::records::Record;
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
 /// Writes each new assignment; replicas in an offline directory leave the in-sync set.
@@ -29,7 +30,7 @@ pub(in crate::controller) fn decide(
     soft: &mut SoftState,
     request: AssignReplicasToDirsRequest,
 ) -> Result<Decision, ApiError> {
-    let rules = Rules::new(Policy::of(view)).gated(view);
+    let rules = Rules::new(Policy::of(view));
     if !rules.metadata_version.directory_assignment() {
         return Err(ApiError::new(
             ErrorCode::UnsupportedVersion,
@@ -49,7 +50,7 @@ pub(in crate::controller) fn decide(
         offline: in_offline_directories(&request, broker),
         hold: Hold::new(view, &soft.brokers),
         refusals: Vec::new(),
-        records: Vec::new(),
+        records: soft.draft(view),
     };
     let mut directories = Vec::with_capacity(request.directories.len());
     for directory in request.directories {
@@ -82,7 +83,10 @@ pub(in crate::controller) fn decide(
         return Err(ErrorCode::LeaderNotAvailable.into());
     }
     let reply = AssignReplicasToDirsResponse::default().with_directories(directories);
-    Ok(Decision::loose(records, Reply::AssignReplicasToDirs(reply)))
+    Ok(Decision::loose(
+        soft.finish(view, records),
+        Reply::AssignReplicasToDirs(reply),
+    ))
 }
 
 /// The partitions that a request names for an offline directory, each with the last directory that
@@ -108,7 +112,7 @@ struct Changes<'a> {
     offline: Offline,
     hold: Hold<'a>,
     refusals: Vec<Refusal>,
-    records: Vec<VersionedRecord>,
+    records: Draft<'a>,
 }
 
 impl<'a> Changes<'a> {
@@ -149,19 +153,18 @@ impl<'a> Changes<'a> {
             min_isr,
         );
         let change = change.directory(self.broker.id.0, directory);
-        let record = match self.offline.get_mut(&(topic.id(), id)) {
-            Some(written) => {
-                let record = change.assignment_record();
-                record.inspect(|_| *written = Some(directory))
-            }
-            None => change.record(),
-        };
-        self.records.extend(record);
+        if let Some(written) = self.offline.get_mut(&(topic.id(), id)) {
+            let record = change.assignment_record();
+            self.records
+                .extend(record.inspect(|_| *written = Some(directory)));
+        } else {
+            self.records.add(change);
+        }
         Ok(())
     }
 
     /// Removes the replicas in offline directories from the in-sync sets, and returns all records.
-    fn finish(mut self, view: &View<'a>) -> Vec<VersionedRecord> {
+    fn finish(mut self, view: &View<'a>) -> Draft<'a> {
         let offline = self.offline.keys().filter_map(|&(topic, index)| {
             let found = view.image.partition(topic, index);
             found.filter(|found| found.state.replicas().contains(&self.broker.id.0))

@@ -1,11 +1,10 @@
 //! Demoted brokers hand over the partitions that another replica can lead, a slice in each step.
 
 use super::leaders::{ElectionType, Elections};
-use super::partition_change::Rules;
+use super::rules::Rules;
 use crate::controller::View;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::{Draft, Policy};
 use crate::image::ScanPosition;
-use crate::records::VersionedRecord;
 use crate::types::format::list;
 use crate::types::{Instant, NodeId};
 
@@ -32,10 +31,10 @@ impl Demotion {
         }
     }
 
-    /// Also returns whether a demotion has ended.
-    pub(in crate::controller) fn step(&mut self, view: &View<'_>) -> (Vec<VersionedRecord>, bool) {
+    /// Returns whether a demotion has ended.
+    pub(in crate::controller) fn step(&mut self, view: &View<'_>, records: &mut Draft<'_>) -> bool {
         let (rules, elections) = (
-            Rules::new(Policy::of(view)).gated(view),
+            Rules::new(Policy::of(view)),
             Elections::new(view, ElectionType::Preferred),
         );
         let ids = Vec::from_iter(rules.demoted.ids());
@@ -44,10 +43,10 @@ impl Demotion {
             tracing::info!("Demoted brokers: [{}]", list(&ids));
             (self.known, self.next) = (ids, Default::default());
         }
-        let (now, mut records) = (view.now.instant, Vec::new());
+        let now = view.now.instant;
         let Some(&id) = self.known.get(self.next.0) else {
             self.due = Instant::NEVER;
-            return (records, has_ended);
+            return has_ended;
         };
         self.due = now;
         for (position, found) in view
@@ -56,12 +55,12 @@ impl Demotion {
         {
             if records.len() >= view.settings.slice {
                 self.next.1 = position;
-                return (records, has_ended);
+                return has_ended;
             }
             let can_lead =
                 |it: &i32| !rules.demoted.contains(*it) && rules.image.may_lead(found.state, *it);
             if found.state.isr().iter().any(can_lead) {
-                records.extend(elections.elect(found));
+                records.add(elections.elect(found));
             }
         }
         self.next = (
@@ -71,6 +70,6 @@ impl Demotion {
         if self.next.0 == 0 {
             self.due = now.plus_ms(PERIOD_MS);
         }
-        (records, has_ended)
+        has_ended
     }
 }

@@ -7,6 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::leaders::{ElectionType, Elections};
 use crate::controller::copies::wait::Judge;
+use crate::controller::safeguards::Draft;
 use crate::controller::topics::topic_names;
 use crate::controller::unfinished::{Electing, Results};
 use crate::controller::{
@@ -29,6 +30,7 @@ const WAITS: ErrorCode = ErrorCode::RequestTimedOut;
 /// partitions or would change too many leaders.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
+    soft: &mut SoftState,
     request: ElectLeadersRequest,
 ) -> Result<Decision, ApiError> {
     if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) {
@@ -54,10 +56,10 @@ pub(in crate::controller) fn decide(
         deadline: view.now.instant.plus_ms(wait_ms.min(WAIT_MS_MAX)),
     };
     let Some(topics) = request.topic_partitions else {
-        return step(view, Electing::new(view, kind, results));
+        return step(view, soft, Electing::new(view, kind, results));
     };
     let elections = Elections::new(view, kind);
-    let mut records = Vec::new();
+    let mut records = soft.draft(view);
     for requested in topics {
         let topic = find_topic(view, &requested.topic);
         let mut partitions = Vec::with_capacity(requested.partitions.len());
@@ -80,7 +82,7 @@ pub(in crate::controller) fn decide(
             .topics
             .push(result.with_partition_result(partitions));
     }
-    Ok(results.decision(records))
+    Ok(results.decision(soft.finish(view, records)))
 }
 
 fn reply(results: Vec<ReplicaElectionResult>) -> Reply {
@@ -117,24 +119,20 @@ impl Results {
         &mut self,
         elections: &Elections<'a>,
         partition: FoundPartition<'a>,
-        records: &mut Vec<VersionedRecord>,
+        records: &mut Draft<'_>,
     ) -> PartitionResult {
-        let id = partition.index;
-        let (record, key) = (elections.elect(partition), partition.key());
-        let has_changed = record.is_some();
-        records.extend(record);
-        let doubts = elections
-            .rules
-            .doubts
-            .filter(|_| elections.kind == ElectionType::Unclean);
-        if doubts.is_some_and(|it| it.request(key, self.deadline)) {
-            self.waiting.push(key);
-            result(id.0, WAITS, None)
-        } else if has_changed {
-            result(id.0, ErrorCode::None, None)
-        } else {
-            not_available(elections.kind, id)
-        }
+        let (id, mut changed) = (partition.index, records.compute(elections.elect(partition)));
+        let result = match &mut changed.deferred {
+            Some(deferred) if elections.kind == ElectionType::Unclean => {
+                deferred.requested_by = Some(self.deadline);
+                self.waiting.push(deferred.key);
+                result(id.0, WAITS, None)
+            }
+            _ if changed.record.is_some() => result(id.0, ErrorCode::None, None),
+            _ => not_available(elections.kind, id),
+        };
+        records.keep(changed);
+        result
     }
 
     /// After all elections were tried.
@@ -152,13 +150,14 @@ pub(in crate::controller) fn compare(
     soft: &mut SoftState,
     mut results: Results,
 ) -> Decision {
-    let (judge, mut records) = (Judge::new(view, &soft.new_disks), Vec::new());
+    let (judge, mut records) = (Judge::new(view, &soft.new_disks), soft.draft(view));
     results.waiting.retain(|key| {
         if records.len() < view.settings.slice && !soft.handovers.pending() {
             soft.comparisons.check(&judge, *key, true, &mut records);
         }
         soft.comparisons.is_requested(*key, results.deadline)
     });
+    let records = soft.finish(view, records);
     if !records.is_empty() || !results.waiting.is_empty() {
         return Decision::unfinished(records, reply(Vec::new()), results);
     }
@@ -233,13 +232,18 @@ pub(in crate::controller) const TRIES_MAX: usize = 2_000;
 /// POLICY_VIOLATION if too many leaders would change.
 pub(in crate::controller) fn step(
     view: &View<'_>,
+    soft: &mut SoftState,
     mut electing: Electing,
 ) -> Result<Decision, ApiError> {
     let (kind, from) = (electing.kind, electing.position);
     let is_counting = electing.count.is_some();
-    let doubts = view.doubts.filter(|_| !is_counting);
-    let elections = Elections::new(&View { doubts, ..*view }, kind);
-    let (mut tries, mut records) = (0, Vec::new());
+    let (elections, mut tries) = (Elections::new(view, kind), 0);
+    // The count includes the elections that would wait.
+    let mut records = if is_counting {
+        Draft::default()
+    } else {
+        soft.draft(view)
+    };
     let is_wanted = |it: Partition<'_>| !is_counting || kind.is_needed(it);
     let next = view.image.walk(from, CHECKS_MAX, is_wanted, |partition| {
         let FoundPartition {
@@ -259,6 +263,7 @@ pub(in crate::controller) fn step(
         }
         records.len() < view.settings.slice && tries < TRIES_MAX
     });
+    let mut records = soft.finish(view, records);
     if let Some(count) = electing.count {
         let count = count + records.len();
         if count > RECORDS_PER_OPERATION_MAX {

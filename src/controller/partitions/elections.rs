@@ -6,12 +6,11 @@
 //! image counts the partitions that need an election, so a round without any ends immediately.
 
 use super::leaders::{ElectionType, Elections};
-use super::partition_change::Rules;
 use super::readiness::Readiness;
-use crate::controller::safeguards::Policy;
+use super::rules::Rules;
+use crate::controller::safeguards::{Draft, Policy};
 use crate::controller::{Settings, View};
 use crate::image::{Partition, ScanPosition};
-use crate::records::VersionedRecord;
 use crate::types::{Instant, counted};
 
 /// Limit of changes in one step, as in Java.
@@ -65,8 +64,9 @@ impl Round {
         &mut self,
         view: &View<'_>,
         readiness: &mut Readiness,
-    ) -> Vec<VersionedRecord> {
-        let (mut records, is_preferred) = (Vec::new(), self.kind == ElectionType::Preferred);
+        records: &mut Draft<'_>,
+    ) {
+        let is_preferred = self.kind == ElectionType::Preferred;
         if is_preferred
             && self.position == ScanPosition::default()
             && self.kind.needed_count(view.image) > 0
@@ -75,7 +75,7 @@ impl Round {
         }
         let limit = view.settings.elections_per_run.filter(|_| is_preferred);
         let left = limit.map_or(usize::MAX, |it| it.saturating_sub(self.changes));
-        let next = self.elect(view, readiness, left.min(CHANGES_MAX), &mut records);
+        let next = self.elect(view, readiness, left.min(CHANGES_MAX), records);
         let next = next.filter(|_| records.len() < left);
         self.changes = next.map_or(0, |_| self.changes + records.len());
         if !records.is_empty() {
@@ -91,7 +91,6 @@ impl Round {
             None => next_round(self.kind, view.settings, now),
         };
         self.position = next.unwrap_or_default();
-        records
     }
 
     /// Returns the position of the next step, `None` at the end of the round.
@@ -100,14 +99,14 @@ impl Round {
         view: &View<'_>,
         readiness: &Readiness,
         max: usize,
-        records: &mut Vec<VersionedRecord>,
+        records: &mut Draft<'_>,
     ) -> Option<ScanPosition> {
         if self.kind.needed_count(view.image) == 0 {
             return None;
         }
         let elections = Elections::new(view, self.kind);
         let mut tries = 0;
-        let rules = Rules::new(Policy::of(view)).gated(view);
+        let rules = Rules::new(Policy::of(view));
         let must_wait = |it: Partition<'_>| {
             let first = || rules.first_of(it.replicas(), |_| true);
             it.leader() >= 0 && first().is_some_and(|id| readiness.must_wait(view, id))
@@ -118,7 +117,7 @@ impl Round {
         image.walk(self.position, CHECKS_MAX, is_candidate, |partition| {
             tries += 1;
             if self.kind == ElectionType::Preferred || elections.allows_unclean(partition.topic) {
-                records.extend(elections.elect(partition));
+                records.add(elections.elect(partition));
             }
             records.len() < max && tries < TRIES_MAX
         })

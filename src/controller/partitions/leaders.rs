@@ -1,11 +1,12 @@
 //! Leaders and in-sync replicas of many partitions at once, when a broker is added or removed or
 //! loses a directory.
 
-use super::partition_change::{Change, Election, NO_LEADER, Rules};
-use super::stop::UNCLEAN;
+use super::election::{Election, UNCLEAN};
+use super::partition_change::{Change, NO_LEADER};
+use super::rules::Rules;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::topic::{cluster_min_isr, cluster_value, effective_value};
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::{Draft, Policy};
 pub(in crate::controller) use crate::controller::settings::SLICE;
 use crate::controller::{Settings, View, levels};
 use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
@@ -30,10 +31,10 @@ pub(in crate::controller) fn update<'a>(
     view: &View<'a>,
     cause: Cause,
     partitions: impl Iterator<Item = FoundPartition<'a>>,
-    records: &mut Vec<VersionedRecord>,
+    records: &mut Draft<'_>,
 ) {
     let mut updates = Updates::new(view, cause);
-    records.extend(partitions.filter_map(|partition| updates.change(partition)));
+    partitions.for_each(|partition| updates.change(partition, records));
 }
 
 /// Appends changes of `partitions` until there are [`Settings::slice`] records or `max` partitions
@@ -43,14 +44,14 @@ pub(in crate::controller) fn update_slice<'a>(
     cause: Cause,
     partitions: impl Iterator<Item = (ScanPosition, FoundPartition<'a>)>,
     max: usize,
-    records: &mut Vec<VersionedRecord>,
+    records: &mut Draft<'_>,
 ) -> Option<ScanPosition> {
     let mut updates = Updates::new(view, cause);
     for (count, (position, partition)) in partitions.enumerate() {
         if records.len() >= view.settings.slice || count >= max.max(view.settings.slice) {
             return Some(position);
         }
-        records.extend(updates.change(partition));
+        updates.change(partition, records);
     }
     None
 }
@@ -70,15 +71,15 @@ struct Updates<'a> {
 impl<'a> Updates<'a> {
     fn new(view: &View<'a>, cause: Cause) -> Self {
         Self {
-            rules: Rules::new(Policy::of(view)).gated(view),
+            rules: Rules::new(Policy::of(view)),
             configs: ElectionConfigs::new(view),
             cause,
             last_topic: None,
         }
     }
 
-    /// The change that the partition needs.
-    fn change(&mut self, partition: FoundPartition<'a>) -> Option<VersionedRecord> {
+    /// Adds the change that the partition needs.
+    fn change(&mut self, partition: FoundPartition<'a>, records: &mut Draft<'_>) {
         let FoundPartition {
             topic, state: old, ..
         } = partition;
@@ -87,17 +88,17 @@ impl<'a> Updates<'a> {
             _ => self.configs.of_topic(topic),
         };
         self.last_topic = Some((topic.id(), config));
-        if self.is_unchanged(old, config.election) {
-            return None;
+        if !self.is_unchanged(old, config.election) {
+            self.compute(partition, config, records);
         }
-        self.compute(partition, config)
     }
 
     fn compute(
         &self,
         partition: FoundPartition<'a>,
         config: ElectionConfig,
-    ) -> Option<VersionedRecord> {
+        records: &mut Draft<'_>,
+    ) {
         let old = partition.state;
         let may_lead = |broker: i32| self.may_lead(old, broker);
         let isr = old.isr().iter().filter(|&&id| !self.is_leaving(id));
@@ -108,7 +109,7 @@ impl<'a> Updates<'a> {
         if let Cause::LostRecords(broker) = self.cause {
             change = change.unclean_shutdown(broker.0);
         }
-        change.record()
+        records.add(change);
     }
 
     fn is_leaving(&self, broker: i32) -> bool {
@@ -173,7 +174,7 @@ pub(super) struct Elections<'a> {
 impl<'a> Elections<'a> {
     pub(super) fn new(view: &View<'a>, kind: ElectionType) -> Self {
         Self {
-            rules: Rules::new(Policy::of(view)).gated(view),
+            rules: Rules::new(Policy::of(view)),
             configs: ElectionConfigs::new(view),
             kind,
         }
@@ -185,15 +186,13 @@ impl<'a> Elections<'a> {
     }
 
     /// The change by which the partition gets a leader, if that is possible.
-    pub(super) fn elect(&self, partition: FoundPartition<'a>) -> Option<VersionedRecord> {
+    pub(super) fn elect(&self, partition: FoundPartition<'a>) -> Change<'a> {
         let topic = partition.topic;
         let election = match self.kind {
             ElectionType::Preferred => Election::Preferred,
             ElectionType::Unclean => Election::Unclean,
         };
-        Change::new(self.rules, partition, self.configs.of_topic(topic).min_isr)
-            .election(election)
-            .record()
+        Change::new(self.rules, partition, self.configs.of_topic(topic).min_isr).election(election)
     }
 
     /// A cheap check for preferred elections without a change: the first replica cannot lead, the
@@ -281,7 +280,7 @@ pub(in crate::controller) fn remove_incarnation(
     id: NodeId,
     clean: bool,
     from: ScanPosition,
-    records: &mut Vec<VersionedRecord>,
+    records: &mut Draft<'_>,
 ) -> Option<ScanPosition> {
     if levels::elr_enabled(view.image) && !clean {
         let members = view.image.partitions_with_member_around(id, from);
@@ -297,7 +296,7 @@ pub(in crate::controller) fn leave_all(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
-    records: &mut Vec<VersionedRecord>,
+    records: &mut Draft<'_>,
 ) -> Option<ScanPosition> {
     let members = view.image.partitions_with_member_from(id, from);
     update_slice(view, Cause::Leaves(id), members, CHECKS_MAX, records)
@@ -309,7 +308,7 @@ pub(in crate::controller) fn leave_in_sync(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
-    records: &mut Vec<VersionedRecord>,
+    records: &mut Draft<'_>,
 ) -> Option<ScanPosition> {
     let members = view.image.partitions_with_isr_member_around(id, from);
     update_slice(view, Cause::Leaves(id), members, usize::MAX, records)
@@ -320,7 +319,7 @@ pub(in crate::controller) fn leave_led(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
-    records: &mut Vec<VersionedRecord>,
+    records: &mut Draft<'_>,
 ) -> Option<ScanPosition> {
     let led = view.image.partitions_with_leader_from(id, from);
     update_slice(view, Cause::Leaves(id), led, usize::MAX, records)
@@ -393,15 +392,17 @@ mod tests {
             {
                 let config = updates.configs.of_topic(topic);
                 if updates.is_unchanged(old, config.election) {
-                    let change = updates.compute(
+                    let mut records = Draft::default();
+                    updates.compute(
                         FoundPartition {
                             topic,
                             index: id,
                             state: old,
                         },
                         config,
+                        &mut records,
                     );
-                    assert_eq!(change, None, "{id} {cause:?}");
+                    assert!(records.is_empty(), "{id} {cause:?}");
                     skipped.push(id.0);
                 }
             }

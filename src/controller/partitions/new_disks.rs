@@ -17,10 +17,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::leaders::ElectionConfigs;
-use super::partition_change::{Change, Rules};
+use super::partition_change::Change;
+use super::rules::Rules;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
-use crate::controller::safeguards::{BrokerList, Policy};
+use crate::controller::copies::doubts::Deferred;
+use crate::controller::safeguards::{BrokerList, Draft, Policy};
 use crate::image::{Broker, FoundPartition, Image, Partition, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
@@ -47,7 +49,7 @@ impl<'a> Hold<'a> {
                 .filter(|it| sessions.is_absent(view, it))
                 .map(|it| it.id.0)
                 .collect(),
-            rules: Rules::new(Policy::of(view)).gated(view),
+            rules: Rules::new(Policy::of(view)),
             configs: ElectionConfigs::new(view),
             trusted: Policy::of(view).trusted_disks(),
         }
@@ -120,11 +122,17 @@ impl<'a> Hold<'a> {
     }
 
     /// Starts a comparison if Java would elect this replica: it may be a complete copy.
-    fn compare(&self, found: FoundPartition<'a>, broker: &Broker) {
+    fn compare(&self, found: FoundPartition<'a>, broker: &Broker, records: &mut Draft<'_>) {
         let may_lead = |id| id == broker.id.0 && broker.is_active();
         let choice = self.change(found).may_lead(&may_lead).choice();
-        if let Some((doubts, choice)) = self.rules.doubts.zip(choice) {
-            doubts.defer(self.rules.image, found, choice);
+        if records
+            .gate
+            .as_ref()
+            .is_some_and(|gate| gate.can_compare(found))
+        {
+            records
+                .deferred
+                .extend(choice.map(|choice| Deferred::new(found, choice)));
         }
     }
 
@@ -254,9 +262,10 @@ impl NewDisks {
         &mut self,
         view: &View<'_>,
         sessions: &Sessions,
-    ) -> Vec<VersionedRecord> {
+        records: &mut Draft<'_>,
+    ) {
         let (hold, now) = (Hold::new(view, sessions), view.now.instant);
-        let (mut records, mut done, mut changed) = (Vec::new(), Vec::new(), None);
+        let (mut done, mut changed) = (Vec::new(), None);
         let mut waiting = BTreeSet::new();
         let mut reports = match self.next.1 {
             Some(from) => self.reports.range_mut(from..),
@@ -265,9 +274,10 @@ impl NewDisks {
         for (&key @ (partition, _), report) in reports.by_ref().take(view.settings.slice) {
             self.unchanged += 1;
             let (epoch, directory) = (report.epoch, report.directory);
-            let record = match find(view.image, key).filter(|it| !report.check_outdated(it.1)) {
+            let count = records.len();
+            match find(view.image, key).filter(|it| !report.check_outdated(it.1)) {
                 // Each record starts from the state before this step.
-                _ if changed == Some(partition) => None,
+                _ if changed == Some(partition) => {}
                 Some((found, broker)) if hold.comes_online(found.state, broker, directory) => {
                     let write = || {
                         hold.change(found)
@@ -277,11 +287,11 @@ impl NewDisks {
                     let refusal = hold.refusal(found, broker, directory);
                     if refusal == Some(Refusal::CouldErase) {
                         waiting.insert(broker.id);
-                        hold.compare(found, broker);
+                        hold.compare(found, broker, records);
                     }
                     // A dead broker would be elected, and then count as a replica with data.
                     let seems_dead = !broker.fenced && hold.absent.contains(&broker.id.0);
-                    (refusal.is_none() && !seems_dead).then(write).flatten()
+                    records.extend((refusal.is_none() && !seems_dead).then(write).flatten());
                 }
                 // An early report waits for the next registration.
                 Some((found, broker))
@@ -289,18 +299,16 @@ impl NewDisks {
                         && found
                             .state
                             .directory_of(broker.id.0)
-                            .is_some_and(|it| it != directory) =>
-                {
-                    None
-                }
+                            .is_some_and(|it| it != directory) => {}
                 other => {
                     done.push(key);
                     let leaderless = other.map(|it| it.0).filter(|it| it.state.leader() < 0);
-                    leaderless.and_then(|it| hold.change(it).election_record())
+                    if let Some(found) = leaderless {
+                        records.add_election(hold.change(found));
+                    }
                 }
-            };
-            if let Some(record) = record {
-                records.push(record);
+            }
+            if records.len() > count {
                 changed = Some(partition);
             }
         }
@@ -318,7 +326,6 @@ impl NewDisks {
         for key in done {
             self.reports.remove(&key);
         }
-        records
     }
 }
 

@@ -1,18 +1,18 @@
 //! Computes the smallest `PartitionChangeRecord` for a wanted change of one partition.
 //!
-//! Only this module creates such records. It holds the rules of elections, eligible leader replicas
+//! Only this module creates such records. It holds the rules of eligible leader replicas
 //! (KIP-966), directories (KIP-858) and the end of reassignments (KIP-455).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::controller::copies::doubts::{Choice, Claim, Doubts};
-use crate::controller::safeguards::{BrokerList, Policy};
-use crate::controller::{View, levels};
-use crate::image::{FoundPartition, Image, Partition};
+use super::election::{Choice, Claim, Election, Proposed};
+use super::rules::Rules;
+use crate::controller::copies::doubts::{Deferred, Gate};
+use crate::controller::safeguards::{Elected, choose};
+use crate::image::{FoundPartition, Partition};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::Uuid;
-use crate::types::features::MetadataVersion;
 
 /// "No leader" in a record.
 pub const NO_LEADER: i32 = -1;
@@ -23,86 +23,16 @@ pub const RECOVERED: i8 = 0;
 /// See [`RECOVERED`].
 pub const RECOVERING: i8 = 1;
 
-/// Which replicas an election may choose.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Election {
-    /// The first replica if possible, otherwise as `Online`; a demoted leader yields to any other.
-    Preferred,
-    /// The current leader if it is valid, otherwise a replica that has all committed records.
-    Online,
-    /// Like `Online`, and as a last resort a replica that may lack records.
-    Unclean,
-}
-
-/// The state of the cluster on which changes are computed.
-#[derive(Clone, Copy)]
-pub struct Rules<'a> {
-    /// The finalized metadata.version.
-    pub metadata_version: MetadataVersion,
-    /// `eligible.leader.replicas.version` is at least 1.
-    pub elr_enabled: bool,
-    /// The image with the brokers and their directories.
-    pub image: &'a Image,
-    /// They come last in every election.
-    pub demoted: BrokerList<'a>,
-    /// They come even after the demoted ones.
-    pub sick: BrokerList<'a>,
-    /// With this gate, a doubtful election waits for a comparison.
-    pub doubts: Option<&'a Doubts<'a>>,
-}
-
-impl<'a> Rules<'a> {
-    #[must_use]
-    pub fn new(policy: Policy<'a>) -> Self {
-        let image = policy.image;
-        Self {
-            metadata_version: levels::metadata_version(image),
-            elr_enabled: levels::elr_enabled(image),
-            image,
-            demoted: policy.demoted(),
-            sick: Policy::sick(image),
-            doubts: None,
-        }
-    }
-
-    /// With the gate of a running decision.
-    #[must_use]
-    pub fn gated(self, view: &View<'a>) -> Self {
-        Self {
-            doubts: view.doubts.filter(|_| Policy::of(view).compare_ms() > 0),
-            ..self
-        }
-    }
-
-    /// Java's controller knows neither demoted nor sick brokers.
-    #[must_use]
-    pub const fn as_java(self) -> Self {
-        Self {
-            demoted: BrokerList(None),
-            sick: BrokerList(None),
-            ..self
-        }
-    }
-
-    /// The first of `replicas` that `fits`; a demoted or sick one only if no other does.
-    pub fn first_of(self, replicas: &[i32], fits: impl Fn(i32) -> bool) -> Option<i32> {
-        let mut fitting = replicas.iter().copied().filter(|id| fits(*id));
-        match self.demoted.0.or(self.sick.0) {
-            None => fitting.next(),
-            Some(_) => fitting.min_by_key(|id| self.rank(*id)),
-        }
-    }
-
-    /// Elections prefer the lowest rank.
-    #[must_use]
-    pub fn rank(self, broker: i32) -> (bool, bool) {
-        (self.sick.contains(broker), self.demoted.contains(broker))
-    }
-}
-
 /// Broker ids, borrowed from the old partition until they change: there may be a hundred thousand
 /// changes at once, and most keep most lists.
 type Ids<'a> = Cow<'a, [i32]>;
+
+/// The result of a [`Change`].
+pub(in crate::controller) struct Changed {
+    /// `None` when nothing changes.
+    pub record: Option<VersionedRecord>,
+    pub deferred: Option<Deferred>,
+}
 
 /// A wanted change of one partition.
 pub struct Change<'a> {
@@ -152,13 +82,6 @@ impl<'a> Change<'a> {
     #[must_use]
     pub const fn may_lead(mut self, may_lead: &'a dyn Fn(i32) -> bool) -> Self {
         self.may_lead = Some(may_lead);
-        self
-    }
-
-    /// Elects without a comparison, even if the election is doubtful.
-    #[must_use]
-    pub const fn at_once(mut self) -> Self {
-        self.rules.doubts = None;
         self
     }
 
@@ -218,13 +141,26 @@ impl<'a> Change<'a> {
         self
     }
 
-    /// The record, or `None` when nothing changes.
+    /// The record if the election does not wait: for a forecast, and after a comparison.
     #[must_use]
-    pub fn record(mut self) -> Option<VersionedRecord> {
+    pub fn ungated_record(self) -> Option<VersionedRecord> {
+        self.record(None).record
+    }
+
+    #[must_use]
+    pub(in crate::controller) fn record(mut self, gate: Option<&Gate<'_>>) -> Changed {
         let mut record = self.empty_record();
         self.complete_reassignment();
         self.find_eligible();
-        self.elect(&mut record);
+        let (choice, deferred) =
+            match Elected::of(self.choice(), gate, self.partition, &self.replicas) {
+                Elected::Now(choice) => (Some(choice), None),
+                Elected::AfterComparison(choice) => {
+                    (None, Some(Deferred::new(self.partition, choice)))
+                }
+                Elected::Offline => (None, None),
+            };
+        self.write_leader(choice, &mut record);
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, self.old.replicas()) {
             // With a new leader epoch, fetches of the removed replicas fail immediately.
             record.leader = self.old.leader();
@@ -240,14 +176,10 @@ impl<'a> Change<'a> {
         if self.recovery != i8::from(self.old.recovering()) {
             record.leader_recovery_state = self.recovery;
         }
-        self.finish(record)
-    }
-
-    /// The record, if it gives the partition a leader.
-    #[must_use]
-    pub fn election_record(self) -> Option<VersionedRecord> {
-        self.record()
-            .filter(|it| matches!(&it.record, Record::PartitionChange(it) if it.leader >= 0))
+        Changed {
+            record: self.finish(record),
+            deferred,
+        }
     }
 
     /// The record, if the partition then has a leader with all committed messages.
@@ -256,10 +188,10 @@ impl<'a> Change<'a> {
         self.complete_reassignment();
         self.find_eligible();
         self.choice().filter(|it| it.claim == Claim::Member)?;
-        self.record()
+        self.ungated_record()
     }
 
-    /// Like [`Self::record`], but with the new assignment alone: the record elects no leader and
+    /// The record of the new assignment alone. It elects no leader and
     /// ends no reassignment, so another change can follow from the same state.
     #[must_use]
     pub fn assignment_record(self) -> Option<VersionedRecord> {
@@ -330,8 +262,7 @@ impl<'a> Change<'a> {
         self.elr = Cow::Owned(candidates);
     }
 
-    fn elect(&mut self, record: &mut PartitionChangeRecord) {
-        let choice = self.choice().filter(|it| !self.is_deferred(*it));
+    fn write_leader(&mut self, choice: Option<Choice>, record: &mut PartitionChangeRecord) {
         let leader = choice.map_or(NO_LEADER, |it| it.broker);
         if leader == self.old.leader() {
             return;
@@ -350,76 +281,28 @@ impl<'a> Change<'a> {
         }
     }
 
-    fn is_deferred(&self, choice: Choice) -> bool {
-        let (image, found) = (self.rules.image, self.partition);
-        let doubts = self
-            .rules
-            .doubts
-            .filter(|_| choice.broker != self.old.leader());
-        let has_running_rival = || {
-            let mut others = self.replicas.iter().filter(|id| **id != choice.broker);
-            others.any(|id| self.rules.image.may_lead(self.old, *id))
+    /// The leader after this change, if the election does not wait.
+    pub(in crate::controller) fn choice(&self) -> Option<Choice> {
+        let proposed = Proposed {
+            leader: self.old.leader(),
+            replicas: &self.replicas,
+            isr: &self.isr,
+            elr: &self.elr,
+            last_known_elr: if self.rules.elr_enabled {
+                self.old.last_known_elr()
+            } else {
+                &[]
+            },
         };
-        doubts.is_some_and(|gate| {
-            gate.is_doubtful(image, found, choice, has_running_rival)
-                && gate.defer(image, found, choice)
+        choose(self.rules, &proposed, self.election, |id| {
+            self.is_online(id)
         })
-    }
-
-    /// The leader after this change, by Java's rules.
-    pub(super) fn choice(&self) -> Option<Choice> {
-        let chosen = |claim, broker| Some(Choice { broker, claim });
-        let clean = |broker| chosen(Claim::Member, broker);
-        // A sick leader is on trial, or has no successor that is well.
-        if self.election == Election::Preferred
-            && !self.rules.sick.contains(self.old.leader())
-            && let Some(preferred) = self.rules.first_of(&self.replicas, |_| true)
-            && self.is_valid(preferred)
-        {
-            return clean(preferred);
-        }
-        let other = || self.rules.first_of(&self.replicas, |id| self.is_valid(id));
-        let is_demoted = |id| self.rules.demoted.contains(id);
-        let yields = self.election == Election::Preferred
-            && is_demoted(self.old.leader())
-            && other().is_some_and(|id| !is_demoted(id));
-        if self.is_valid(self.old.leader()) && !yields {
-            return clean(self.old.leader());
-        }
-        if let Some(other) = other() {
-            return clean(other);
-        }
-        if let Some(leader) = self.last_known_leader() {
-            return chosen(Claim::LastLeader, leader);
-        }
-        let is_allowed = |id| self.election == Election::Unclean && self.is_online(id);
-        chosen(
-            Claim::First,
-            self.rules.first_of(&self.replicas, is_allowed)?,
-        )
-    }
-
-    fn is_valid(&self, broker: i32) -> bool {
-        let complete =
-            self.isr.contains(&broker) || (self.isr.is_empty() && self.elr.contains(&broker));
-        complete && self.is_online(broker)
     }
 
     fn is_online(&self, broker: i32) -> bool {
         match self.may_lead {
             Some(may_lead) => may_lead(broker),
             None => self.rules.image.may_lead(self.old, broker),
-        }
-    }
-
-    /// The last leader, if no replica is in sync or eligible (KIP-966, "unclean recovery").
-    fn last_known_leader(&self) -> Option<i32> {
-        if !self.rules.elr_enabled || !self.elr.is_empty() || !self.isr.is_empty() {
-            return None;
-        }
-        match self.old.last_known_elr() {
-            [last] if self.is_online(*last) => Some(*last),
-            _ => None,
         }
     }
 

@@ -15,15 +15,18 @@ use kafka_protocol::messages::{
     list_partition_reassignments_response as listed,
 };
 
+use super::election::Election;
 use super::leaders::{ElectionConfig, ElectionConfigs};
-use super::partition_change::{Change, Election, Rules};
+use super::partition_change::Change;
+use super::rules::Rules;
 use crate::controller::levels::metadata_version;
 use crate::controller::safeguards::Policy;
 use crate::controller::topics::new_partitions::check_assignment;
 use crate::controller::topics::protection::Limits;
 use crate::controller::topics::topic_names;
 use crate::controller::{
-    Decision, RECORDS_PER_OPERATION_MAX, Reply, View, check_item_limit, error_fields, text,
+    Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_item_limit, error_fields,
+    text,
 };
 use crate::image::{FoundPartition, Partition, TopicRef};
 use crate::records::{Record, VersionedRecord};
@@ -36,6 +39,7 @@ use crate::types::{ApiError, ErrorCode, PartitionId};
 /// `POLICY_VIOLATION` if the request names too many partitions.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
+    soft: &mut SoftState,
     request: AlterPartitionReassignmentsRequest,
 ) -> Result<Decision, ApiError> {
     let response = AlterPartitionReassignmentsResponse::default();
@@ -46,12 +50,9 @@ pub(in crate::controller) fn decide(
     let named = request.topics.iter();
     check_item_limit(named.map(|topic| 1 + topic.partitions.len()).sum())?;
     let any_factor = request.allow_replication_factor_change;
-    let mut records = Vec::new();
+    let mut records = soft.draft(view);
     let mut changed = BTreeSet::new();
-    let (configs, rules) = (
-        ElectionConfigs::new(view),
-        Rules::new(Policy::of(view)).gated(view),
-    );
+    let (configs, rules) = (ElectionConfigs::new(view), Rules::new(Policy::of(view)));
     let mut limits = Limits::new(view);
     let drained = limits.drained(view, targets(view, &request));
     let mut responses = Vec::with_capacity(request.topics.len());
@@ -80,12 +81,11 @@ pub(in crate::controller) fn decide(
                     ),
                 )),
             };
-            let altered = altered.map(|record| {
-                if let Some((mut record, (topic, _))) = record.zip(topic) {
-                    if !changed.insert((topic.id(), index)) {
-                        add_directories(view, &mut record);
-                    }
-                    records.push(record);
+            let altered = altered.map(|change| {
+                if let Some((record, (topic, _))) = records.add(change).zip(topic)
+                    && !changed.insert((topic.id(), index))
+                {
+                    add_directories(view, record);
                 }
             });
             let (code, message) = error_fields(altered.err());
@@ -103,7 +103,7 @@ pub(in crate::controller) fn decide(
         .with_allow_replication_factor_change(any_factor)
         .with_responses(responses);
     let reply = Reply::AlterPartitionReassignments(response);
-    Ok(Decision::atomic(records, reply))
+    Ok(Decision::atomic(soft.finish(view, records), reply))
 }
 
 /// Each known partition of a request that gets new replicas, with those.
@@ -126,13 +126,13 @@ fn targets<'a>(
     })
 }
 
-fn alter(
-    rules: Rules<'_>,
-    (topic, config): (TopicRef<'_>, ElectionConfig),
+fn alter<'a>(
+    rules: Rules<'a>,
+    (topic, config): (TopicRef<'a>, ElectionConfig),
     wanted: &ReassignablePartition,
     any_factor: bool,
     (limits, drained): (&mut Limits, &[i32]),
-) -> Result<Option<VersionedRecord>, ApiError> {
+) -> Result<Change<'a>, ApiError> {
     let id = PartitionId(wanted.partition_index);
     let Some(old) = topic.partition(id) else {
         return Err(ApiError::new(
@@ -159,7 +159,7 @@ fn alter(
             retarget(change, old, replicas)
         }
     };
-    Ok(change.record())
+    Ok(change)
 }
 
 /// Adds the directories to a second change of the same partition. Both changes are computed from

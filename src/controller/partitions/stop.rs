@@ -2,14 +2,14 @@
 
 use smallvec::SmallVec;
 
-use super::partition_change::{Change, Election, NO_LEADER_CHANGE, RECOVERING, Rules};
+use super::election::{Election, UNCLEAN};
+use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERING};
+use super::rules::Rules;
 use crate::controller::configs::min_isr::MinIsr;
 use crate::controller::configs::topic::Layers;
 use crate::image::{ConfigMap, FoundPartition, Image, Partition};
 use crate::records::{PartitionChangeRecord, Record};
 use crate::types::{Diagnosis, Illness, NodeId};
-
-pub const UNCLEAN: &str = "unclean.leader.election.enable";
 
 pub fn is_true(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
@@ -167,7 +167,6 @@ impl Stop<'_> {
         let may_lead = |id| !is_down(id);
         let isr = old.isr().iter().copied().filter(|id| may_lead(*id));
         let change = Change::new(self.rules, found, self.min_isr.needed(old))
-            .at_once()
             .may_lead(&may_lead)
             .election(match self.allows_unclean {
                 true => Election::Unclean,
@@ -176,7 +175,7 @@ impl Stop<'_> {
             .isr(isr.collect());
         // The controller ends a reassignment only together with another change.
         let is_touched = old.leader() < 0 || old.isr().iter().any(|id| is_down(*id));
-        let record = is_touched.then(|| change.record()).flatten();
+        let record = is_touched.then(|| change.ungated_record()).flatten();
         let record = match record.map(|it| it.record) {
             Some(Record::PartitionChange(record)) => record,
             _ => PartitionChangeRecord::default(),

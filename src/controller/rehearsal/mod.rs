@@ -23,7 +23,7 @@ use self::logged::{Key, Written, change_of, key_of, partition_of};
 pub use self::report::{Counts, Difference, Report};
 use super::brokers::handover::Handovers;
 use super::brokers::sessions::Sessions;
-use super::dispatch::dispatch;
+use super::dispatch::decide;
 use super::{Context, Reply, Settings, SoftState, View};
 use crate::image::Image;
 use crate::image::replayer::{OnFault, Replayer};
@@ -193,7 +193,6 @@ impl Rehearsal {
             next_offset,
             kraft_version: 0,
             voters: &[self.settings.node_id],
-            doubts: None,
         };
         // Sessions had ended when the other controller accepted the request.
         (self.soft.brokers, self.soft.handovers) = (Sessions::default(), Handovers::default());
@@ -201,7 +200,8 @@ impl Rehearsal {
             forwarded: true,
             ..Context::default()
         };
-        let decided = dispatch(&view, &mut self.soft, request.0, &context, request.1);
+        self.soft.comparisons.turn_off();
+        let decided = decide(&view, &mut self.soft, request.0, &context, request.1);
         let decision =
             decided.map_err(|error| report::refusal(error.code.code(), error.message))?;
         refusal_in(&decision.reply)

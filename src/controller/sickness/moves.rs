@@ -5,7 +5,8 @@ use super::watch::Watch;
 use crate::controller::View;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::leaders::{CHECKS_MAX, ElectionConfigs, registration_change};
-use crate::controller::partitions::partition_change::{Change, Rules};
+use crate::controller::partitions::partition_change::Change;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
@@ -24,7 +25,7 @@ impl<'a> Moves<'a> {
         Self {
             view,
             watch,
-            rules: Rules::new(Policy::of(view)).gated(view),
+            rules: Rules::new(Policy::of(view)),
             configs: ElectionConfigs::new(view),
             minimums: Defaults::new(view.image, view.settings.min_isr()),
         }

@@ -234,7 +234,6 @@ impl World {
             next_offset: Offset(self.offset),
             kraft_version: self.kraft_version,
             voters: &self.voters,
-            doubts: None,
         };
         rule(&view, &mut self.soft)
     }

@@ -5,9 +5,9 @@ use kafka_protocol::messages::{BrokerId, ElectLeadersRequest, UnregisterBrokerRe
 use super::{Answer, World, partition, reply, state};
 use crate::controller::partitions::elect_leaders;
 use crate::controller::partitions::leaders::{self, Cause, SLICE};
+use crate::controller::safeguards::Draft;
 use crate::controller::works::*;
 use crate::controller::{RECORDS_PER_OPERATION_MAX, Request};
-use crate::image::FoundPartition;
 use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
 use crate::types::{ErrorCode, NodeId, Ticket, Uuid};
 
@@ -71,7 +71,7 @@ fn mixed() -> World {
 /// The partitions after all changes in one step.
 fn at_once(mut world: World, cause: Cause, eligible_too: bool) -> Vec<String> {
     let records = world.rule(|view, _| {
-        let mut records = Vec::new();
+        let mut records = Draft::default();
         let all = || view.image.partitions();
         let in_sync = all().filter(|found| found.state.isr().contains(&ONE.0));
         leaders::update(view, cause, in_sync, &mut records);
@@ -79,7 +79,7 @@ fn at_once(mut world: World, cause: Cause, eligible_too: bool) -> Vec<String> {
             let eligible = all().filter(|found| found.state.elr().contains(&ONE.0));
             leaders::update(view, cause, eligible, &mut records);
         }
-        records
+        records.to_vec()
     });
     for record in &records {
         world.replay(record);

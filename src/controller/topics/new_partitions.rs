@@ -5,7 +5,7 @@ use kafka_protocol::messages::BrokerId;
 use super::growth::Growth;
 use super::placement::{self, UsableBroker};
 use crate::controller::levels::metadata_version;
-use crate::controller::partitions::partition_change::Rules;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::Policy;
 use crate::controller::{SoftState, View};
 use crate::image::{Broker, Image, TopicRef};
@@ -95,7 +95,7 @@ pub(in crate::controller) fn place(
         .collect();
     let mut placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
     if let Some(topic) = topic {
-        growth(Rules::new(Policy::of(view)).gated(view), topic, &usable).fit(&mut placed);
+        growth(Rules::new(Policy::of(view)), topic, &usable).fit(&mut placed);
     }
     let placed = placed.into_iter();
     Ok(placed.map(|it| NewPartition::new(image, it)).collect())

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use regex::Regex;
 
 use crate::controller::View;
-use crate::controller::partitions::partition_change::Rules;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::Policy;
 use crate::image::Partition;
 use crate::keys::{self, BROKER_PARTITIONS_MAX, PARTITIONS_MAX, PROTECTED_TOPICS};
@@ -128,10 +128,7 @@ impl Limits {
         view: &View<'a>,
         moves: impl Iterator<Item = (Partition<'a>, Vec<i32>)>,
     ) -> Vec<i32> {
-        let (mut removed, rules) = (
-            BTreeMap::<i32, usize>::new(),
-            Rules::new(Policy::of(view)).gated(view),
-        );
+        let (mut removed, rules) = (BTreeMap::<i32, usize>::new(), Rules::new(Policy::of(view)));
         for (old, target) in moves.take_while(|_| self.replicas_max.is_some()) {
             kept(old)
                 .filter(|id| !target.contains(id))

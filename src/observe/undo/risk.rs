@@ -3,7 +3,8 @@
 use super::step::Step;
 use crate::advice::remedy::{Action, MayLose};
 use crate::controller::configs::own::APART;
-use crate::controller::partitions::stop::{UNCLEAN, allows_unclean, is_true};
+use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::stop::{allows_unclean, is_true};
 use crate::image::{Image, configs};
 use crate::observe::change::Change;
 use crate::types::NodeId;

@@ -5,7 +5,7 @@ use kafka_protocol::messages::broker_registration_request::Listener;
 use super::*;
 use crate::controller::brokers::crashes::Sign;
 use crate::controller::brokers::signs;
-use crate::controller::partitions::stop::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::periodic;
 use crate::keys::{BROKER, CRASH_DETECTION};
 use crate::types::PortState::{self, Accepts, Refuses, Unknown};

@@ -3,10 +3,9 @@
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{ElectLeadersRequest, TopicName, UnregisterBrokerRequest};
 
-use super::gate::gated;
 use crate::controller::brokers::unregister;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::controller::partitions::stop::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, BROKER_CLIENT_LISTENER, COMPARE_MS};
@@ -362,10 +361,7 @@ fn removal_of_a_broker_begins_no_wait_while_it_counts() {
     world.config(BROKER, "", UNCLEAN, "true");
     let request = UnregisterBrokerRequest::default().with_broker_id(1.into());
     world.rule(|view, soft| {
-        let rule = gated(view, soft, Result::is_ok, |view, soft| {
-            unregister::broker(view, soft, &request)
-        });
-        assert!(rule.is_ok());
+        assert!(unregister::broker(view, soft, &request).is_ok());
         assert_eq!(soft.comparisons.due(), Instant::NEVER);
     });
 }

@@ -4,7 +4,7 @@ use kafka_protocol::messages::{
     AssignReplicasToDirsRequest, assign_replicas_to_dirs_request as requested,
 };
 
-use crate::controller::partitions::stop::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, TRUSTED_DISKS};

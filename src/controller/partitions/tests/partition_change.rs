@@ -1,6 +1,8 @@
 //! The rules of elections, eligible replicas, reassignments and directories.
 
+use crate::controller::partitions::election::Election;
 use crate::controller::partitions::partition_change::*;
+use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::Policy;
 use crate::controller::tests::{World, dir, partition, summary};
 use crate::records::{PartitionRecord, VersionedRecord};
@@ -114,7 +116,7 @@ impl Case {
             self.min_isr,
         )
         .may_lead(&may_lead);
-        let record = edit(change).record();
+        let record = edit(change).ungated_record();
         if let Some(record) = &record {
             record.encode().expect("the version has all fields");
         }
@@ -347,10 +349,9 @@ fn default_directory_depends_on_the_number_of_directories() {
     world.broker(1, &[dir(1)]);
     world.broker(2, &[dir(2), dir(22)]);
     world.broker(3, &[]);
-    let rules = Rules::of(&world.image);
     let expected = [dir(1), DIR_UNASSIGNED, DIR_MIGRATING, DIR_UNASSIGNED];
     assert_eq!(
-        [1, 2, 3, 9].map(|id| rules.image.default_directory(id)),
+        [1, 2, 3, 9].map(|id| world.image.default_directory(id)),
         expected
     );
 }
@@ -373,8 +374,7 @@ fn replica_in_a_failed_directory_cannot_lead() {
         world.topic("t", TOPIC, vec![record]);
         let topic = world.image.topic_by_id(TOPIC).unwrap();
         let partition = topic.partition(PartitionId(0)).unwrap();
-        let rules = Rules::of(&world.image);
-        assert_eq!(rules.image.may_lead(partition, 1), can_lead, "{directory}");
-        assert!(!rules.image.may_lead(partition, 2), "no replica");
+        assert_eq!(world.image.may_lead(partition, 1), can_lead, "{directory}");
+        assert!(!world.image.may_lead(partition, 2), "no replica");
     }
 }
