@@ -11,8 +11,13 @@ use super::finding::Finding;
 const RULES: &[[&str; 3]] = &[
     [
         " ! controller/safeguards/policy",
-        r"(value|stored|lookup|get)\([^;]{0,30}?\b(DEMOTED|SICK_BROKERS|TRUSTED_DISKS|CRASH_DETECTION)\)",
+        r"(value|stored|get)\(.{0,30}(DEMOTED|SICK_BROKERS|TRUSTED_DISKS|CRASH_DETECTION)\)",
         "a method of `Policy`",
+    ],
+    [
+        "controller/safeguards/mod",
+        r"pub(\([^)]*\))? mod ",
+        "a private module, and export the items that other rules need",
     ],
     ["", "const SILENT_MS", "a limit of `types::silence`"],
     [

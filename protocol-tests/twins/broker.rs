@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
     self as km, alter_partition_request as altered, assign_replicas_to_dirs_request as assigned,
     broker_registration_request as registered,
 };
-use kraftd::controller::brokers::crashes::Sign;
+use kraftd::controller::safeguards::Sign;
 use kraftd::controller::{Reply, Request};
 use kraftd::image::{Image, Partition};
 use kraftd::records::rpc::BrokerHeartbeatRequest;

@@ -2,13 +2,12 @@
 
 use std::net::Ipv4Addr;
 
-use kraftd::controller::brokers::crashes::Sign;
 use kraftd::controller::brokers::signs;
+use kraftd::controller::safeguards::Sign;
 use kraftd::controller::{
     self, Context, Reply, Request, Settings, SoftState, View, periodic, works,
 };
 use kraftd::image::Image;
-use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, SICK_ACTION, TRUSTED_DISKS};
 use kraftd::records::{Record, VersionedRecord};
 use kraftd::types::log_end::{LogAnswer, LogEnds, LogQuery};
 use kraftd::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, Timestamp};
@@ -50,9 +49,9 @@ impl<'a> Controller<'a> {
 
     /// The standby controller knows the ports, and nothing else.
     pub(crate) fn fail_over(&mut self) {
-        let ports = std::mem::take(&mut self.soft.crashes.ports);
+        let ports = std::mem::take(self.soft.safeguards.ports());
         self.soft = SoftState::new(self.settings, &self.image, self.now, 1);
-        self.soft.crashes.take_over(ports, self.now.instant);
+        self.soft.safeguards.take_over(ports, self.now.instant);
     }
 
     /// Lets the sessions of the unfenced ones among these brokers run out now, the oldest first.
@@ -123,17 +122,16 @@ impl<'a> Controller<'a> {
     }
 
     pub(crate) fn answer_samples(&mut self, ends: impl Fn(&LogQuery) -> LogEnds) {
-        for query in self.soft.sickness.take_queries() {
+        for query in self.soft.safeguards.take_samples() {
             let answer = LogAnswer {
                 ends: ends(&query),
                 query,
             };
-            self.rule(|view, soft| soft.comparisons.answered(view, &answer));
-            self.rule(|view, soft| soft.sickness.answered(view, &answer));
+            self.rule(|view, soft| soft.safeguards.answer(view, &answer));
         }
     }
 
-    /// Lets time pass, and answers knocks and queries.
+    /// Lets time pass, and answers probes and queries.
     pub(crate) fn wait(
         &mut self,
         ms: u64,
@@ -142,15 +140,15 @@ impl<'a> Controller<'a> {
     ) {
         let end = self.now.instant.plus_ms(ms);
         loop {
-            while let Some(mut knock) = self.soft.crashes.ports.knocks.pop() {
-                let state = port(knock.broker.0);
-                knock.address = Some(Ipv4Addr::LOCALHOST.into());
-                self.observe(Sign::Knocked(knock, state));
+            while let Some(mut probe) = self.soft.safeguards.ports().probes.pop() {
+                let state = port(probe.broker.0);
+                probe.address = Some(Ipv4Addr::LOCALHOST.into());
+                self.observe(Sign::Probed(probe, state));
             }
-            for query in self.soft.comparisons.take_queries() {
+            for query in self.soft.safeguards.take_queries() {
                 if let Some(ends) = ends(&query) {
                     let answer = LogAnswer { query, ends };
-                    self.rule(|view, soft| soft.comparisons.answered(view, &answer));
+                    self.rule(|view, soft| soft.safeguards.answer(view, &answer));
                 }
             }
             let due = periodic::next_due(&self.soft);

@@ -246,7 +246,7 @@ impl Play<'_> {
             broker.is_report_forgotten = true;
         }
         for broker in self.brokers.iter().filter(|it| it.serves()) {
-            self.controller.soft.crashes.fetched(NodeId(broker.id));
+            self.controller.soft.safeguards.fetched(NodeId(broker.id));
         }
     }
 

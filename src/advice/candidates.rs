@@ -7,7 +7,7 @@ use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::allows_unclean;
 use crate::image::{FoundPartition, Image};
 use crate::records::Record;
-use crate::types::NoteKind;
+use crate::types::{Note, NoteKind};
 
 /// No minimum is reached, so the eligible replicas stay as they are.
 pub(super) fn change<'a>(rules: Rules<'a>, found: FoundPartition<'a>) -> Change<'a> {
@@ -48,11 +48,18 @@ pub(super) fn guess(
 /// What the replicas have answered to the controller, if this partition is the example of a note.
 pub(super) fn numbers<'a>(
     subject: &Subject<'a>,
-    FoundPartition { topic, index, .. }: FoundPartition<'_>,
+    found: FoundPartition<'_>,
     kind: NoteKind,
 ) -> Option<&'a str> {
-    let mut sentences = subject.notes(kind).map(|it| &it.sentence);
-    sentences.find_map(|it| it.strip_prefix(&format!("{}-{index}: ", topic.name())))
+    subject.notes(kind).find_map(|noted| match &noted.note {
+        Note::Comparison {
+            topic,
+            index,
+            numbers,
+            ..
+        } if topic == found.topic.name() && *index == found.index => Some(&**numbers),
+        _ => None,
+    })
 }
 
 /// Whether the controller compares the replicas of the partition, and then elects by itself.

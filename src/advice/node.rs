@@ -195,7 +195,7 @@ pub fn of_reported(id: NodeId, reported: &OwnFinding) -> Finding {
 
 /// The finding with the leader's sentence.
 pub fn of_note(note: &BrokerNote) -> Option<Finding> {
-    let (check, advice) = match note.kind {
+    let (check, advice) = match note.kind() {
         NoteKind::Delayed => (
             Check::ShutdownHeld,
             "The broker keeps working meanwhile. To accept the outage and release all held \
@@ -211,7 +211,7 @@ pub fn of_note(note: &BrokerNote) -> Option<Finding> {
     };
     Some(Finding {
         brokers: vec![note.broker.0],
-        ..Finding::new(check, Severity::Degraded, &note.sentence, advice)
+        ..Finding::new(check, Severity::Degraded, note.note.to_string(), advice)
     })
 }
 

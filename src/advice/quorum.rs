@@ -9,7 +9,7 @@ use crate::node::Replica;
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{
-    BrokerNote, Diagnosis, NodeId, NoteKind, Offset, ReplicaKey, Timestamp, majority,
+    BrokerNote, Diagnosis, NodeId, Note, NoteKind, Offset, ReplicaKey, Timestamp, majority,
 };
 
 /// How a replica takes part.
@@ -144,7 +144,7 @@ impl QuorumView {
     pub fn has_note(&self, broker: NodeId, kind: NoteKind) -> bool {
         self.notes
             .iter()
-            .any(|it| it.broker == broker && it.kind == kind)
+            .any(|it| it.broker == broker && it.kind() == kind)
     }
 
     pub fn is_led_by_java(&self) -> bool {
@@ -187,7 +187,7 @@ impl QuorumView {
         let policy = Policy::resolve(image, self);
         (self.is_led_by_java()
             || policy.compare_ms() == 0
-            || self.notes.iter().any(|it| obstacles.contains(&it.kind)))
+            || self.notes.iter().any(|it| obstacles.contains(&it.kind())))
             && policy.sick_action() != Action::Off
             && image.brokers().len() > 1
     }
@@ -235,10 +235,9 @@ impl FileValues for QuorumView {
     }
 
     fn value(&self, key: &str) -> Option<&str> {
-        let mut settings = self
-            .notes
-            .iter()
-            .filter(|note| note.kind == NoteKind::Setting);
-        settings.find_map(|note| note.sentence.strip_prefix(key)?.strip_prefix('='))
+        self.notes.iter().find_map(|noted| match &noted.note {
+            Note::Setting { key: name, value } if name == key => Some(&**value),
+            _ => None,
+        })
     }
 }

@@ -39,7 +39,7 @@ impl<'a> Subject<'a> {
         &self,
         kind: NoteKind,
     ) -> impl Iterator<Item = &'a BrokerNote> + Clone + use<'a> {
-        self.quorum.notes.iter().filter(move |it| it.kind == kind)
+        self.quorum.notes.iter().filter(move |it| it.kind() == kind)
     }
 
     pub(super) fn has_failover(&self) -> bool {
@@ -104,7 +104,7 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     );
     let compared = subject.notes(NoteKind::ComparedOnHold);
     let numbers = compared.filter(|it| brokers.contains(&it.broker.0));
-    let numbers = String::from_iter(numbers.map(|it| format!("One example is {}. ", it.sentence)));
+    let numbers = String::from_iter(numbers.map(|it| format!("One example is {}. ", it.note)));
     let advice = format!(
         "{numbers}Bring the old disk back, or elect another replica with `kraftd elect`. Do not \
          enable unclean elections for the topic: unless the other replicas answer the controller \
@@ -316,7 +316,7 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
 fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
     use NoteKind::*;
     let finding = |kind| {
-        let (cause, cure) = obstacle(kind, &subject.notes(kind).next()?.sentence);
+        let (cause, cure) = obstacle(kind, &subject.notes(kind).next()?.note.to_string());
         subject
             .image()
             .partitions()
@@ -351,7 +351,7 @@ fn unwatched(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::Unwatched);
     let brokers = Vec::from_iter(notes.clone().map(|it| it.broker.0));
     let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
-    let addresses = examples(&Vec::from_iter(notes.map(|it| &it.sentence)), brokers.len());
+    let addresses = examples(&Vec::from_iter(notes.map(|it| &it.note)), brokers.len());
     let text = format!(
         "{who} no listener that the controller reaches ({addresses}), so a crash costs a whole \
          session."

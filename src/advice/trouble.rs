@@ -71,7 +71,7 @@ fn mention_election(
     if let Some(note) = note.filter(|_| !compared.is_empty()) {
         finding.advice += &format!(
             " The controller compares the logs, and elects by itself. For {}.",
-            note.sentence
+            note.note
         );
         finding.remedies.push(Action::AwaitComparison.into());
     }

@@ -20,15 +20,7 @@ pub fn decide(
     context: &Context,
     request: Request,
 ) -> Result<Decision, ApiError> {
-    match request {
-        Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) => {
-            soft.demotion.due = view.now.instant;
-        }
-        Request::CreateAcls(_) | Request::DeleteAcls(_) | Request::AlterUserScramCredentials(_) => {
-            soft.comparisons.test_again();
-        }
-        _ => {}
-    }
+    soft.safeguards.request(view, &request);
     match request {
         Request::AllocateProducerIds(body) => producer_ids::decide(view, &body),
         Request::AlterPartition(body) => alter_partition::decide(view, soft, version, body),

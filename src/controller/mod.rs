@@ -13,7 +13,6 @@ pub mod activation;
 pub mod audit;
 pub mod brokers;
 pub mod configs;
-pub mod copies;
 mod dispatch;
 pub mod features;
 pub mod levels;
@@ -25,7 +24,6 @@ mod response_size;
 pub mod safeguards;
 pub mod security;
 mod settings;
-pub mod sickness;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod topics;
@@ -41,7 +39,6 @@ use kafka_protocol::protocol::StrBytes;
 
 use self::partitions::elections::Round;
 use self::partitions::leaders::ElectionType;
-use crate::controller::safeguards::Draft;
 use crate::image::Image;
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, Instant, Now, SplitMix};
@@ -61,17 +58,8 @@ pub struct SoftState {
     pub topic_configs: topics::topic_config_cache::TopicConfigCache,
     /// Leadership changes of brokers that need more than one step.
     pub handovers: brokers::handover::Handovers,
-    /// Brokers whose shutdown is held back.
-    pub guard: brokers::guard::Guard,
-    /// The signs of crashed brokers.
-    pub crashes: brokers::crashes::Crashes,
-    /// Doubtful elections that wait for the log ends of their replicas.
-    pub comparisons: copies::Comparisons,
-    /// Brokers that send heartbeats, but do not work.
-    pub sickness: sickness::Sickness,
-    new_disks: partitions::new_disks::NewDisks,
-    demotion: partitions::demotion::Demotion,
-    readiness: partitions::readiness::Readiness,
+    /// kraftd's own rules.
+    pub safeguards: safeguards::Safeguards,
     /// Requests that need more than one step.
     pub works: works::WorkQueue,
     /// When the next NoOp record is due.
@@ -100,13 +88,7 @@ impl SoftState {
             brokers: brokers::sessions::Sessions::new(image, now.instant),
             topic_configs: topics::topic_config_cache::TopicConfigCache::default(),
             handovers: brokers::handover::Handovers::new(image),
-            guard: brokers::guard::Guard::default(),
-            crashes: brokers::crashes::Crashes::default(),
-            comparisons: copies::Comparisons::new(settings, image, now.instant),
-            sickness: sickness::Sickness::new(settings, image),
-            new_disks: partitions::new_disks::NewDisks::default(),
-            demotion: partitions::demotion::Demotion::default(),
-            readiness: partitions::readiness::Readiness::default(),
+            safeguards: safeguards::Safeguards::new(settings, image, now.instant),
             works: works::WorkQueue::default(),
             noop_due: periodic::noop_due(settings, now.instant),
             fencing_due: now.instant.plus_ms(settings.session_timeout_ms),
@@ -116,24 +98,6 @@ impl SoftState {
             preferred: Round::new(ElectionType::Preferred, settings, now.instant),
             unclean: Round::new(ElectionType::Unclean, settings, now.instant),
         }
-    }
-
-    fn draft<'a>(&self, view: &View<'a>) -> Draft<'a> {
-        Draft {
-            gate: self.comparisons.gate(view),
-            ..Draft::default()
-        }
-    }
-
-    /// The deferred elections begin to wait. The caller must write the returned records.
-    fn finish(&mut self, view: &View<'_>, draft: Draft<'_>) -> Vec<VersionedRecord> {
-        if !draft.deferred.is_empty() {
-            let judge = copies::wait::Judge::new(view, &self.new_disks);
-            for deferred in draft.deferred {
-                self.comparisons.add(&judge, deferred);
-            }
-        }
-        draft.records
     }
 }
 

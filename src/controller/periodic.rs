@@ -1,7 +1,6 @@
 //! Periodic work of the active controller: fencing silent brokers, elections, NoOp records.
 
 use super::brokers::handover;
-use super::copies::wait::Judge;
 use super::levels::metadata_version;
 use super::security::tokens;
 pub use super::settings::noop_due;
@@ -17,10 +16,7 @@ pub fn next_due(soft: &SoftState) -> Instant {
         return Instant(0);
     }
     let elections = soft.preferred.due().min(soft.unclean.due());
-    let elections = elections.min(soft.demotion.due).min(soft.readiness.due());
-    let others = elections.min(soft.tokens.due).min(soft.crashes.due());
-    let others = others.min(soft.new_disks.due()).min(soft.comparisons.due());
-    let others = others.min(soft.sickness.due());
+    let others = elections.min(soft.tokens.due).min(soft.safeguards.due());
     soft.noop_due.min(soft.fencing_due).min(others)
 }
 
@@ -28,16 +24,15 @@ pub fn next_due(soft: &SoftState) -> Instant {
 /// something is due, with other events in between. Unfinished requests are handled by
 /// [`super::works::step`].
 pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
-    let mut records = soft.draft(view);
+    let mut records = soft.safeguards.draft(view);
     run_task(view, soft, &mut records);
-    soft.finish(view, records)
+    soft.safeguards.finish(view, records)
 }
 
 fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut Draft<'_>) {
     let now = view.now.instant;
-    soft.crashes
+    soft.safeguards
         .run_timers(view, soft.noop_due.min(soft.fencing_due));
-    soft.demotion.skip_if_idle(view);
     if soft.fencing_due <= now {
         let tolerance_ms = (view.settings.session_timeout_ms / 8).max(1);
         if now.since(soft.fencing_due) > tolerance_ms {
@@ -59,45 +54,30 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut Draft<'_>) {
             return records.push(Record::NoOp(NoOpRecord::default()).at(0));
         }
     }
-    if soft.new_disks.due() <= now {
-        return soft.new_disks.step(view, &soft.brokers, records);
-    }
-    // A broker that is being fenced still looks active.
-    if soft.comparisons.due() <= now && !soft.handovers.pending() {
-        let judge = Judge::new(view, &soft.new_disks);
-        soft.comparisons
-            .step(&judge, soft.works.has_elections(), records);
-        if soft.comparisons.due() > now {
-            soft.works.wake();
-        }
-        return;
-    }
-    if soft.sickness.due() <= now && !soft.handovers.pending() {
-        let (moves, has_returned) = soft.sickness.step(view, &soft.comparisons);
-        records.extend(moves);
-        if has_returned {
-            soft.preferred.start(now);
-        }
-        if !records.is_empty() {
-            return;
-        }
-    }
-    if soft.readiness.due() <= now && soft.readiness.check(view) {
+    let has_handover = soft.handovers.pending();
+    let turn = soft
+        .safeguards
+        .step(view, &soft.brokers, &mut soft.works, has_handover, records);
+    if turn.needs_preferred_round {
         soft.preferred.start(now);
+    }
+    if turn.is_used {
+        return;
     }
     for round in [&mut soft.preferred, &mut soft.unclean] {
         if round.due() <= now {
-            return round.step(view, &mut soft.readiness, records);
+            return round.step(view, &mut soft.safeguards, records);
         }
     }
-    // Partitions without a leader come before those with a demoted one.
-    if soft.demotion.due <= now && !soft.handovers.pending() {
-        if soft.demotion.step(view, records) {
-            soft.preferred.start(now);
-        }
-        return;
+    if has_handover {
+        handover::step(view, &mut soft.handovers, &mut soft.brokers, records);
+    } else if soft
+        .safeguards
+        .last_step(view, records)
+        .needs_preferred_round
+    {
+        soft.preferred.start(now);
     }
-    handover::step(view, &mut soft.handovers, &mut soft.brokers, records);
 }
 
 /// Called when the records of [`run`] could not be written and this controller stays active. A

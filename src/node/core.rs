@@ -22,7 +22,7 @@ use super::status::counters::Counters;
 use super::status::vitals::Vitals;
 use crate::controller::Settings;
 use crate::controller::audit::Origin;
-use crate::controller::brokers::ports::Ports;
+use crate::controller::safeguards::Ports;
 use crate::disk::{Command, Completion, SnapshotPart};
 use crate::image::replayer::Incomplete;
 use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response, Write};
@@ -174,11 +174,10 @@ impl Node {
         }
         self.watch_ports(now, effects);
         if let Leading::Active { soft, .. } = &mut self.leading {
-            let queries = soft.comparisons.take_queries().into_iter();
-            let queries = queries.chain(soft.sickness.take_queries());
+            let queries = soft.safeguards.take_queries().into_iter();
+            let queries = queries.chain(soft.safeguards.take_samples());
             effects.extend(queries.map(|it| Effect::Query(Box::new(it))));
-            soft.comparisons
-                .add_tally_to(&mut self.counters.comparisons);
+            soft.safeguards.add_tally_to(&mut self.counters.comparisons);
         }
         if !self.disk.is_writing() {
             self.propose(now, effects);

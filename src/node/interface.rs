@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use super::{SnapshotRules, StoredFiles};
-use crate::controller::brokers::crashes::Sign;
-use crate::controller::brokers::ports::Knock;
 use crate::controller::brokers::register_controller::Registration;
+use crate::controller::safeguards::{Probe, Sign};
 use crate::controller::{self, Settings};
 use crate::disk::{Command, Completion, StoredSnapshot};
 use crate::image::Image;
@@ -131,7 +130,7 @@ pub enum Effect {
         registration: Box<Registration>,
     },
     /// Try the port of a broker; [`Event::Broker`] with the result follows.
-    Knock(Box<Knock>),
+    Probe(Box<Probe>),
     /// Query a broker for the log ends of its replicas; [`Event::LogEnds`] follows.
     Query(Box<LogQuery>),
     /// A request to this node timed out: close the connection.

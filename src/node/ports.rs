@@ -3,24 +3,24 @@
 
 use super::interface::Effect;
 use crate::controller::SoftState;
-use crate::controller::brokers::ports::Ports;
+use crate::controller::safeguards::Ports;
 use crate::raft::Raft;
 use crate::types::Now;
 
 /// Passes the probes that the rules have requested to the shell.
 pub(super) fn send_probes(ports: &mut Ports, effects: &mut Vec<Effect>) {
-    effects.extend(ports.knocks.drain(..).map(|it| Effect::Knock(Box::new(it))));
+    effects.extend(ports.probes.drain(..).map(|it| Effect::Probe(Box::new(it))));
 }
 
 /// Gives the evidence to the soft state of a new active controller.
 pub(super) fn hand_over_ports(ports: Ports, soft: &mut SoftState, raft: &Raft, now: Now) {
-    soft.crashes.take_over(ports, now.instant);
+    soft.safeguards.take_over(ports, now.instant);
     let (voters, observers) = raft.replicas(now).unwrap_or_default();
     for replica in voters
         .iter()
         .chain(&observers)
         .filter(|it| it.last_fetch >= 0)
     {
-        soft.crashes.fetched(replica.key.id);
+        soft.safeguards.fetched(replica.key.id);
     }
 }

@@ -20,7 +20,7 @@ use super::message::Message;
 use super::redirect;
 use super::snapshot::Loader;
 use super::status::{self, Reporter};
-use crate::controller::brokers::crashes::Sign;
+use crate::controller::safeguards::Sign;
 use crate::net::kubernetes;
 use crate::node::{Answer, Effect, Event, Node, Published, Request};
 use crate::observe::live::Live;
@@ -249,7 +249,7 @@ impl Core {
                 Effect::Disk(command) => self.disk.submit(command),
                 Effect::Send { call, to, request } => self.peers.send(call, &to, request),
                 Effect::Register { to, registration } => self.peers.register(to, *registration),
-                Effect::Knock(knock) => self.peers.knock(*knock),
+                Effect::Probe(probe) => self.peers.probe(*probe),
                 Effect::Query(query) => self.peers.query(*query),
                 Effect::Hangup(name) => self.peers.hangup(name),
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),

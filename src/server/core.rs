@@ -29,7 +29,7 @@ pub trait Core: Send + Sync + 'static {
         Duration::MAX
     }
 
-    /// See [`crate::controller::brokers::crashes::Sign::Disconnected`].
+    /// See [`crate::controller::safeguards::Sign::Disconnected`].
     /// It follows the requests of those connections.
     fn disconnected(&self, _broker: NodeId) {}
 }

@@ -1,14 +1,78 @@
 //! What is known of a broker outside of the metadata log.
 
-use super::ids::NodeId;
+use std::fmt;
+
+use super::ids::{NodeId, PartitionId};
 
 /// A fact that only the active controller has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerNote {
     pub broker: NodeId,
-    pub kind: NoteKind,
-    /// Empty if the kind needs none.
-    pub sentence: String,
+    pub note: Note,
+}
+
+/// Its `Display` is for people. No reader parses that text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Note {
+    /// A kind without further data. The sentence is empty if the kind needs none.
+    Plain(NoteKind, String),
+    Setting {
+        key: String,
+        value: String,
+    },
+    /// One of the partitions that wait, with a clause on what its replicas have answered.
+    Comparison {
+        is_on_hold: bool,
+        topic: String,
+        index: PartitionId,
+        numbers: String,
+    },
+    /// See [`Diagnosis`].
+    Sick {
+        illness: Illness,
+        peers: Vec<NodeId>,
+    },
+}
+
+impl BrokerNote {
+    pub fn plain(broker: NodeId, kind: NoteKind, sentence: impl Into<String>) -> Self {
+        let note = Note::Plain(kind, sentence.into());
+        Self { broker, note }
+    }
+
+    pub fn setting(key: &str, value: &str) -> Self {
+        let (key, value) = (key.to_owned(), value.to_owned());
+        Self {
+            broker: NodeId::NONE,
+            note: Note::Setting { key, value },
+        }
+    }
+
+    pub const fn kind(&self) -> NoteKind {
+        match self.note {
+            Note::Plain(kind, _) => kind,
+            Note::Setting { .. } => NoteKind::Setting,
+            Note::Comparison { is_on_hold, .. } if is_on_hold => NoteKind::ComparedOnHold,
+            Note::Comparison { .. } => NoteKind::Comparing,
+            Note::Sick { .. } => NoteKind::Sick,
+        }
+    }
+}
+
+impl fmt::Display for Note {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Plain(_, sentence) => f.write_str(sentence),
+            Self::Setting { key, value } => write!(f, "{key}={value}"),
+            Self::Comparison {
+                topic,
+                index,
+                numbers,
+                ..
+            } => write!(f, "{topic}-{index}: {numbers}"),
+            Self::Sick { illness, .. } => f.write_str(illness.name()),
+        }
+    }
 }
 
 /// The numbers are those on the wire.
@@ -24,10 +88,9 @@ pub enum NoteKind {
     Unwatched = 3,
     /// The controller keeps replicas on a new disk of the broker from leading.
     NewDisk = 4,
-    /// Of no broker: `KEY=VALUE` in the file of the controller.
+    /// Of no broker: a value in the file of the controller.
     Setting = 5,
-    /// The broker is Java's choice for partitions that wait for a comparison of their logs. The
-    /// sentence has the numbers of one partition.
+    /// The broker is Java's choice for partitions that wait for a comparison of their logs.
     Comparing = 6,
     /// The same for partitions whose replica on the broker's new disk is kept from leading.
     ComparedOnHold = 7,
@@ -125,30 +188,23 @@ impl Diagnosis {
     /// All notes must fit into a node's own view.
     const PEERS_MAX: usize = 50;
 
-    /// The sentence has the illness and the peers, as in `hung 2 3`.
     pub fn note(&self) -> BrokerNote {
-        let peers = self
-            .peers
-            .iter()
-            .take(Self::PEERS_MAX)
-            .map(NodeId::to_string);
-        let words = [self.illness.name().to_owned()].into_iter().chain(peers);
+        let (broker, illness) = (self.broker, self.illness);
+        let peers = Vec::from_iter(self.peers.iter().take(Self::PEERS_MAX).copied());
         BrokerNote {
-            broker: self.broker,
-            kind: NoteKind::Sick,
-            sentence: Vec::from_iter(words).join(" "),
+            broker,
+            note: Note::Sick { illness, peers },
         }
     }
 
-    /// An illness of a later release is unknown.
-    pub fn of_note(note: &BrokerNote) -> Option<Self> {
-        let mut words = note.sentence.split(' ');
-        let name = words.next().filter(|_| note.kind == NoteKind::Sick)?;
-        let illness = Illness::ALL.into_iter().find(|it| it.name() == name);
+    pub fn of_note(noted: &BrokerNote) -> Option<Self> {
+        let Note::Sick { illness, peers } = &noted.note else {
+            return None;
+        };
         Some(Self {
-            broker: note.broker,
-            illness: illness.unwrap_or(Illness::Unknown),
-            peers: words.map_while(|it| it.parse().ok().map(NodeId)).collect(),
+            broker: noted.broker,
+            illness: *illness,
+            peers: peers.clone(),
         })
     }
 }

@@ -25,7 +25,7 @@ pub mod ticket;
 pub mod time;
 pub mod topic_name;
 
-pub use broker::{BrokerNote, Diagnosis, Illness, NoteKind, PortState};
+pub use broker::{BrokerNote, Diagnosis, Illness, Note, NoteKind, PortState};
 pub use error_code::{ApiError, ErrorCode};
 pub use failure::{Failure, FailureKind};
 pub use features::MetadataVersion;

@@ -1,6 +1,6 @@
 //! Brokers fall sick and recover, and the operator changes `kraftd.sick.broker.action`.
 
-use kraftd::controller::copies::queried;
+use kraftd::controller::safeguards::queried;
 use kraftd::image::{ConfigResource, FoundPartition};
 use kraftd::keys::SICK_ACTION;
 

@@ -1,7 +1,6 @@
 //! What the sockets show of the brokers: true signs of crashes, and during the faults false ones.
 
-use kraftd::controller::brokers::crashes::Sign;
-use kraftd::controller::brokers::ports::Knock;
+use kraftd::controller::safeguards::{Probe, Sign};
 use kraftd::types::{NodeId, PortState};
 
 use super::{Event, Phase, World};
@@ -39,14 +38,14 @@ impl World {
         let Some(raft) = self.hosts[at].raft().filter(|_| self.is_life(at, life)) else {
             return;
         };
-        if let Sign::Knocked(knock, PortState::Refuses) = &*sign {
-            (self.laws.guard).doubts(raft.epoch(), knock.broker.0, None, self.now);
+        if let Sign::Probed(probe, PortState::Refuses) = &*sign {
+            (self.laws.guard).doubts(raft.epoch(), probe.broker.0, None, self.now);
         }
         self.input(at, kraftd::node::Event::Broker(sign));
     }
 
-    pub(super) fn knock(&mut self, node: usize, mut knock: Knock) {
-        let broker = self.brokers.iter().find(|it| it.id == knock.broker.0);
+    pub(super) fn probe(&mut self, node: usize, mut probe: Probe) {
+        let broker = self.brokers.iter().find(|it| it.id == probe.broker.0);
         let state = match broker {
             _ if self.phase == Phase::Faults && Chance(100).hits(&mut self.rng.brokers) => pick(
                 &mut self.rng.brokers,
@@ -59,7 +58,7 @@ impl World {
             None => PortState::Unknown,
         };
         if state == PortState::Accepts {
-            knock.address = Some(std::net::Ipv4Addr::LOCALHOST.into());
+            probe.address = Some(std::net::Ipv4Addr::LOCALHOST.into());
         }
         let delay = self.delay();
         self.at(
@@ -67,7 +66,7 @@ impl World {
             Event::Sign(
                 node,
                 self.hosts[node].lives,
-                Box::new(Sign::Knocked(knock, state)),
+                Box::new(Sign::Probed(probe, state)),
             ),
         );
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::controller::copies::queried;
+use crate::controller::safeguards::queried;
 use crate::image::FoundPartition;
 use crate::types::log_end::{LogEnd, QueriedPartition, Question};
 use crate::types::proof::damage;
@@ -15,11 +15,10 @@ pub fn first_query(found: FoundPartition<'_>) -> QueriedPartition {
 /// The next query to each broker whose answer does not yet relate its log to all others. A broker
 /// without a `log` gets none.
 pub fn next_queries<'a>(
-    found @ FoundPartition {
-        state: partition, ..
-    }: FoundPartition<'_>,
+    found: FoundPartition<'_>,
     log: impl Fn(i32) -> Option<&'a LogEnd>,
 ) -> Vec<(i32, QueriedPartition)> {
+    let partition = found.state;
     let replicas = partition.replicas().iter();
     let logs = BTreeMap::from_iter(replicas.filter_map(|id| Some((*id, log(*id)?))));
     let mut questions = BTreeMap::<i32, Vec<Question>>::new();

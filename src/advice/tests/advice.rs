@@ -128,11 +128,10 @@ fn no_advice_gives_a_right_to_clients_without_a_login() {
         let mut cluster = Cluster::new("--");
         cluster.topic("t", &[&[1, 2]]);
         let (broker, sentence) = (NodeId(1), "t".to_owned());
-        cluster.quorum.notes.push(BrokerNote {
-            broker,
-            kind,
-            sentence,
-        });
+        cluster
+            .quorum
+            .notes
+            .push(BrokerNote::plain(broker, kind, sentence));
         let advice = format!("{:?}", cluster.finding("comparison-blind"));
         assert!(advice.contains("a login of their own") && advice.contains("DESCRIBE_CONFIGS"));
         assert!(!advice.contains("ANONYMOUS"), "{advice}");

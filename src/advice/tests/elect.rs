@@ -5,10 +5,9 @@ use crate::advice::candidates::change;
 use crate::advice::elect::*;
 use crate::advice::remedy::{Action, MayLose};
 use crate::controller::partitions::election::Election;
-use crate::controller::partitions::rules::Rules;
 use crate::image::FoundPartition;
 use crate::types::log_end::{Details, LogEnd, NoLogEnd};
-use crate::types::{BrokerNote, Failure, NoteKind, PartitionId};
+use crate::types::{BrokerNote, Failure, Note, NoteKind, PartitionId};
 
 const ALL_FLAGS: Options = Options {
     allows_unanswered: true,
@@ -71,19 +70,28 @@ impl Cluster {
     }
 
     pub(super) fn demote_in_file(&mut self, id: i32) {
-        self.note(
-            -1,
-            NoteKind::Setting,
-            &format!("kraftd.demoted.brokers={id}"),
-        );
+        self.quorum.notes.push(BrokerNote::setting(
+            "kraftd.demoted.brokers",
+            &id.to_string(),
+        ));
     }
 
     fn note(&mut self, id: i32, kind: NoteKind, sentence: &str) {
-        let (broker, sentence) = (NodeId(id), sentence.into());
+        self.quorum
+            .notes
+            .push(BrokerNote::plain(NodeId(id), kind, sentence));
+    }
+
+    fn note_comparison(&mut self, is_on_hold: bool) {
+        let note = Note::Comparison {
+            is_on_hold,
+            topic: "t".into(),
+            index: PartitionId(0),
+            numbers: "broker 2 has not answered".into(),
+        };
         self.quorum.notes.push(BrokerNote {
-            broker,
-            kind,
-            sentence,
+            broker: NodeId(1),
+            note,
         });
     }
 
@@ -510,7 +518,7 @@ fn status_shows_the_comparisons_of_the_controller() {
     let cluster = &mut scene.cluster;
     cluster.take_offline("t", &[], 1);
     cluster.change_broker(1, -1, 0);
-    cluster.note(1, NoteKind::Comparing, numbers);
+    cluster.note_comparison(false);
     assert!(
         cluster
             .finding("comparing-replicas")
@@ -524,7 +532,7 @@ fn status_shows_the_comparisons_of_the_controller() {
     let mut cluster = Scene::new().cluster;
     cluster.return_on_new_disk();
     cluster.note(1, NoteKind::NewDisk, "");
-    cluster.note(1, NoteKind::ComparedOnHold, numbers);
+    cluster.note_comparison(true);
     assert!(cluster.finding("disk-replaced").advice.contains(numbers));
     assert!(cluster.explained("t")[0].ends_with("So far, broker 2 has not answered."));
 }

@@ -2,7 +2,7 @@
 
 use super::stop::{cluster, question};
 use super::*;
-use crate::controller::sickness::{OutsideWatch, Reaction};
+use crate::controller::safeguards::{OutsideWatch, Reaction};
 use crate::keys::{SICK_ACTION, SICK_BROKERS};
 use crate::types::Illness::{self, Hung, Lagging, Outdated, Unknown, Unreachable};
 use crate::types::log_end::{LogAnswer, LogEnd, QueriedPartition, QueryFailure, Wanted};

@@ -235,14 +235,9 @@ fn crash_loop_and_notes_of_the_leader_are_findings() {
         cluster.register(3, '-', 29);
         cluster.change_broker(3, -1, 0);
     }
-    let note = |id, kind, text: &str| BrokerNote {
-        broker: NodeId(id),
-        kind,
-        sentence: text.into(),
-    };
     cluster.quorum.notes = vec![
-        note(-1, NoteKind::Setting, "kraftd.max.partitions=1"),
-        note(2, NoteKind::Unwatched, "b2:9092"),
+        BrokerNote::setting("kraftd.max.partitions", "1"),
+        BrokerNote::plain(NodeId(2), NoteKind::Unwatched, "b2:9092"),
     ];
     cluster.quorum.java_voters = vec![NodeId(11)];
     let checks = cluster.checks();

@@ -10,7 +10,7 @@ use super::register_broker::check_epoch;
 use super::sessions::BrokerState;
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::{Heartbeat, Policy};
 use crate::controller::{Decision, Reply, Request, SoftState, View};
 use crate::image::Broker;
 use crate::records::rpc::BrokerHeartbeatRequest;
@@ -92,17 +92,15 @@ pub(in crate::controller) fn decide(
     }
     let broker = check_epoch(view, id, epoch)?;
     soft.brokers.renew(id, epoch, view.now.instant);
-    if broker.is_active() {
-        soft.comparisons.heard(view, broker);
-    }
+
     let registered = view.image.registered_at(id);
     let caught_up = registered.is_some_and(|it| request.current_metadata_offset >= it.0);
     let current = current_state(soft, broker);
     let offset = request.current_metadata_offset;
-    let applies = soft.sickness.heard(view, &soft.comparisons, broker, offset);
+    let applies = soft.safeguards.heartbeat(view, broker, &request);
     let is_ready = caught_up && applies;
     let mut next = next_state(view, soft, broker, (current, is_ready), &request);
-    let mut records = soft.draft(view);
+    let mut records = soft.safeguards.draft(view);
     let tasks = &mut soft.handovers;
     let mut shutdown = None;
     if next != current {
@@ -130,12 +128,12 @@ pub(in crate::controller) fn decide(
         tasks.cancel_fencing(id);
     }
     soft.brokers.report(id, next.is_fenced(), offset);
-    soft.crashes.heard(view, broker, next.is_fenced());
-    let is_starting = next == State::Fenced && applies && !request.want_shut_down;
-    soft.comparisons.set_starting(view, id, is_starting);
-    if (current, next) == (State::Fenced, State::Unfenced) {
-        soft.readiness.watch(view, id);
-    }
+    let after = Heartbeat {
+        is_fenced: next.is_fenced(),
+        is_starting: next == State::Fenced && applies && !request.want_shut_down,
+        has_returned: (current, next) == (State::Fenced, State::Unfenced),
+    };
+    soft.safeguards.heartbeat_decided(view, broker, after);
     if metadata_version(view.image).directory_assignment() {
         let offline = &request.offline_log_dirs;
         tasks.lose_directories(view, broker, offline, &mut records);
@@ -156,7 +154,7 @@ pub(in crate::controller) fn decide(
         .with_is_fenced(next.is_fenced())
         .with_should_shut_down(next == State::ShutdownNow);
     Ok(Decision::loose(
-        soft.finish(view, records),
+        soft.safeguards.finish(view, records),
         Reply::BrokerHeartbeat(reply),
     ))
 }
@@ -179,7 +177,7 @@ pub(in crate::controller) fn renew_session(
         let offset = request.current_metadata_offset;
         soft.brokers.report(id, broker.fenced, offset);
         soft.handovers.cancel_fencing(id);
-        soft.crashes.heard(view, broker, broker.fenced);
+        soft.safeguards.heartbeat_rejected(view, broker);
     }
 }
 
@@ -207,10 +205,6 @@ fn next_state(
     let mut offline = request.offline_log_dirs.iter();
     // An earlier controller may have granted the shutdown.
     let is_new = !broker.in_controlled_shutdown;
-    if !request.want_shut_down {
-        soft.guard.forget(broker.id);
-    }
-    let sick = soft.sickness.in_effect(view);
     match current {
         State::Fenced if request.want_shut_down => State::ShutdownNow,
         // The next heartbeat unfences it: this one would elect it in its failed directory.
@@ -220,7 +214,9 @@ fn next_state(
         State::Unfenced => match (request.want_fence, request.want_shut_down) {
             (true, true) => State::ShutdownNow,
             (true, false) => State::Fenced,
-            (false, true) if is_new && soft.guard.must_wait(view, &soft.brokers, sick, broker) => {
+            (false, true)
+                if is_new && soft.safeguards.holds_shutdown(view, &soft.brokers, broker) =>
+            {
                 State::Unfenced
             }
             (false, true) if leads() => State::ControlledShutdown,

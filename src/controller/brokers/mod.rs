@@ -1,11 +1,7 @@
 //! Brokers and controllers: registration, heartbeats, fencing and shutdown.
 
-pub mod crashes;
-pub mod guard;
 pub(super) mod handover;
 pub(super) mod heartbeat;
-mod notes;
-pub mod ports;
 pub(super) mod producer_ids;
 pub(super) mod register_broker;
 pub mod register_controller;

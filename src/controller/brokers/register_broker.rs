@@ -7,7 +7,6 @@ use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResp
 use super::registration::{check_endpoints, check_node_id, endpoints_and_features};
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
-use crate::controller::partitions::new_disks::Hold;
 use crate::controller::unfinished::Registering;
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{Broker, ScanPosition};
@@ -54,7 +53,7 @@ pub(in crate::controller) fn step(
     register(view, soft, registering).inspect_err(|error| {
         if error.code == ErrorCode::DuplicateBrokerRegistration {
             soft.brokers.doubt(id);
-            soft.comparisons.set_starting(view, id, true);
+            soft.safeguards.registration_waits(view, id);
         }
         if let Some(line) = soft
             .rejections
@@ -83,7 +82,7 @@ fn register(
     }
     let mut record = registration(view, request)?;
     check_features(view, request)?;
-    let mut records = soft.draft(view);
+    let mut records = soft.safeguards.draft(view);
     if let Some(existing) = same {
         record.fenced = existing.fenced;
         record.in_controlled_shutdown = existing.in_controlled_shutdown;
@@ -91,15 +90,11 @@ fn register(
     } else {
         let clean = registering.version >= 3
             && existing.is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
-        soft.comparisons.registered(view, id, clean);
-        let from = registering.position;
-        if let Some(old) = existing {
-            let hold = Hold::new(view, &soft.brokers);
-            records.extend(
-                hold.pin_replicas(old, &request.log_dirs)
-                    .take(view.settings.slice),
-            );
-        }
+        let (sessions, from) = (&soft.brokers, registering.position);
+        records.extend(
+            soft.safeguards
+                .registration(view, sessions, id, clean, &request.log_dirs),
+        );
         let next = match records.len() < view.settings.slice {
             true => leaders::remove_incarnation(view, id, clean, from, &mut records),
             false => Some(from),
@@ -108,7 +103,7 @@ fn register(
             registering.position = position;
             let reply = Reply::BrokerRegistration(BrokerRegistrationResponse::default());
             return Ok(Decision::unfinished(
-                soft.finish(view, records),
+                soft.safeguards.finish(view, records),
                 reply,
                 registering,
             ));
@@ -116,14 +111,14 @@ fn register(
         record.broker_epoch = view.next_offset.0;
     }
     soft.brokers.register(id);
-    soft.new_disks.check_now();
+    soft.safeguards.registration_decided();
     let epoch = record.broker_epoch;
     tracing::info!("Broker {id} registered with epoch {epoch}");
     let version = metadata_version(view.image).register_broker_record_version();
     records.push(Record::RegisterBroker(record).at(version));
     let reply = BrokerRegistrationResponse::default().with_broker_epoch(epoch);
     Ok(Decision::loose(
-        soft.finish(view, records),
+        soft.safeguards.finish(view, records),
         Reply::BrokerRegistration(reply),
     ))
 }

@@ -76,7 +76,7 @@ impl Sessions {
 
     /// Whether this controller has received a heartbeat of the broker within half a session, and
     /// since then no registration of another process.
-    pub(super) fn is_present(&self, view: &View<'_>, broker: &Broker) -> bool {
+    pub(in crate::controller) fn is_present(&self, view: &View<'_>, broker: &Broker) -> bool {
         let (state, ms) = (
             self.states.get(&broker.id),
             view.settings.session_timeout_ms / 2,

@@ -25,7 +25,7 @@ pub(in crate::controller) fn broker(
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.broker_id.0);
     let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
-    let mut records = soft.draft(view);
+    let mut records = soft.safeguards.draft(view);
     let next = leaders::leave_all(view, id, ScanPosition::default(), &mut records);
     let Some(position) = next else {
         return Ok(remove(view, soft, broker, records));
@@ -58,7 +58,7 @@ pub(in crate::controller) fn step(
         // The broker has registered again, which replaces this request.
         return Ok(Decision::only(done()));
     }
-    let mut records = soft.draft(view);
+    let mut records = soft.safeguards.draft(view);
     let (position, next_phase) = match left.phase {
         Phase::Count(count) => {
             let position = leaders::leave_all(view, id, left.position, &mut records);
@@ -84,7 +84,7 @@ pub(in crate::controller) fn step(
     }
     left.position = position.unwrap_or_default();
     Ok(Decision::unfinished(
-        soft.finish(view, records),
+        soft.safeguards.finish(view, records),
         done(),
         left,
     ))
@@ -105,7 +105,7 @@ fn remove(
     records.push(Record::UnregisterBroker(record).at(0));
     tracing::info!("Unregistered broker {id}");
     soft.brokers.remove(id);
-    Decision::loose(soft.finish(view, records), done())
+    Decision::loose(soft.safeguards.finish(view, records), done())
 }
 
 fn done() -> Reply {

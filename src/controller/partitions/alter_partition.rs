@@ -11,8 +11,7 @@ use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING};
 use super::rules::Rules;
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::safeguards::{Draft, Policy};
-use crate::controller::sickness::Sickness;
+use crate::controller::safeguards::{Draft, Policy, Safeguards};
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{FoundPartition, Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record};
@@ -37,8 +36,8 @@ pub(in crate::controller) fn decide(
     check_epoch(view, id, BrokerEpoch(request.broker_epoch))?;
     let mut changes = Changes {
         view,
-        records: soft.draft(view),
-        sickness: &mut soft.sickness,
+        records: soft.safeguards.draft(view),
+        safeguards: &mut soft.safeguards,
         sender: id,
         version,
         rules: Rules::new(Policy::of(view)),
@@ -59,10 +58,10 @@ pub(in crate::controller) fn decide(
         topics.push(topic.with_partitions(partitions));
     }
     let records = changes.records;
-    soft.sickness.written(view, &records);
+    soft.safeguards.isrs_decided(view, &records);
     let reply = AlterPartitionResponse::default().with_topics(topics);
     Ok(Decision::loose(
-        soft.finish(view, records),
+        soft.safeguards.finish(view, records),
         Reply::AlterPartition(reply),
     ))
 }
@@ -76,7 +75,7 @@ fn rejected(index: i32, code: ErrorCode) -> reply::PartitionData {
 /// The changes of one request.
 struct Changes<'a, 's> {
     view: &'a View<'a>,
-    sickness: &'s mut Sickness,
+    safeguards: &'s mut Safeguards,
     sender: NodeId,
     version: i16,
     rules: Rules<'a>,
@@ -119,8 +118,8 @@ impl Changes<'_, '_> {
         };
         let isr = Vec::from_iter(isr.map(|it| it.broker_id.0));
         if !self
-            .sickness
-            .allows_isr(self.view, partition, &isr, config.min_isr)
+            .safeguards
+            .isr_request(self.view, partition, &isr, config.min_isr)
         {
             // The leader keeps its ISR, and repeats the request at its next check.
             return rejected(index, ErrorCode::OperationNotAttempted);

@@ -1,5 +1,5 @@
 //! AssignReplicasToDirs (KIP-858): a broker with several log directories reports the directory of
-//! its replicas. [`super::new_disks`] refuses some reports.
+//! its replicas. The hold on replaced disks refuses some reports.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,10 @@ use kafka_protocol::messages::{
 };
 
 use super::leaders::{self, Cause, ElectionConfigs};
-use super::new_disks::{Hold, NewDisks, Refusal};
 use super::partition_change::{Change, keep_directory};
 use super::rules::Rules;
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::safeguards::{Draft, Policy};
+use crate::controller::safeguards::{Draft, Hold, Policy, Refusal, Safeguards};
 use crate::controller::{Decision, Reply, SoftState, View, bounded_items, check_item_limit};
 use crate::image::{Broker, FoundPartition, TopicRef};
 use crate::records::Record;
@@ -50,7 +49,7 @@ pub(in crate::controller) fn decide(
         offline: in_offline_directories(&request, broker),
         hold: Hold::new(view, &soft.brokers),
         refusals: Vec::new(),
-        records: soft.draft(view),
+        records: soft.safeguards.draft(view),
     };
     let mut directories = Vec::with_capacity(request.directories.len());
     for directory in request.directories {
@@ -61,7 +60,7 @@ pub(in crate::controller) fn decide(
             let partitions = requested.partitions.iter().map(|partition| {
                 let index = PartitionId(partition.partition_index);
                 let code = changes
-                    .assign(&mut soft.new_disks, topic, index, directory.id)
+                    .assign(&mut soft.safeguards, topic, index, directory.id)
                     .err();
                 reply::PartitionData::default()
                     .with_partition_index(index.0)
@@ -74,9 +73,8 @@ pub(in crate::controller) fn decide(
         let directory = reply::DirectoryData::default().with_id(directory.id);
         directories.push(directory.with_topics(topics));
     }
-    if changes.refusals.contains(&Refusal::CouldErase) {
-        soft.new_disks.note_refusal(view, id);
-    }
+    soft.safeguards
+        .directories_decided(view, id, &changes.refusals);
     let are_all_refused = count > 0 && changes.refusals.len() == count;
     let records = changes.finish(view);
     if are_all_refused && records.is_empty() {
@@ -84,7 +82,7 @@ pub(in crate::controller) fn decide(
     }
     let reply = AssignReplicasToDirsResponse::default().with_directories(directories);
     Ok(Decision::loose(
-        soft.finish(view, records),
+        soft.safeguards.finish(view, records),
         Reply::AssignReplicasToDirs(reply),
     ))
 }
@@ -118,7 +116,7 @@ struct Changes<'a> {
 impl<'a> Changes<'a> {
     fn assign(
         &mut self,
-        new_disks: &mut NewDisks,
+        safeguards: &mut Safeguards,
         topic: Option<(TopicRef<'a>, usize)>,
         id: PartitionId,
         directory: Uuid,
@@ -130,7 +128,7 @@ impl<'a> Changes<'a> {
         if !old.replicas().contains(&self.broker.id.0) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if let Some(why) = new_disks.refusal(
+        if let Some(why) = safeguards.directory_report(
             &self.hold,
             FoundPartition {
                 topic,

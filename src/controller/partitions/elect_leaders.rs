@@ -6,7 +6,6 @@ use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicN
 use kafka_protocol::protocol::StrBytes;
 
 use super::leaders::{ElectionType, Elections};
-use crate::controller::copies::wait::Judge;
 use crate::controller::safeguards::Draft;
 use crate::controller::topics::topic_names;
 use crate::controller::unfinished::{Electing, Results};
@@ -59,7 +58,7 @@ pub(in crate::controller) fn decide(
         return step(view, soft, Electing::new(view, kind, results));
     };
     let elections = Elections::new(view, kind);
-    let mut records = soft.draft(view);
+    let mut records = soft.safeguards.draft(view);
     for requested in topics {
         let topic = find_topic(view, &requested.topic);
         let mut partitions = Vec::with_capacity(requested.partitions.len());
@@ -82,7 +81,7 @@ pub(in crate::controller) fn decide(
             .topics
             .push(result.with_partition_result(partitions));
     }
-    Ok(results.decision(soft.finish(view, records)))
+    Ok(results.decision(soft.safeguards.finish(view, records)))
 }
 
 fn reply(results: Vec<ReplicaElectionResult>) -> Reply {
@@ -150,14 +149,9 @@ pub(in crate::controller) fn compare(
     soft: &mut SoftState,
     mut results: Results,
 ) -> Decision {
-    let (judge, mut records) = (Judge::new(view, &soft.new_disks), soft.draft(view));
-    results.waiting.retain(|key| {
-        if records.len() < view.settings.slice && !soft.handovers.pending() {
-            soft.comparisons.check(&judge, *key, true, &mut records);
-        }
-        soft.comparisons.is_requested(*key, results.deadline)
-    });
-    let records = soft.finish(view, records);
+    let records = soft
+        .safeguards
+        .requested_elections(view, &mut results, soft.handovers.pending());
     if !records.is_empty() || !results.waiting.is_empty() {
         return Decision::unfinished(records, reply(Vec::new()), results);
     }
@@ -242,15 +236,11 @@ pub(in crate::controller) fn step(
     let mut records = if is_counting {
         Draft::default()
     } else {
-        soft.draft(view)
+        soft.safeguards.draft(view)
     };
     let is_wanted = |it: Partition<'_>| !is_counting || kind.is_needed(it);
     let next = view.image.walk(from, CHECKS_MAX, is_wanted, |partition| {
-        let FoundPartition {
-            topic,
-            index: id,
-            state: old,
-        } = partition;
+        let (topic, id, old) = (partition.topic, partition.index, partition.state);
         let result = kind.is_needed(old).then(|| {
             if elections.is_futile(old) {
                 return not_available(kind, id);
@@ -263,7 +253,7 @@ pub(in crate::controller) fn step(
         }
         records.len() < view.settings.slice && tries < TRIES_MAX
     });
-    let mut records = soft.finish(view, records);
+    let mut records = soft.safeguards.finish(view, records);
     if let Some(count) = electing.count {
         let count = count + records.len();
         if count > RECORDS_PER_OPERATION_MAX {

@@ -6,9 +6,8 @@
 //! image counts the partitions that need an election, so a round without any ends immediately.
 
 use super::leaders::{ElectionType, Elections};
-use super::readiness::Readiness;
 use super::rules::Rules;
-use crate::controller::safeguards::{Draft, Policy};
+use crate::controller::safeguards::{Draft, Policy, Safeguards};
 use crate::controller::{Settings, View};
 use crate::image::{Partition, ScanPosition};
 use crate::types::{Instant, counted};
@@ -63,7 +62,7 @@ impl Round {
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
-        readiness: &mut Readiness,
+        safeguards: &mut Safeguards,
         records: &mut Draft<'_>,
     ) {
         let is_preferred = self.kind == ElectionType::Preferred;
@@ -71,11 +70,11 @@ impl Round {
             && self.position == ScanPosition::default()
             && self.kind.needed_count(view.image) > 0
         {
-            readiness.check(view);
+            safeguards.preferred_round_begins(view);
         }
         let limit = view.settings.elections_per_run.filter(|_| is_preferred);
         let left = limit.map_or(usize::MAX, |it| it.saturating_sub(self.changes));
-        let next = self.elect(view, readiness, left.min(CHANGES_MAX), records);
+        let next = self.elect(view, safeguards, left.min(CHANGES_MAX), records);
         let next = next.filter(|_| records.len() < left);
         self.changes = next.map_or(0, |_| self.changes + records.len());
         if !records.is_empty() {
@@ -97,7 +96,7 @@ impl Round {
     fn elect(
         &self,
         view: &View<'_>,
-        readiness: &Readiness,
+        safeguards: &Safeguards,
         max: usize,
         records: &mut Draft<'_>,
     ) -> Option<ScanPosition> {
@@ -109,7 +108,7 @@ impl Round {
         let rules = Rules::new(Policy::of(view));
         let must_wait = |it: Partition<'_>| {
             let first = || rules.first_of(it.replicas(), |_| true);
-            it.leader() >= 0 && first().is_some_and(|id| readiness.must_wait(view, id))
+            it.leader() >= 0 && first().is_some_and(|id| safeguards.delays_return(view, id))
         };
         let is_candidate =
             |it| self.kind.is_needed(it) && !elections.is_futile(it) && !must_wait(it);
@@ -230,11 +229,9 @@ mod tests {
         }
         world.now_ms = INTERVAL_MS;
         for expected in [INTERVAL_MS + PAUSE_MS, 2 * INTERVAL_MS + PAUSE_MS] {
-            assert!(
-                world
-                    .rule(|view, soft| soft.unclean.step(view, &mut soft.readiness))
-                    .is_empty()
-            );
+            let mut records = Draft::default();
+            world.rule(|view, soft| soft.unclean.step(view, &mut soft.safeguards, &mut records));
+            assert!(records.is_empty());
             assert_eq!(world.soft.unclean.due().0, expected);
             world.now_ms = expected;
         }
@@ -323,7 +320,11 @@ mod tests {
                         if !kind.is_needed(found.state) || !elections.is_futile(found.state) {
                             return 0;
                         }
-                        assert_eq!(elections.elect(found), None, "{leader} {isr:?} {fenced:?}");
+                        assert_eq!(
+                            elections.elect(found).ungated_record(),
+                            None,
+                            "{leader} {isr:?} {fenced:?}"
+                        );
                         1
                     });
                 }

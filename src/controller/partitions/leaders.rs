@@ -80,9 +80,7 @@ impl<'a> Updates<'a> {
 
     /// Adds the change that the partition needs.
     fn change(&mut self, partition: FoundPartition<'a>, records: &mut Draft<'_>) {
-        let FoundPartition {
-            topic, state: old, ..
-        } = partition;
+        let (topic, old) = (partition.topic, partition.state);
         let config = match self.last_topic {
             Some((id, config)) if id == topic.id() => config,
             _ => self.configs.of_topic(topic),
@@ -165,14 +163,14 @@ impl ElectionType {
 }
 
 /// Elects leaders of single partitions.
-pub(super) struct Elections<'a> {
+pub(in crate::controller) struct Elections<'a> {
     pub(super) rules: Rules<'a>,
     configs: ElectionConfigs<'a>,
     pub(super) kind: ElectionType,
 }
 
 impl<'a> Elections<'a> {
-    pub(super) fn new(view: &View<'a>, kind: ElectionType) -> Self {
+    pub(in crate::controller) fn new(view: &View<'a>, kind: ElectionType) -> Self {
         Self {
             rules: Rules::new(Policy::of(view)),
             configs: ElectionConfigs::new(view),
@@ -186,7 +184,7 @@ impl<'a> Elections<'a> {
     }
 
     /// The change by which the partition gets a leader, if that is possible.
-    pub(super) fn elect(&self, partition: FoundPartition<'a>) -> Change<'a> {
+    pub(in crate::controller) fn elect(&self, partition: FoundPartition<'a>) -> Change<'a> {
         let topic = partition.topic;
         let election = match self.kind {
             ElectionType::Preferred => Election::Preferred,

@@ -2,14 +2,11 @@
 
 pub(super) mod alter_partition;
 pub(super) mod assign_dirs;
-pub(super) mod demotion;
 pub(super) mod elect_leaders;
 pub mod election;
 pub(super) mod elections;
 pub(super) mod leaders;
-pub(super) mod new_disks;
 pub mod partition_change;
-pub(super) mod readiness;
 pub(super) mod reassign;
 pub mod replica;
 pub mod rules;

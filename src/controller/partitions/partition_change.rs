@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 
 use super::election::{Choice, Claim, Election, Proposed};
 use super::rules::Rules;
-use crate::controller::copies::doubts::{Deferred, Gate};
-use crate::controller::safeguards::{Elected, choose};
+use crate::controller::safeguards::{Deferred, Elected, Gate, choose};
 use crate::image::{FoundPartition, Partition};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::Uuid;

@@ -50,7 +50,7 @@ pub(in crate::controller) fn decide(
     let named = request.topics.iter();
     check_item_limit(named.map(|topic| 1 + topic.partitions.len()).sum())?;
     let any_factor = request.allow_replication_factor_change;
-    let mut records = soft.draft(view);
+    let mut records = soft.safeguards.draft(view);
     let mut changed = BTreeSet::new();
     let (configs, rules) = (ElectionConfigs::new(view), Rules::new(Policy::of(view)));
     let mut limits = Limits::new(view);
@@ -103,7 +103,10 @@ pub(in crate::controller) fn decide(
         .with_allow_replication_factor_change(any_factor)
         .with_responses(responses);
     let reply = Reply::AlterPartitionReassignments(response);
-    Ok(Decision::atomic(soft.finish(view, records), reply))
+    Ok(Decision::atomic(
+        soft.safeguards.finish(view, records),
+        reply,
+    ))
 }
 
 /// Each known partition of a request that gets new replicas, with those.
@@ -180,13 +183,10 @@ fn add_directories(view: &View<'_>, record: &mut VersionedRecord) {
 /// Restores the replicas from before the reassignment.
 fn cancel<'a>(
     change: Change<'a>,
-    FoundPartition {
-        topic,
-        index: id,
-        state: old,
-    }: FoundPartition<'_>,
+    found: FoundPartition<'_>,
     config: ElectionConfig,
 ) -> Result<Change<'a>, ApiError> {
+    let (topic, id, old) = (found.topic, found.index, found.state);
     if !old.reassigning() {
         return Err(ErrorCode::NoReassignmentInProgress.into());
     }

@@ -113,11 +113,11 @@ impl Stop<'_> {
         let outcome = self.outcome(partition, &before, &after);
         let is_useless = |id| self.is_useless(partition, id, &is_down);
         // An election afterwards needs a running replica with all committed messages.
-        let may_lack_heir = outcome == Some(Outcome::GoesOffline)
+        let may_lack_successor = outcome == Some(Outcome::GoesOffline)
             && partition.replicas().len() > 1
             && (before.needed < 2 || replicas.clone().any(is_down));
         let is_cure = outcome != Some(Outcome::LosesData)
-            && !may_lack_heir
+            && !may_lack_successor
             && replicas
                 .clone()
                 .filter(|id| (self.stops)(*id))

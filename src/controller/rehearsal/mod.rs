@@ -200,7 +200,7 @@ impl Rehearsal {
             forwarded: true,
             ..Context::default()
         };
-        self.soft.comparisons.turn_off();
+        self.soft.safeguards.never_compare();
         let decided = decide(&view, &mut self.soft, request.0, &context, request.1);
         let decision =
             decided.map_err(|error| report::refusal(error.code.code(), error.message))?;

@@ -2,17 +2,17 @@
 
 use std::ops::{Deref, DerefMut};
 
-use crate::controller::copies::doubts::{Deferred, Gate};
+use super::log_comparison::doubts::{Deferred, Gate};
 use crate::controller::partitions::partition_change::{Change, Changed};
 use crate::records::{Record, VersionedRecord};
 
-/// A rule gets the records only from `finish`, which also starts the waits. So a rule that drops its
-/// records drops their deferrals too. In the default draft, no election waits.
+/// A rule gets the records only from `finish`, which also starts the waits. So a rule that drops
+/// its records drops their deferrals too. In the default draft, no election waits.
 #[derive(Default)]
 pub(in crate::controller) struct Draft<'a> {
-    pub(in crate::controller) gate: Option<Gate<'a>>,
-    pub(in crate::controller) records: Vec<VersionedRecord>,
-    pub(in crate::controller) deferred: Vec<Deferred>,
+    pub(super) gate: Option<Gate<'a>>,
+    pub(super) records: Vec<VersionedRecord>,
+    pub(super) deferred: Vec<Deferred>,
 }
 
 impl Draft<'_> {
@@ -38,7 +38,10 @@ impl Draft<'_> {
 
     /// Adds the change of a partition without a leader, but its record only if that elects one.
     pub(in crate::controller) fn add_election(&mut self, change: Change<'_>) {
-        let elects = |written: &VersionedRecord| matches!(&written.record, Record::PartitionChange(record) if record.leader >= 0);
+        let elects = |written: &VersionedRecord| match &written.record {
+            Record::PartitionChange(record) => record.leader >= 0,
+            _ => false,
+        };
         let Changed { record, deferred } = self.compute(change);
         self.keep(Changed {
             record: record.filter(elects),

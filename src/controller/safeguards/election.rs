@@ -1,8 +1,8 @@
-//! An election with the safeguards: order the replicas, take Kafka's choice, decide whether to wait.
+//! Orders the replicas, takes Kafka's choice, and decides whether the election waits.
 
 use std::borrow::Cow;
 
-use crate::controller::copies::doubts::Gate;
+use super::log_comparison::doubts::Gate;
 use crate::controller::partitions::election::{Choice, Claim, Election, Proposed, kafka_choice};
 use crate::controller::partitions::rules::Rules;
 use crate::image::FoundPartition;

@@ -10,12 +10,14 @@ use kafka_protocol::messages::{BrokerId, BrokerRegistrationRequest, broker_regis
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Context, Decision, Reply, Request, Settings, SoftState, View, decide};
-use crate::image::{FoundPartition, Image};
+use crate::image::Image;
 use crate::records::{
     BrokerRegistrationChangeRecord, ConfigRecord, FeatureLevelRecord, PartitionChangeRecord,
     PartitionRecord, Record, RegisterBrokerRecord, SupportedFeature, TopicRecord, VersionedRecord,
 };
-use crate::types::{ApiError, Instant, NodeId, Now, Offset, Ticket, Timestamp, Uuid, features};
+use crate::types::{
+    ApiError, Instant, NodeId, NoteKind, Now, Offset, Ticket, Timestamp, Uuid, features,
+};
 
 /// The response to a request.
 pub(super) type Answer = Result<Reply, ApiError>;
@@ -36,6 +38,13 @@ pub(crate) struct World {
 }
 
 impl World {
+    /// The broker and the text of each such note.
+    pub(crate) fn notes_of(&mut self, kind: NoteKind) -> Vec<(NodeId, String)> {
+        let notes = self.rule(|view, soft| soft.safeguards.notes(view, &soft.brokers));
+        let wanted = notes.into_iter().filter(|noted| noted.kind() == kind);
+        Vec::from_iter(wanted.map(|noted| (noted.broker, noted.note.to_string())))
+    }
+
     /// An empty log.
     pub(super) fn empty() -> Self {
         let settings = settings();
@@ -429,7 +438,7 @@ pub(super) use reply;
 pub(super) fn settings() -> Settings {
     Settings {
         cluster_id: "cluster".into(),
-        // No broker answers here; the tests of `copies` turn the comparison on.
+        // No broker answers here; the tests of `log_comparison` turn the comparison on.
         compare_ms: 0,
         supported_features: features::supported_features(false)
             .into_iter()

@@ -214,7 +214,7 @@ impl Node {
         let (mut waiting, mut unfinished) = (Vec::new(), Vec::new());
         if let Leading::Active { soft, .. } = &mut self.leading {
             unfinished.extend(soft.works.drain());
-            self.ports = std::mem::take(&mut soft.crashes.ports);
+            self.ports = std::mem::take(soft.safeguards.ports());
         }
         if let Some(writer) = self.leading.take_writer() {
             waiting = writer.abandon(&mut self.metadata);

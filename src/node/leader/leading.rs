@@ -55,7 +55,7 @@ impl Leading {
     /// After a failover, a broker fetches up to a heartbeat interval before its first heartbeat.
     pub(in crate::node) fn note_fetch(&mut self, request: &Request) {
         if let (Request::Fetch(fetch), Self::Active { soft, .. }) = (request, self) {
-            soft.crashes.fetched(fetch.replica.id);
+            soft.safeguards.fetched(fetch.replica.id);
         }
     }
 

@@ -16,9 +16,8 @@ use super::interface::{Effect, RequestMeta};
 use super::ports::send_probes;
 use super::register::Route;
 use crate::controller::audit::{Origin, Summary, is_logged};
-use crate::controller::brokers::crashes::Sign;
-use crate::controller::brokers::ports::Ports;
 use crate::controller::brokers::signs;
+use crate::controller::safeguards::{Ports, Sign};
 use crate::controller::{
     self, BrokerRollback, Context, Decision, KraftUpgrade, Reply, Request, Settings, SoftState,
     View, works,
@@ -261,7 +260,9 @@ impl Node {
 
     pub(super) fn notes(&self, now: Now) -> Vec<BrokerNote> {
         match &self.leading {
-            Leading::Active { soft, .. } => soft.notes(&self.view(now, &[])),
+            Leading::Active { soft, .. } => {
+                soft.safeguards.notes(&self.view(now, &[]), &soft.brokers)
+            }
             _ => Vec::new(),
         }
     }
@@ -288,40 +289,37 @@ impl Node {
             return self.continue_work(now, effects);
         }
         let records = self.with_soft(now, controller::periodic::run);
-        self.knock(now, effects);
+        self.probe(now, effects);
         self.write_periodic(now, records, effects);
     }
 
     /// A controller that cannot do periodic work drops the sign, and lets the session run out.
     pub(super) fn observe_broker(&mut self, now: Now, sign: Sign, effects: &mut Vec<Effect>) {
         if !self.leading.is_active() {
-            if let Sign::Knocked(knock, state) = sign {
-                self.with_ports(now, |ports, view| ports.knocked(view, knock, state));
+            if let Sign::Probed(probe, state) = sign {
+                self.with_ports(now, |ports, view| ports.probed(view, probe, state));
             }
             return;
         }
         let sign = match sign {
             _ if self.can_run_periodic() => sign,
-            Sign::Knocked(knock, _) => Sign::Knocked(knock, PortState::Unknown),
+            Sign::Probed(probe, _) => Sign::Probed(probe, PortState::Unknown),
             Sign::Disconnected(_) => return,
         };
         let records = self.with_soft(now, |view, soft| signs::observe(view, soft, sign));
         self.counters.crashed_brokers += u64::from(!records.is_empty());
-        self.knock(now, effects);
+        self.probe(now, effects);
         self.write_periodic(now, records, effects);
     }
 
     pub(super) fn log_ends_received(&mut self, now: Now, answer: &LogAnswer) {
         if self.leading.is_active() {
-            self.with_soft(now, |view, soft| {
-                soft.comparisons.answered(view, answer);
-                soft.sickness.answered(view, answer);
-            });
+            self.with_soft(now, |view, soft| soft.safeguards.answer(view, answer));
         }
     }
 
-    fn knock(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        self.with_soft(now, |_, soft| send_probes(&mut soft.crashes.ports, effects));
+    fn probe(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.with_soft(now, |_, soft| send_probes(soft.safeguards.ports(), effects));
     }
 
     /// Old metadata would name addresses that no longer belong to a broker.

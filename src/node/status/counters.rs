@@ -1,6 +1,6 @@
 //! What a node counts for the metrics.
 
-use crate::controller::copies::Tally;
+use crate::controller::safeguards::Tally;
 use crate::types::Instant;
 
 /// Recent values are those of this window and of the one before it, like in Kafka.

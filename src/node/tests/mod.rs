@@ -310,7 +310,7 @@ impl Bench {
                 Effect::Stopped => {}
                 Effect::Register { to, .. } => self.registrations.push(to),
                 Effect::Send { call, request, .. } => self.sends.push((call, request)),
-                Effect::Hangup(_) | Effect::KeepOpen(_) | Effect::Knock(_) | Effect::Query(_) => {}
+                Effect::Hangup(_) | Effect::KeepOpen(_) | Effect::Probe(_) | Effect::Query(_) => {}
             }
         }
     }

@@ -7,8 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::advice::node::quorum_view;
 use crate::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
-use crate::controller::safeguards::Action;
-use crate::controller::sickness::Watch;
+use crate::controller::safeguards::{Action, Watch};
 use crate::observe::live::Live;
 use crate::runtime::client::Client;
 use crate::runtime::logins::broker_client;

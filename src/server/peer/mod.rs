@@ -26,11 +26,11 @@ mod dial;
 mod elections;
 mod errors;
 mod kept;
-mod knock;
 pub mod listing;
 pub mod log_ends;
 mod login;
 mod port;
+mod probe;
 mod protocol;
 mod queries;
 mod register;
@@ -50,9 +50,8 @@ use self::connector::Connector;
 use self::queries::Queries;
 use self::resolver::Resolver;
 use self::shared::{Shared, lock};
-use crate::controller::brokers::crashes::Sign;
-use crate::controller::brokers::ports::Knock;
 use crate::controller::brokers::register_controller::Registration;
+use crate::controller::safeguards::{Probe, Sign};
 use crate::node::Event;
 use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
 use crate::server::limits::open_files::OpenFiles;
@@ -63,8 +62,8 @@ pub use self::connection::Connection;
 pub use self::describe::{Cluster, Features, Settings};
 pub use self::elections::Changes;
 pub use self::errors::PeerError;
-pub use self::knock::closed_brokers;
 pub use self::port::{Port, Service, Unusable, explain_broker, visit};
+pub use self::probe::closed_brokers;
 pub use self::queries::BROKER_TIMEOUT;
 pub use self::rounds::Rounds;
 pub use self::shared::PeerSettings;
@@ -146,11 +145,11 @@ impl Peers {
     }
 
     /// [`Event::Broker`] has the result.
-    pub fn knock(&self, mut it: Knock) {
+    pub fn probe(&self, mut it: Probe) {
         let shared = Arc::clone(&self.shared);
         self.runtime.spawn(async move {
-            let state = knock::for_controller(&mut it).await;
-            (shared.notify)(Event::Broker(Box::new(Sign::Knocked(it, state))));
+            let state = probe::for_controller(&mut it).await;
+            (shared.notify)(Event::Broker(Box::new(Sign::Probed(it, state))));
         });
     }
 

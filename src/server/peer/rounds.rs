@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use super::log_ends::{Identified, Recipient, metadata_offset, query_over};
 use super::shared::PeerSettings;
 use crate::config::HostPort;
-use crate::controller::sickness::{OutsideWatch, Reaction};
+use crate::controller::safeguards::{OutsideWatch, Reaction};
 use crate::image::{Broker, Image};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};

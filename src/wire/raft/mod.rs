@@ -7,6 +7,7 @@
 
 pub(crate) mod client_requests;
 pub(crate) mod client_responses;
+mod notes;
 mod own_view;
 mod report;
 pub(crate) mod requests;

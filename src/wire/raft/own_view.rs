@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{report, split};
+use super::{notes, report, split};
 use crate::raft::{LeaderHint, LeaderNote, Mark, OwnView, RoleName, VoterView};
 use crate::records::rpc;
 use crate::records::wire::{Format, Reader, Wire as _};
@@ -80,16 +80,16 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         }
     };
     let voter = |it: &VoterView| node(it.key.id, it.key.directory, &it.endpoint, it.silent_ms);
-    let is_hold = |it: &&BrokerNote| it.kind == NoteKind::Delayed;
+    let is_hold = |it: &&BrokerNote| it.kind() == NoteKind::Delayed;
     let hold = |it: &BrokerNote| rpc::HeldBroker {
         id: it.broker.0,
-        sentence: it.sentence.clone(),
+        sentence: notes::encode(&it.note),
         ..Default::default()
     };
     let note = |it: &BrokerNote| rpc::NotedBroker {
         id: it.broker.0,
-        kind: it.kind as i8,
-        sentence: it.sentence.clone(),
+        kind: it.kind() as i8,
+        sentence: notes::encode(&it.note),
         ..Default::default()
     };
     let leader = view.hint.leader.unwrap_or(NodeId::NONE);
@@ -139,16 +139,17 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
         endpoint: (!it.host.is_empty()).then_some((it.host, it.port)),
         silent_ms: (it.silent_ms >= 0).then_some(it.silent_ms),
     };
-    let note = |id, kind, sentence| BrokerNote {
-        broker: NodeId(id),
-        kind,
-        sentence,
+    let note = |id, kind, sentence| {
+        Some(BrokerNote {
+            broker: NodeId(id),
+            note: notes::decode(kind, sentence)?,
+        })
     };
     let (leader, holds) = (node(message.leader), message.holds.into_iter());
-    let holds = holds.map(|it| note(it.id, NoteKind::Delayed, it.sentence));
+    let holds = holds.filter_map(|it| note(it.id, NoteKind::Delayed, it.sentence));
     let others = message.notes.into_iter().filter_map(|it| {
         let kind = NoteKind::of(it.kind).filter(|it| *it != NoteKind::Delayed)?;
-        Some(note(it.id, kind, it.sentence))
+        note(it.id, kind, it.sentence)
     });
     let split = message.splits.first();
     Some(OwnView {

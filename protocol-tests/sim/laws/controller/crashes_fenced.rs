@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::controller::brokers::crashes::Sign;
+use kraftd::controller::safeguards::Sign;
 use kraftd::records::Record;
 use kraftd::types::PortState;
 
@@ -15,7 +15,7 @@ use super::partitions_changed::Plan;
 use super::{Decision, Soft};
 
 pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
-    let (knock, state) = match sign {
+    let (probe, state) = match sign {
         Sign::Disconnected(id) => {
             soft.evidence.entry(id.0).or_default().is_disconnected = true;
             law!(
@@ -25,9 +25,9 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
             );
             return;
         }
-        Sign::Knocked(knock, state) => (knock, *state),
+        Sign::Probed(probe, state) => (probe, *state),
     };
-    let (id, now) = (knock.broker.0, it.now.instant.0);
+    let (id, now) = (probe.broker.0, it.now.instant.0);
     for (suspect, evidence) in &mut soft.evidence {
         evidence.has_refused |= *suspect == id && state == PortState::Refuses;
         if evidence.has_refused && *suspect != id && state == PortState::Accepts {
@@ -43,7 +43,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
         .0;
     let evidence = soft.evidence.remove(&id).unwrap_or_default();
     law!(
-        !evidence.witnesses.is_empty() && knock.address.is_some(),
+        !evidence.witnesses.is_empty() && probe.address.is_some(),
         "broker {id} is fenced without evidence at {}",
         it.begin
     );

@@ -29,7 +29,7 @@ mod sick_brokers_moved;
 
 use std::collections::VecDeque;
 
-use kraftd::controller::brokers::crashes::Sign;
+use kraftd::controller::safeguards::Sign;
 use kraftd::controller::{Reply, Request, Settings};
 use kraftd::types::log_end::LogQuery;
 use kraftd::types::{ApiError, Epoch, ErrorCode, Now, Offset, Ticket};

@@ -200,10 +200,13 @@ impl Found<'_> {
         let preferred = order.first().filter(|_| !self.is_sick(self.old.leader));
         let preferred = preferred.filter(|_| wish.election == Election::Preferred);
         let yields = wish.election == Election::Preferred && self.is_demoted(self.old.leader);
-        let heirs = order
+        let successors = order
             .iter()
             .filter(|id| yields && !self.is_demoted(**id) && !self.is_sick(**id));
-        let clean = preferred.into_iter().chain(heirs).chain([&self.old.leader]);
+        let clean = preferred
+            .into_iter()
+            .chain(successors)
+            .chain([&self.old.leader]);
         let mut clean = clean.chain(&order).filter(may_lead);
         if let Some(leader) = clean.find(|id| complete.contains(id)) {
             return (*leader, false);

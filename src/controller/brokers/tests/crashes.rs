@@ -3,10 +3,10 @@
 use kafka_protocol::messages::broker_registration_request::Listener;
 
 use super::*;
-use crate::controller::brokers::crashes::Sign;
 use crate::controller::brokers::signs;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::periodic;
+use crate::controller::safeguards::Sign;
 use crate::keys::{BROKER, CRASH_DETECTION};
 use crate::types::PortState::{self, Accepts, Refuses, Unknown};
 
@@ -17,17 +17,17 @@ impl World {
         }
     }
 
-    /// Lets time pass, and answers each knock. The listener `PROXY` always accepts.
-    fn knocks(&mut self, ms: u64, mut port: impl FnMut(i32) -> PortState) {
+    /// Lets time pass, and answers each probe. The listener `PROXY` always accepts.
+    fn probes(&mut self, ms: u64, mut port: impl FnMut(i32) -> PortState) {
         for _ in 0..ms {
-            while let Some(mut knock) = self.soft.crashes.ports.knocks.pop() {
-                let state = if knock.listener == "PROXY" {
+            while let Some(mut probe) = self.soft.safeguards.ports().probes.pop() {
+                let state = if probe.listener == "PROXY" {
                     Accepts
                 } else {
-                    port(knock.broker.0)
+                    port(probe.broker.0)
                 };
-                knock.address = Some([127, 0, 0, 1].into());
-                self.sign(Sign::Knocked(knock, state));
+                probe.address = Some([127, 0, 0, 1].into());
+                self.sign(Sign::Probed(probe, state));
             }
             self.now_ms += 1;
             self.rule(periodic::run);
@@ -37,7 +37,7 @@ impl World {
     /// Returns whether the broker is fenced after the end of its connections.
     fn crash(&mut self, id: i32, port: impl FnMut(i32) -> PortState) -> bool {
         self.sign(Sign::Disconnected(NodeId(id)));
-        self.knocks(200, port);
+        self.probes(200, port);
         self.is_down(id)
     }
 
@@ -65,7 +65,7 @@ fn watched(first: PortState) -> World {
     world.topic("t", TOPIC, vec![partition(&[2, 3], &[2], 2)]);
     world.reset_soft();
     world.beats(&[2, 3, 4]);
-    world.knocks(200, |id| if id == 2 { first } else { Accepts });
+    world.probes(200, |id| if id == 2 { first } else { Accepts });
     world
 }
 
@@ -122,7 +122,7 @@ fn each_missing_condition_keeps_the_session() {
     let mut world = watched(Accepts);
     world.sign(Sign::Disconnected(NodeId(2)));
     world.beats(&[2]);
-    world.knocks(200, only(2));
+    world.probes(200, only(2));
     assert_eq!(world.led_by(2), 1, "a heartbeat ends the case");
 }
 
@@ -133,7 +133,7 @@ fn five(isr: &[i32]) -> World {
     world.topic("t", TOPIC, vec![partition(isr, isr, isr[0])]);
     world.reset_soft();
     world.beats(&[2, 3, 4, 5, 6]);
-    world.knocks(200, |_| Accepts);
+    world.probes(200, |_| Accepts);
     world
 }
 
@@ -143,11 +143,11 @@ fn each_isr_needs_a_member_with_a_heartbeat_and_an_open_port() {
     assert!(!five(&[2, 3]).crash(2, dead_host));
     assert!(five(&[2, 3, 4]).crash(2, dead_host));
     let mut world = five(&[2, 3, 4]);
-    world.knocks(2_400, |_| Accepts);
+    world.probes(2_400, |_| Accepts);
     world.beats(&[2, 4, 5, 6]);
     assert!(!world.crash(2, only(2)), "3 is frozen");
     world.beats(&[3]);
-    world.knocks(200, only(2));
+    world.probes(200, only(2));
     assert!(world.is_down(2), "3 was only late");
 }
 
@@ -168,13 +168,13 @@ fn new_controller_fences_only_a_broker_without_any_sign_of_life() {
         (6, &[2, 3], false),
     ] {
         let mut world = five(&[2, 3]);
-        let ports = std::mem::take(&mut world.soft.crashes.ports);
+        let ports = std::mem::take(world.soft.safeguards.ports());
         world.reset_soft();
-        world.rule(|view, soft| soft.crashes.take_over(ports, view.now.instant));
+        world.rule(|view, soft| soft.safeguards.take_over(ports, view.now.instant));
         fetching
             .iter()
-            .for_each(|id| world.soft.crashes.fetched(NodeId(*id)));
-        world.knocks(400, only(refusing));
+            .for_each(|id| world.soft.safeguards.fetched(NodeId(*id)));
+        world.probes(400, only(refusing));
         assert_eq!(
             world.is_down(refusing),
             is_fenced,

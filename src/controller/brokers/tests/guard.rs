@@ -1,7 +1,9 @@
 //! The shutdown guard. `protocol-tests/sim/laws/shutdowns_guarded.rs` checks it under faults.
 
 use super::*;
+use crate::controller::safeguards::Guard;
 use crate::keys::{BROKER, SHUTDOWN_GUARD as KEY};
+use crate::types::NoteKind;
 
 /// Four brokers that have reported, a minimum ISR of 2, and a limit of 8 s.
 fn guarded(partitions: Vec<PartitionRecord>) -> World {
@@ -21,7 +23,7 @@ impl World {
         let decision = self.beat(id, |it| it.want_shut_down = true).unwrap();
         let is_held = self.image.broker(NodeId(id)).unwrap().is_active();
         assert!(!is_held || (decision.records.is_empty() && status(&decision).0));
-        let mut holds = self.soft.guard.holds(&self.image);
+        let mut holds = self.notes_of(NoteKind::Delayed).into_iter();
         assert_eq!(holds.any(|it| it.0 == NodeId(id)), is_held);
         !is_held
     }
@@ -36,8 +38,11 @@ impl World {
         self.replay(&Record::from(record).at(2));
     }
 
-    fn sentences(&self) -> Vec<String> {
-        self.soft.guard.holds(&self.image).map(|it| it.1).collect()
+    fn sentences(&mut self) -> Vec<String> {
+        self.notes_of(NoteKind::Delayed)
+            .into_iter()
+            .map(|it| it.1)
+            .collect()
     }
 }
 
@@ -108,7 +113,7 @@ fn sick_broker_goes_and_is_no_reserve_for_others() {
     let mut waits = |id, sick| {
         world.rule(|view, soft| {
             let broker = view.image.broker(NodeId(id)).unwrap();
-            std::mem::take(&mut soft.guard).must_wait(view, &soft.brokers, sick, broker)
+            Guard::default().must_wait(view, &soft.brokers, sick, broker)
         })
     };
     assert!(waits(2, &[]) && !waits(2, &sick));

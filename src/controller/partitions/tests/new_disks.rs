@@ -8,7 +8,7 @@ use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, TRUSTED_DISKS};
-use crate::types::{ErrorCode, Instant, NodeId, Uuid};
+use crate::types::{ErrorCode, Instant, NodeId, NoteKind, Uuid};
 
 const TOPIC: Uuid = Uuid::from_u128(0x70);
 const REFUSAL: ErrorCode = ErrorCode::LeaderNotAvailable;
@@ -180,7 +180,7 @@ fn report_before_the_registration_waits_for_it() {
             .flat_map(|it| it.state.directory_of(1)),
     );
     assert_eq!(places, [1, 1, 1, 11].map(dir));
-    assert_eq!(world.soft.new_disks.refusals.len(), 1, "for `status`");
+    assert_eq!(world.notes_of(NoteKind::NewDisk).len(), 1, "for `status`");
 }
 
 #[test]

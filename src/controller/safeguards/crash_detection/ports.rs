@@ -25,7 +25,7 @@ const SEARCH_PAUSE_MS: u64 = 100;
 
 /// A connection that the shell opens and closes, without sending anything.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Knock {
+pub struct Probe {
     pub broker: NodeId,
     pub epoch: BrokerEpoch,
     pub listener: String,
@@ -40,7 +40,7 @@ pub struct Knock {
 
 #[derive(Debug)]
 struct Listener {
-    knock: Knock,
+    probe: Probe,
     attempts: u32,
     /// A first connection is due or under way.
     is_pending: bool,
@@ -49,14 +49,14 @@ struct Listener {
 #[derive(Debug, Default)]
 pub struct Ports {
     brokers: BTreeMap<NodeId, (BrokerEpoch, Vec<Listener>)>,
-    /// When to knock at which listener of a broker.
+    /// When to probe which listener of a broker.
     timers: BTreeSet<(Instant, NodeId, usize)>,
     last_first: Instant,
     next_search: Instant,
     /// The number of the last round of any case. A late answer can outlive a leadership.
     pub(super) last_round: u64,
     /// For the shell.
-    pub knocks: Vec<Knock>,
+    pub probes: Vec<Probe>,
 }
 
 impl Ports {
@@ -89,7 +89,7 @@ impl Ports {
                 .iter()
                 .take(LISTENERS_MAX)
                 .map(|it| Listener {
-                    knock: Knock {
+                    probe: Probe {
                         broker: id,
                         epoch,
                         listener: it.name.clone(),
@@ -113,7 +113,7 @@ impl Ports {
             .into_iter()
             .flat_map(|it| &mut it.1);
         for (at, it) in listeners.enumerate() {
-            let is_wanted = it.knock.address.is_none() && !(has_one && it.attempts >= ATTEMPTS);
+            let is_wanted = it.probe.address.is_none() && !(has_one && it.attempts >= ATTEMPTS);
             if is_wanted && !it.is_pending && Policy::of(view).detects_crashes() {
                 it.is_pending = true;
                 self.last_first = self.last_first.plus_ms(PACE_MS).max(view.now.instant);
@@ -130,25 +130,25 @@ impl Ports {
         {
             if let Some(it) = self.brokers.get_mut(&id).map(|it| &mut it.1[at]) {
                 it.is_pending =
-                    unfenced(view, &it.knock).is_some() && Policy::of(view).detects_crashes();
-                self.knocks.extend(it.is_pending.then(|| it.knock.clone()));
+                    unfenced(view, &it.probe).is_some() && Policy::of(view).detects_crashes();
+                self.probes.extend(it.is_pending.then(|| it.probe.clone()));
             }
         }
     }
 
     /// Takes the result of a first connection, and ignores others.
-    pub fn knocked(&mut self, view: &View<'_>, mut knock: Knock, state: PortState) {
-        let address = knock.address.take().filter(|_| state == PortState::Accepts);
+    pub fn probed(&mut self, view: &View<'_>, mut probe: Probe, state: PortState) {
+        let address = probe.address.take().filter(|_| state == PortState::Accepts);
         let mut listeners = self
             .brokers
-            .get_mut(&knock.broker)
+            .get_mut(&probe.broker)
             .into_iter()
             .flat_map(|it| &mut it.1);
-        if let Some(it) = listeners.find(|it| it.knock == knock) {
-            (it.knock.address, it.is_pending) = (address, false);
+        if let Some(it) = listeners.find(|it| it.probe == probe) {
+            (it.probe.address, it.is_pending) = (address, false);
             it.attempts = it.attempts.saturating_add(1);
         }
-        if let Some(broker) = unfenced(view, &knock) {
+        if let Some(broker) = unfenced(view, &probe) {
             self.watch(view, broker);
         }
     }
@@ -161,32 +161,35 @@ impl Ports {
     pub(super) fn accepted<'a>(
         &'a self,
         broker: &Broker,
-    ) -> impl Iterator<Item = &'a Knock> + use<'a> {
+    ) -> impl Iterator<Item = &'a Probe> + use<'a> {
         let known = self
             .brokers
             .get(&broker.id)
             .filter(|it| it.0 == broker.epoch);
-        let knocks = known.into_iter().flat_map(|it| &it.1).map(|it| &it.knock);
-        knocks.filter(|it| it.address.is_some())
+        let probes = known.into_iter().flat_map(|it| &it.1).map(|it| &it.probe);
+        probes.filter(|it| it.address.is_some())
     }
 
     /// The unfenced brokers of which no listener has accepted, each with its first address.
-    pub(super) fn unreachable(&self, view: &View<'_>) -> impl Iterator<Item = (NodeId, String)> {
-        let has_failed = |it: &Listener| it.knock.address.is_none() && it.attempts >= ATTEMPTS;
+    pub(in crate::controller::safeguards) fn unreachable(
+        &self,
+        view: &View<'_>,
+    ) -> impl Iterator<Item = (NodeId, String)> {
+        let has_failed = |it: &Listener| it.probe.address.is_none() && it.attempts >= ATTEMPTS;
         let failed = self
             .brokers
             .values()
             .filter(move |it| it.1.iter().all(has_failed));
         failed
-            .filter_map(|it| Some(&it.1.first()?.knock))
+            .filter_map(|it| Some(&it.1.first()?.probe))
             .filter(|it| unfenced(view, it).is_some() && Policy::of(view).detects_crashes())
             .map(|it| (it.broker, format!("{}:{}", quote(&it.host), it.port)))
     }
 }
 
-/// The broker of a knock, if that registration still works.
-fn unfenced<'a>(view: &View<'a>, knock: &Knock) -> Option<&'a Broker> {
+/// The broker of a probe, if that registration still works.
+fn unfenced<'a>(view: &View<'a>, probe: &Probe) -> Option<&'a Broker> {
     view.image
-        .broker(knock.broker)
-        .filter(|it| it.epoch == knock.epoch && !it.fenced)
+        .broker(probe.broker)
+        .filter(|it| it.epoch == probe.epoch && !it.fenced)
 }

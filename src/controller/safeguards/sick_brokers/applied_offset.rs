@@ -10,7 +10,7 @@ const RECORD_MS: u64 = 100;
 const EXTRA_MS_MAX: u64 = 600_000;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pulse {
+pub(super) struct AppliedOffset {
     pub offset: i64,
     pub heard_at: Instant,
     /// The last offset of the metadata log at that time.
@@ -24,7 +24,7 @@ pub(super) struct Pulse {
     pub faltered_at: Option<Instant>,
 }
 
-impl Pulse {
+impl AppliedOffset {
     pub(super) const fn new(offset: i64, log_end: i64, now: Instant) -> Self {
         Self {
             offset,

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::doubts::listener;
-use crate::controller::View;
+use super::Policy;
+use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::keys::BROKER_CLIENT_LISTENER;
 use crate::records::Endpoint;
@@ -12,7 +12,7 @@ use crate::types::log_end::{
     LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, Question, Questions,
     Wanted,
 };
-use crate::types::{BrokerEpoch, Instant, NodeId, NoteKind, quote};
+use crate::types::{BrokerEpoch, Instant, NodeId, NoteKind, SecurityProtocol, quote};
 
 /// Limit of partitions in one query.
 const PARTITIONS_MAX: usize = 2_000;
@@ -65,7 +65,7 @@ struct Source {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Sources {
+pub(in crate::controller) struct BrokerAccess {
     brokers: BTreeMap<NodeId, Source>,
     /// Until these times, fenced brokers count as starting.
     pub starting: BTreeMap<NodeId, Instant>,
@@ -73,7 +73,7 @@ pub(super) struct Sources {
     pub queries: Vec<LogQuery>,
 }
 
-impl Sources {
+impl BrokerAccess {
     fn of(&mut self, broker: &Broker) -> &mut Source {
         let new = || Source {
             epoch: broker.epoch,
@@ -256,9 +256,11 @@ impl Sources {
         }
     }
 
-    /// Whether the login works at this registration, as far as is known.
-    pub(super) fn works(&self, broker: &Broker) -> bool {
-        self.known(broker).is_some_and(|source| source.has_worked)
+    /// Where the broker takes queries, once login and rights have worked there.
+    pub(super) fn listener<'a>(&self, view: &View<'_>, broker: &'a Broker) -> Option<&'a Endpoint> {
+        let has_worked = self.known(broker).is_some_and(|source| source.has_worked);
+        (has_worked && Policy::of(view).compare_ms() > 0)
+            .then(|| listener(view.settings, broker))?
     }
 
     /// What keeps the controller from querying this broker.
@@ -345,13 +347,10 @@ impl Source {
 
 /// A partition for a query. Without `questions`, the answer has no details.
 pub fn queried(
-    FoundPartition {
-        topic,
-        index,
-        state: partition,
-    }: FoundPartition<'_>,
+    found: FoundPartition<'_>,
     questions: impl IntoIterator<Item = Question>,
 ) -> QueriedPartition {
+    let (topic, index, partition) = (found.topic, found.index, found.state);
     let mut all = None;
     for question in questions {
         let new = || Questions {
@@ -390,5 +389,14 @@ pub(in crate::controller) fn query_of(
         security_protocol: listener.security_protocol,
         wanted,
         partitions,
+    })
+}
+
+/// The configured listener of the broker, or without that key its first PLAINTEXT listener.
+pub(super) fn listener<'a>(settings: &Settings, broker: &'a Broker) -> Option<&'a Endpoint> {
+    let name = settings.static_configs.get(BROKER_CLIENT_LISTENER);
+    broker.endpoints.iter().find(|it| match name {
+        Some(name) => it.name.eq_ignore_ascii_case(name.trim()),
+        None => it.security_protocol == SecurityProtocol::Plaintext.id(),
     })
 }

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::{dial, resolver};
-use crate::controller::brokers::ports::Knock;
+use crate::controller::safeguards::Probe;
 use crate::image::Image;
 use crate::raft::CallFault;
 use crate::types::{NodeId, PortState};
@@ -40,7 +40,7 @@ async fn connect(host: &str, port: u16, accepted: &mut Option<IpAddr>) -> Option
 }
 
 /// The same within [`LIMIT`], which includes the wait for a slot.
-async fn knock(host: &str, port: u16, mut accepted: Option<IpAddr>) -> PortState {
+async fn probe(host: &str, port: u16, mut accepted: Option<IpAddr>) -> PortState {
     let attempt = async {
         let _slot = SLOTS.acquire().await;
         connect(host, port, &mut accepted).await
@@ -52,9 +52,9 @@ async fn knock(host: &str, port: u16, mut accepted: Option<IpAddr>) -> PortState
         .unwrap_or(PortState::Unknown)
 }
 
-pub(super) async fn for_controller(it: &mut Knock) -> PortState {
+pub(super) async fn for_controller(it: &mut Probe) -> PortState {
     if it.address.is_some() {
-        return knock(&it.host, it.port, it.address).await;
+        return probe(&it.host, it.port, it.address).await;
     }
     let _slot = FIRST_SLOTS.acquire().await;
     connect(&it.host, it.port, &mut it.address)
@@ -70,10 +70,10 @@ pub fn closed_brokers(image: &Image) -> impl Future<Output = BTreeSet<NodeId>> +
         brokers.flat_map(|broker| broker.endpoints.iter().map(|it| (broker.id, it.clone())));
     let endpoints = Vec::from_iter(endpoints);
     async move {
-        let knocks = endpoints
+        let probes = endpoints
             .into_iter()
-            .map(|(id, it)| async move { (id, knock(&it.host, it.port, None).await, it.name) });
-        let all = JoinSet::from_iter(knocks).join_all().await;
+            .map(|(id, it)| async move { (id, probe(&it.host, it.port, None).await, it.name) });
+        let all = JoinSet::from_iter(probes).join_all().await;
         let with = |state| all.iter().filter(move |it| it.1 == state);
         let (open, names): (BTreeSet<_>, BTreeSet<_>) =
             with(PortState::Accepts).map(|it| (it.0, &it.2)).unzip();

@@ -117,8 +117,8 @@ impl Cluster {
         (1..=3).for_each(|id| self.send_heartbeat(id));
         let soft = &mut self.world.soft;
         for query in [
-            soft.comparisons.take_queries(),
-            soft.sickness.take_queries(),
+            soft.safeguards.comparisons.take_queries(),
+            soft.safeguards.sickness.take_queries(),
         ]
         .concat()
         {
@@ -130,7 +130,7 @@ impl Cluster {
                 .iter()
                 .for_each(|it| self.world.replay(it));
         }
-        let diagnoses = self.world.soft.sickness.diagnoses().iter();
+        let diagnoses = self.world.soft.safeguards.sickness.diagnoses().iter();
         self.verdicts
             .extend(diagnoses.map(|it| (it.broker.0, it.illness)));
     }
@@ -229,8 +229,8 @@ impl Cluster {
             .collect());
         let answer = LogAnswer { query, ends };
         self.world.rule(|view, soft| {
-            soft.comparisons.answered(view, &answer);
-            soft.sickness.answered(view, &answer);
+            soft.safeguards.comparisons.answered(view, &answer);
+            soft.safeguards.sickness.answered(view, &answer);
         });
     }
 }

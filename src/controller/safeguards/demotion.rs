@@ -1,9 +1,9 @@
 //! Demoted brokers hand over the partitions that another replica can lead, a slice in each step.
 
-use super::leaders::{ElectionType, Elections};
-use super::rules::Rules;
+use super::{Draft, Policy};
 use crate::controller::View;
-use crate::controller::safeguards::{Draft, Policy};
+use crate::controller::partitions::leaders::{ElectionType, Elections};
+use crate::controller::partitions::rules::Rules;
 use crate::image::ScanPosition;
 use crate::types::format::list;
 use crate::types::{Instant, NodeId};

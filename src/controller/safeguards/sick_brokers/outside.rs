@@ -123,7 +123,7 @@ impl OutsideWatch {
         let mut offsets = std::mem::take(&mut self.offsets);
         self.newest = offsets.values().copied().max().unwrap_or(self.newest);
         for &id in &self.silent {
-            offsets.insert(id, self.watch.pulse(id).map_or(-1, |it| it.offset));
+            offsets.insert(id, self.watch.applied_offset(id).map_or(-1, |it| it.offset));
         }
         for (id, offset) in offsets {
             if let Some(broker) = image.broker(id) {

@@ -12,15 +12,15 @@
 //! With a value in `kraftd.election.compare.ms`, the election waits that long for every replica.
 
 use super::doubts::Known;
-use super::sources::Sources;
 use super::verdict::{Copies, Replica, Verdict};
 use crate::controller::View;
 use crate::controller::partitions::election::{Choice, Claim, Election};
 use crate::controller::partitions::leaders::ElectionConfigs;
-use crate::controller::partitions::new_disks::NewDisks;
 use crate::controller::partitions::partition_change::Change;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::broker_access::BrokerAccess;
+use crate::controller::safeguards::replaced_disks::NewDisks;
 use crate::image::{Broker, FoundPartition};
 use crate::records::VersionedRecord;
 use crate::types::log_end::LogEnd;
@@ -80,7 +80,7 @@ impl Wait {
 }
 
 /// Judges waits on one image.
-pub(in crate::controller) struct Judge<'a> {
+pub(in crate::controller) struct Comparator<'a> {
     pub(super) view: &'a View<'a>,
     pub(super) wait_ms: u64,
     /// The operator has set the time.
@@ -90,7 +90,7 @@ pub(in crate::controller) struct Judge<'a> {
     new_disks: &'a NewDisks,
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Comparator<'a> {
     pub(in crate::controller) fn new(view: &'a View<'a>, new_disks: &'a NewDisks) -> Self {
         Self {
             view,
@@ -119,14 +119,11 @@ impl<'a> Judge<'a> {
     /// Moves the deadlines of the wait. Returns false if the election must start over.
     pub(super) fn update(
         &self,
-        sources: &Sources,
-        found @ FoundPartition {
-            topic,
-            state: partition,
-            ..
-        }: FoundPartition<'_>,
+        access: &BrokerAccess,
+        found: FoundPartition<'_>,
         wait: &mut Wait,
     ) -> bool {
+        let (topic, partition) = (found.topic, found.state);
         let now = self.view.now.instant;
         let allows_unclean = || wait.is_requested || self.configs.allows_unclean(topic);
         if (wait.choice.claim == Claim::First && !allows_unclean())
@@ -147,7 +144,7 @@ impl<'a> Judge<'a> {
         wait.deadline = wait.deadline.min(now.plus_ms(self.wait_ms));
         if self.waits_for_all || wait.is_requested {
             wait.extension = Instant(0);
-        } else if self.has_time_for_loading(sources, found, wait) {
+        } else if self.has_time_for_loading(access, found, wait) {
             let limit = wait
                 .deadline
                 .plus_ms((LOADING_WAITS_MAX - 1) * self.wait_ms);
@@ -160,17 +157,14 @@ impl<'a> Judge<'a> {
     /// `acks=all`. A topic with unclean elections has chosen availability.
     fn has_time_for_loading(
         &self,
-        sources: &Sources,
-        FoundPartition {
-            topic,
-            state: partition,
-            ..
-        }: FoundPartition<'_>,
+        access: &BrokerAccess,
+        found: FoundPartition<'_>,
         wait: &Wait,
     ) -> bool {
+        let (topic, partition) = (found.topic, found.state);
         let (view, replicas) = (self.view, partition.replicas().iter());
         let is_loading = |id: &i32| {
-            sources.is_starting(view, NodeId(*id))
+            access.is_starting(view, NodeId(*id))
                 && self.rules.image.has_online_replica(partition, *id)
         };
         let running = replicas
@@ -190,18 +184,17 @@ impl<'a> Judge<'a> {
     pub(super) fn copies<'w>(
         &self,
         known: &Known,
-        sources: &Sources,
-        found @ FoundPartition {
-            state: partition, ..
-        }: FoundPartition<'_>,
+        access: &BrokerAccess,
+        found: FoundPartition<'_>,
         wait: &'w Wait,
     ) -> Option<Copies<'w>> {
+        let partition = found.state;
         let (view, now) = (self.view, self.view.now.instant);
         let is_denied = wait.denied_at.is_some_and(|at| now.since(at) < DENIED_MS);
         let (is_early, is_extended) = (now < wait.deadline, now < wait.extension);
         let awaits_all = self.waits_for_all || wait.deadline == Instant::NEVER;
         let awaits_starting =
-            is_early || (is_extended && self.has_time_for_loading(sources, found, wait));
+            is_early || (is_extended && self.has_time_for_loading(access, found, wait));
         let replicas = partition.replicas().iter().filter_map(|&id| {
             let broker = view.image.broker(NodeId(id))?;
             let is_online = self.rules.image.has_online_replica(partition, id);
@@ -210,13 +203,13 @@ impl<'a> Judge<'a> {
             let is_worth_waiting = if awaits_all {
                 is_early
             } else if can_lead {
-                (is_early || is_extended) && !sources.is_unreachable(view, broker)
+                (is_early || is_extended) && !access.is_unreachable(view, broker)
             } else if is_online {
-                awaits_starting && sources.is_starting(view, broker.id)
+                awaits_starting && access.is_starting(view, broker.id)
             } else {
                 // Its new disk may be a copy, and so have more than the new disk of the choice.
                 is_early
-                    && (broker.is_active() || sources.is_starting(view, broker.id))
+                    && (broker.is_active() || access.is_starting(view, broker.id))
                     && view.image.is_blank(found, wait.choice.broker)
             };
             Some(Replica {

@@ -3,19 +3,18 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::doubts::{Deferred, Gate, Known, Shutdown, listener};
-use super::sources::Sources;
+use super::doubts::{Deferred, Gate, Known, Shutdown};
 use super::verdict::{Copies, Missing, Replica, Verdict};
-use super::wait::{Judge, Wait};
+use super::wait::{Comparator, Wait};
 use crate::controller::partitions::election::Claim;
+use crate::controller::safeguards::broker_access::BrokerAccess;
 use crate::controller::safeguards::{Draft, Policy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
-use crate::records::Endpoint;
 use crate::records::rescue::{Candidate, Rescue};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::proof::Proof;
-use crate::types::{BrokerNote, Instant, NodeId, NoteKind};
+use crate::types::{BrokerNote, Instant, NodeId, Note};
 
 /// The pause between two checks of all waits: this time, and a millisecond for so many waits.
 const SWEEP_MS: u64 = 100;
@@ -34,13 +33,14 @@ pub struct Tally {
 }
 
 #[derive(Debug)]
-pub struct Comparisons {
+pub(crate) struct Comparisons {
     known: Arc<Known>,
     is_off: bool,
     waits: BTreeMap<PartitionKey, Wait>,
     unchecked: VecDeque<PartitionKey>,
     next_sweep: Instant,
-    sources: Sources,
+    /// The comparison tests the logins, and the watch on sick brokers uses them too.
+    pub(in crate::controller::safeguards) access: BrokerAccess,
     /// For each broker that is Java's choice, one waiting partition on hold and one other.
     examples: BTreeMap<(NodeId, bool), PartitionKey>,
     /// Where the last heartbeat of a doubted broker found a partition that keeps the doubt alive.
@@ -57,15 +57,15 @@ impl Comparisons {
             ..Known::default()
         };
         // The predecessor may have waited for a broker whose next heartbeat is still to come.
-        let (mut sources, soon) = (
-            Sources::default(),
+        let (mut access, soon) = (
+            BrokerAccess::default(),
             now.plus_ms(settings.session_timeout_ms / 2),
         );
         let fenced = image
             .brokers()
             .values()
             .filter(|broker| is_inheriting && broker.fenced);
-        sources
+        access
             .starting
             .extend(fenced.map(|broker| (broker.id, soon)));
         Self {
@@ -74,7 +74,7 @@ impl Comparisons {
             waits: BTreeMap::new(),
             unchecked: VecDeque::new(),
             next_sweep: Instant::NEVER,
-            sources,
+            access,
             examples: BTreeMap::new(),
             last_members: BTreeMap::new(),
             tally: Tally::default(),
@@ -95,12 +95,12 @@ impl Comparisons {
     }
 
     /// For the shell, which passes each answer to [`Self::answered`].
-    pub fn take_queries(&mut self) -> Vec<LogQuery> {
-        std::mem::take(&mut self.sources.queries)
+    pub(crate) fn take_queries(&mut self) -> Vec<LogQuery> {
+        std::mem::take(&mut self.access.queries)
     }
 
     /// Adds the elections since the last call.
-    pub fn add_tally_to(&mut self, total: &mut Tally) {
+    pub(crate) fn add_tally_to(&mut self, total: &mut Tally) {
         let new = std::mem::take(&mut self.tally);
         total.compared += new.compared;
         total.overruled += new.overruled;
@@ -131,7 +131,7 @@ impl Comparisons {
             .retain(|id, _| view.image.broker(*id).is_some());
         self.last_members
             .retain(|id, _| known.shutdowns.contains_key(id));
-        self.sources.retain_registered(view);
+        self.access.retain_registered(view);
         if !is_clean {
             known.shutdowns.insert(id, Shutdown::Unclean);
         } else if known.shutdowns.get(&id) == Some(&Shutdown::Unknown) {
@@ -148,13 +148,13 @@ impl Comparisons {
     ) {
         let until = view.now.instant.plus_ms(view.settings.session_timeout_ms);
         match starts {
-            true => self.sources.starting.insert(id, until),
-            false => self.sources.starting.remove(&id),
+            true => self.access.starting.insert(id, until),
+            false => self.access.starting.remove(&id),
         };
     }
 
     /// A heartbeat of an active broker.
-    pub(in crate::controller) fn heard(&mut self, view: &View<'_>, broker: &Broker) {
+    pub(in crate::controller) fn on_heartbeat(&mut self, view: &View<'_>, broker: &Broker) {
         if self.known.shutdowns.contains_key(&broker.id) {
             let from = self.last_members.remove(&broker.id).unwrap_or_default();
             if let Some(found) = view.image.find_leaderless_in_sync(broker.id, from) {
@@ -164,36 +164,21 @@ impl Comparisons {
             }
         }
         if !self.is_off && Policy::of(view).compare_ms() > 0 {
-            self.sources.test(view, broker);
+            self.access.test(view, broker);
         }
     }
 
-    /// Where the broker takes queries, once login and rights have worked there.
-    pub(in crate::controller) fn listener<'a>(
-        &self,
-        view: &View<'_>,
-        broker: &'a Broker,
-    ) -> Option<&'a Endpoint> {
-        let works = self.sources.works(broker) && Policy::of(view).compare_ms() > 0;
-        works.then(|| listener(view.settings, broker))?
-    }
-
-    /// Credentials or ACLs have changed.
-    pub(in crate::controller) fn test_again(&mut self) {
-        self.sources.test_again();
-    }
-
     /// Java's choice stays fixed while it runs, so a broker that starts later does not become it.
-    pub(in crate::controller) fn add(&mut self, judge: &Judge<'_>, deferred: Deferred) {
-        let Some(found) = judge.view.image.find(deferred.key) else {
+    pub(in crate::controller) fn add(&mut self, comparator: &Comparator<'_>, deferred: Deferred) {
+        let Some(found) = comparator.view.image.find(deferred.key) else {
             return;
         };
         let mut wait = Wait {
             leader_epoch: deferred.leader_epoch,
             choice: deferred.choice,
-            deadline: match judge.new_directory(found, deferred.choice.broker) {
+            deadline: match comparator.new_directory(found, deferred.choice.broker) {
                 Some(_) => Instant::NEVER,
-                None => judge.view.now.instant.plus_ms(judge.wait_ms),
+                None => comparator.view.now.instant.plus_ms(comparator.wait_ms),
             },
             extension: Instant(0),
             is_requested: false,
@@ -202,7 +187,9 @@ impl Comparisons {
         };
         let old = self.waits.remove(&deferred.key);
         match old.filter(|old| old.leader_epoch == deferred.leader_epoch) {
-            Some(old) if !judge.is_replaced(found, old.choice.broker, deferred.choice.broker) => {
+            Some(old)
+                if !comparator.is_replaced(found, old.choice.broker, deferred.choice.broker) =>
+            {
                 // After a hold, the wait begins now.
                 let deadline = old.deadline.min(wait.deadline);
                 wait = Wait { deadline, ..old };
@@ -219,7 +206,7 @@ impl Comparisons {
     }
 
     /// An answer counts only while the broker's registration and the leader epoch are the same.
-    pub fn answered(&mut self, view: &View<'_>, answer: &LogAnswer) {
+    pub(crate) fn answered(&mut self, view: &View<'_>, answer: &LogAnswer) {
         let (query, now) = (&answer.query, view.now.instant);
         let Some(broker) = view
             .image
@@ -229,9 +216,9 @@ impl Comparisons {
             return;
         };
         if query.wanted != Wanted::Extents {
-            return self.sources.sampled(view, broker, answer);
+            return self.access.sampled(view, broker, answer);
         }
-        self.sources.answered(now, broker, answer);
+        self.access.answered(now, broker, answer);
         let rejections = &mut Arc::make_mut(&mut self.known).rejections;
         match &answer.ends {
             Ok(_) => drop(rejections.remove(&broker.id)),
@@ -261,11 +248,11 @@ impl Comparisons {
     /// elections, so that the audit log names the client.
     pub(in crate::controller) fn step(
         &mut self,
-        judge: &Judge<'_>,
+        comparator: &Comparator<'_>,
         has_requests: bool,
         records: &mut Draft<'_>,
     ) {
-        let view = judge.view;
+        let view = comparator.view;
         if self.unchecked.is_empty() {
             self.unchecked = self.waits.keys().copied().collect();
             self.examples.retain(|_, key| self.waits.contains_key(key));
@@ -276,7 +263,7 @@ impl Comparisons {
                 break;
             };
             let is_left = has_requests && self.is_requested(key, Instant::NEVER);
-            self.check(judge, key, !is_left, records);
+            self.check(comparator, key, !is_left, records);
         }
         if self.unchecked.is_empty() && !self.waits.is_empty() {
             let pause_ms = SWEEP_MS + (self.waits.len() / WAITS_PER_MS) as u64;
@@ -294,12 +281,12 @@ impl Comparisons {
     /// Notes the answers that a wait lacks. If the wait is over and `may_end`, adds its records.
     pub(in crate::controller) fn check(
         &mut self,
-        judge: &Judge<'_>,
+        comparator: &Comparator<'_>,
         key: PartitionKey,
         may_end: bool,
         records: &mut Draft<'_>,
     ) {
-        let view = judge.view;
+        let view = comparator.view;
         let Some(wait) = self.waits.get_mut(&key) else {
             return;
         };
@@ -307,14 +294,14 @@ impl Comparisons {
         let Some(found) = found.filter(|found| found.state.leader() < 0) else {
             return drop(self.waits.remove(&key));
         };
-        let is_valid = judge.update(&self.sources, found, wait);
-        let copies = judge.copies(&self.known, &self.sources, found, wait);
+        let is_valid = comparator.update(&self.access, found, wait);
+        let copies = comparator.copies(&self.known, &self.access, found, wait);
         let copies = copies.filter(|_| is_valid);
-        match copies.map(|copies| (Judge::verdict(wait, &copies), copies)) {
+        match copies.map(|copies| (Comparator::verdict(wait, &copies), copies)) {
             Some((Verdict::Wait(missing), _)) => {
                 for Missing { broker, question } in missing {
                     if let Some(broker) = view.image.broker(NodeId(broker)) {
-                        self.sources.want(broker, key, question);
+                        self.access.want(broker, key, question);
                     }
                 }
                 self.next_sweep = self.next_sweep.min(wait.next_end(view.now.instant));
@@ -324,22 +311,22 @@ impl Comparisons {
                 return;
             }
             _ if !may_end => return,
-            Some((Verdict::Void, _)) | None => records.add_election(judge.start_over(found)),
+            Some((Verdict::Void, _)) | None => records.add_election(comparator.start_over(found)),
             Some((verdict, copies)) => {
                 self.tally.compared += 1;
                 self.tally.incomplete += u64::from(copies.all().any(|one| one.log.is_none()));
                 for replica in copies.all() {
-                    self.sources.concluded(view, NodeId(replica.broker), key);
+                    self.access.concluded(view, NodeId(replica.broker), key);
                 }
                 if let Verdict::Overrule(leader, proof) = verdict {
                     self.tally.overruled += 1;
                     let rescue = rescue(found, &copies, wait.choice.claim, leader, proof);
-                    let election = judge.elect(found, leader);
+                    let election = comparator.elect(found, leader);
                     let both = election.map(|election| [rescue.record().at(0), election]);
                     records.extend(both.into_iter().flatten());
                 } else {
                     report_longer_log(found, &copies);
-                    records.extend(judge.elect(found, copies.choice.broker));
+                    records.extend(comparator.elect(found, copies.choice.broker));
                 }
             }
         }
@@ -347,7 +334,7 @@ impl Comparisons {
     }
 
     fn send_queries(&mut self, view: &View<'_>) {
-        self.sources.send(view, |broker, key| {
+        self.access.send(view, |broker, key| {
             let wait = self.waits.get(&key)?;
             let can_query = self.known.can_query(view.settings, broker);
             can_query.then(|| wait.answer_of(broker))
@@ -357,37 +344,33 @@ impl Comparisons {
     /// The numbers of some waiting partitions, and the brokers that cannot be queried.
     pub(in crate::controller) fn notes(
         &self,
-        judge: &Judge<'_>,
+        comparator: &Comparator<'_>,
     ) -> impl Iterator<Item = BrokerNote> {
-        let view = judge.view;
+        let view = comparator.view;
         let waits = self
             .examples
             .iter()
             .filter_map(move |(&(broker, is_on_hold), key)| {
                 let (found, wait) = (view.image.find(*key)?, self.waits.get(key)?);
-                let copies = judge.copies(&self.known, &self.sources, found, wait)?;
+                let copies = comparator.copies(&self.known, &self.access, found, wait)?;
                 let is_current =
                     (wait.choice.broker, wait.deadline == Instant::NEVER) == (broker.0, is_on_hold);
                 is_current.then(|| BrokerNote {
                     broker,
-                    kind: if is_on_hold {
-                        NoteKind::ComparedOnHold
-                    } else {
-                        NoteKind::Comparing
+                    note: Note::Comparison {
+                        is_on_hold,
+                        topic: found.topic.name().to_owned(),
+                        index: found.index,
+                        numbers: copies.to_string(),
                     },
-                    sentence: format!("{}-{}: {copies}", found.topic.name(), found.index),
                 })
             });
         let brokers = view.image.brokers().values();
         let obstacles = brokers
-            .filter(|it| it.is_active() && judge.wait_ms > 0)
+            .filter(|it| it.is_active() && comparator.wait_ms > 0)
             .filter_map(move |it| {
-                let (kind, sentence) = self.sources.obstacle(view, it)?;
-                Some(BrokerNote {
-                    broker: it.id,
-                    kind,
-                    sentence,
-                })
+                let (kind, sentence) = self.access.obstacle(view, it)?;
+                Some(BrokerNote::plain(it.id, kind, sentence))
             });
         waits.take(NOTES_MAX).chain(obstacles.take(NOTES_MAX))
     }

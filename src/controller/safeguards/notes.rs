@@ -1,11 +1,13 @@
 //! What the active controller reports of brokers, beyond the metadata.
 
+use super::events::Safeguards;
+use super::log_comparison::wait::Comparator;
+use crate::controller::View;
+use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
-use crate::controller::copies::wait::Judge;
-use crate::controller::{SoftState, View};
 use crate::image::Broker;
 use crate::keys::COMPARE_MS;
-use crate::types::{BrokerNote, NodeId, NoteKind};
+use crate::types::{BrokerNote, NodeId, Note, NoteKind};
 
 /// So many notes of one kind fit into a node's own view: with a sentence, and without.
 const SENTENCES_MAX: usize = 40;
@@ -14,15 +16,11 @@ const CHARS_MAX: usize = 1_000;
 /// A broker repeats a refused assignment within this time.
 const RETRY_MS: u64 = 15_000;
 
-impl SoftState {
+impl Safeguards {
     #[must_use]
-    pub fn notes(&self, view: &View<'_>) -> Vec<BrokerNote> {
+    pub fn notes(&self, view: &View<'_>, sessions: &Sessions) -> Vec<BrokerNote> {
         let note = |kind| {
-            move |(broker, sentence)| BrokerNote {
-                broker,
-                kind,
-                sentence,
-            }
+            move |(broker, sentence): (NodeId, String)| BrokerNote::plain(broker, kind, sentence)
         };
         let holds = self.guard.holds(view.image).take(SENTENCES_MAX);
         // Readers have the committed image, which may lack the newest fencing.
@@ -33,7 +31,7 @@ impl SoftState {
             .filter(|it| it.is_active());
         let absent = active.filter(|it| {
             !view.image.broker(it.id).is_some_and(Broker::is_active)
-                || !self.brokers.is_present(view, it)
+                || !sessions.is_present(view, it)
         });
         let absent = absent.take(IDS_MAX).map(|it| (it.id, String::new()));
         let unreachable = self.crashes.ports.unreachable(view).take(SENTENCES_MAX);
@@ -48,21 +46,20 @@ impl SoftState {
             .chain([COMPARE_MS])
             .filter_map(|key| {
                 let value = view.settings.static_configs.get(key)?.trim();
-                Some((
-                    NodeId::NONE,
-                    format!("{key}={}", String::from_iter(value.chars().take(CHARS_MAX))),
-                ))
+                Some(BrokerNote::setting(key, &cut(value, CHARS_MAX)))
             });
-        let judge = Judge::new(view, &self.new_disks);
-        let comparisons = self.comparisons.notes(&judge);
-        let comparisons = comparisons.map(|it| BrokerNote {
-            sentence: it.sentence.chars().take(CHARS_MAX / 2).collect(),
-            ..it
+        let comparator = Comparator::new(view, &self.new_disks);
+        let comparisons = self.comparisons.notes(&comparator);
+        let comparisons = comparisons.map(|mut noted| {
+            if let Note::Plain(_, text) | Note::Comparison { numbers: text, .. } = &mut noted.note {
+                *text = cut(text, CHARS_MAX / 2);
+            }
+            noted
         });
         let mut sick = Vec::from_iter(self.sickness.diagnoses());
         sick.sort_by_key(|it| it.illness);
         (holds.map(note(NoteKind::Delayed)))
-            .chain(settings.map(note(NoteKind::Setting)))
+            .chain(settings)
             .chain(unreachable.map(note(NoteKind::Unwatched)))
             .chain(disks.map(note(NoteKind::NewDisk)))
             .chain(absent.map(note(NoteKind::Absent)))
@@ -70,4 +67,8 @@ impl SoftState {
             .chain(comparisons)
             .collect()
     }
+}
+
+fn cut(text: &str, chars: usize) -> String {
+    text.chars().take(chars).collect()
 }

@@ -33,8 +33,8 @@ impl<'a> Moves<'a> {
 
     /// Whether the broker sends heartbeats and applies metadata.
     pub(super) fn applies(&self, id: i32) -> bool {
-        let pulse = self.watch.pulse(NodeId(id));
-        pulse.is_some_and(|it| it.is_well(self.watch.times, self.view.now.instant))
+        let applied_offset = self.watch.applied_offset(NodeId(id));
+        applied_offset.is_some_and(|it| it.is_well(self.watch.times, self.view.now.instant))
     }
 
     pub(super) fn is_well(&self, id: i32) -> bool {
@@ -42,12 +42,8 @@ impl<'a> Moves<'a> {
     }
 
     /// Whether the ISR can lose a follower, and then still takes writes and has another candidate.
-    pub(super) fn has_spare(
-        &self,
-        FoundPartition {
-            topic, state: it, ..
-        }: FoundPartition<'_>,
-    ) -> bool {
+    pub(super) fn has_spare(&self, found: FoundPartition<'_>) -> bool {
+        let (topic, it) = (found.topic, found.state);
         let minimum = self.minimums.with_config(topic.config());
         let suffices =
             |id: &i32| it.isr().len() > minimum.needed_with(*id, it.replicas().len()).max(2);
@@ -56,24 +52,14 @@ impl<'a> Moves<'a> {
 
     /// Whether the ISR has just enough members for writes. Taking a hung one out restores no
     /// writes, and ends them if only the metadata of that broker hangs.
-    fn needs_all(
-        &self,
-        FoundPartition {
-            topic, state: it, ..
-        }: FoundPartition<'_>,
-    ) -> bool {
+    fn needs_all(&self, found: FoundPartition<'_>) -> bool {
+        let (topic, it) = (found.topic, found.state);
         it.isr().len() == self.minimums.with_config(topic.config()).needed(it)
     }
 
     /// Whether a leader that applies no metadata may still commit messages of this partition.
-    fn may_commit(
-        &self,
-        FoundPartition {
-            topic,
-            index,
-            state: partition,
-        }: FoundPartition<'_>,
-    ) -> bool {
+    fn may_commit(&self, found: FoundPartition<'_>) -> bool {
+        let (topic, index, partition) = (found.topic, found.index, found.state);
         let signs = self.watch.signs(NodeId(partition.leader()));
         let output = signs.and_then(|signs| signs.output.as_ref());
         let (key, now) = (PartitionKey::new(topic.id(), index), self.view.now.instant);
@@ -133,20 +119,20 @@ impl<'a> Moves<'a> {
         if !self.applies(old.leader()) && (self.needs_all(found) || self.may_commit(found)) {
             return None;
         }
-        let heirs = if is_alone && illness.is_some() {
+        let successors = if is_alone && illness.is_some() {
             old.elr()
         } else {
             old.isr()
         };
-        let heir = self.rules.first_of(old.replicas(), |id| {
-            heirs.contains(&id)
+        let successor = self.rules.first_of(old.replicas(), |id| {
+            successors.contains(&id)
                 && self.is_well(id)
                 && self.rules.image.may_lead(old, id)
                 && !(is_alone && self.view.image.is_blank(found, id))
         })?;
         match is_alone || illness == Some(Illness::Hung) {
-            true => self.change(found, heir, without(found, old.leader())),
-            false => self.change(found, heir, old.isr().to_vec()),
+            true => self.change(found, successor, without(found, old.leader())),
+            false => self.change(found, successor, old.isr().to_vec()),
         }
     }
 }

@@ -7,10 +7,9 @@ use crate::controller::Settings;
 use crate::controller::configs::topic::effective_value;
 use crate::controller::partitions::election::{Choice, Claim, UNCLEAN};
 use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::broker_access::listener;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
-use crate::keys::BROKER_CLIENT_LISTENER;
-use crate::records::Endpoint;
-use crate::types::{BrokerEpoch, Instant, NodeId, SecurityProtocol};
+use crate::types::{BrokerEpoch, Instant, NodeId};
 
 /// A shutdown after which a broker's logs may lack their ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,15 +33,6 @@ impl Known {
         self.rejections.get(&broker.id) != Some(&broker.epoch)
             && listener(settings, broker).is_some()
     }
-}
-
-/// The configured listener of the broker, or without that key its first PLAINTEXT listener.
-pub(super) fn listener<'a>(settings: &Settings, broker: &'a Broker) -> Option<&'a Endpoint> {
-    let name = settings.static_configs.get(BROKER_CLIENT_LISTENER);
-    broker.endpoints.iter().find(|it| match name {
-        Some(name) => it.name.eq_ignore_ascii_case(name.trim()),
-        None => it.security_protocol == SecurityProtocol::Plaintext.id(),
-    })
 }
 
 /// An election that did not take place.

@@ -47,6 +47,7 @@ fn report_names_the_broker_and_moves_nothing() {
             let last = it
                 .world
                 .soft
+                .safeguards
                 .sickness
                 .diagnoses()
                 .iter()
@@ -62,7 +63,9 @@ fn report_names_the_broker_and_moves_nothing() {
                 it.verdicts
             );
             it.faults[1] = Fault::None;
-            assert!(it.within(5, |it| it.world.soft.sickness.diagnoses().is_empty()));
+            assert!(it.within(5, |it| {
+                it.world.soft.safeguards.sickness.diagnoses().is_empty()
+            }));
         }
     }
 }
@@ -119,7 +122,7 @@ fn outdated_broker_is_not_fenced_for_a_topic_that_it_cannot_know() {
         .topic("u", id, vec![partition(&[2, 3, 1], &[2, 3, 1], 2)]);
     assert!(it.world.rule(|view, soft| {
         let found = view.image.partition(id, PartitionId(0)).unwrap();
-        soft.sickness.allows_isr(view, found, &[2, 3], 2)
+        soft.safeguards.sickness.allows_isr(view, found, &[2, 3], 2)
     }));
     assert!(!it.within(30, Cluster::has_list));
 }
@@ -205,8 +208,17 @@ fn rejection_at_another_listener_keeps_the_login() {
         for is_other in [true, false] {
             let (mut query, ends) = (usual.clone(), Err(QueryFailure::Rejected(String::new())));
             query.port += u16::from(is_other);
-            soft.comparisons.answered(view, &LogAnswer { query, ends });
-            assert_eq!(soft.comparisons.listener(view, broker).is_some(), is_other);
+            soft.safeguards
+                .comparisons
+                .answered(view, &LogAnswer { query, ends });
+            assert_eq!(
+                soft.safeguards
+                    .comparisons
+                    .access
+                    .listener(view, broker)
+                    .is_some(),
+                is_other
+            );
         }
     });
 }

@@ -36,25 +36,25 @@ fn lacks_followers(moves: &Moves<'_>, broker: &Broker) -> bool {
 }
 
 #[derive(Debug)]
-pub(super) struct Probation {
+pub(super) struct Trial {
     /// The verdict on this registration, while its consequences are due.
     verdict: Option<(BrokerEpoch, Illness)>,
     /// A fenced broker stays fenced until it has applied this offset.
     pub needed: i64,
     pub failures: u32,
     next_trial: Instant,
-    trial: Option<LinkTest>,
+    test: Option<LinkTest>,
     pass: Option<Pass>,
 }
 
-impl Probation {
+impl Trial {
     pub(super) fn new(view: &View<'_>, failures: u32) -> Self {
         Self {
             verdict: None,
             needed: view.last_of(&[]).0,
             failures,
             next_trial: view.now.instant.plus_ms(pause_ms(view, failures)),
-            trial: None,
+            test: None,
             pass: None,
         }
     }
@@ -74,9 +74,9 @@ impl Probation {
     }
 
     pub(super) fn fail_trial(&mut self, view: &View<'_>) {
-        if let Some(trial) = self.trial.take() {
+        if let Some(test) = self.test.take() {
             self.failures = self.failures.saturating_add(1);
-            let (id, ms) = (trial.leader, pause_ms(view, self.failures));
+            let (id, ms) = (test.leader, pause_ms(view, self.failures));
             tracing::warn!(
                 "Broker {id} has failed its trial as a leader; the next one is in {ms} ms"
             );
@@ -94,7 +94,7 @@ impl Probation {
             .verdict
             .filter(|it| it.0 == broker.epoch)
             .map(|it| it.1);
-        let (spared, mut records) = (self.trial.map(|it| it.key), Vec::new());
+        let (spared, mut records) = (self.test.map(|it| it.key), Vec::new());
         let pass = self.pass.as_mut().filter(|_| broker.is_active());
         if !pass.is_some_and(|it| it.step(moves, (broker, illness), spared, &mut records)) {
             self.pass = None;
@@ -113,13 +113,17 @@ impl Probation {
         let (view, now, times) = (moves.view, moves.view.now.instant, moves.watch.times);
         // New partitions, and those whose other replicas have returned.
         self.pass = broker.is_active().then(Pass::default);
-        let pulse = moves.watch.pulse(broker.id).filter(|_| broker.is_active());
-        let is_well = pulse.is_some_and(|it| it.is_well(times, now) && it.offset >= self.needed);
-        if let Some(trial) = self.trial {
-            let track = moves.watch.sample.tracks.get(&trial.key);
+        let applied_offset = moves
+            .watch
+            .applied_offset(broker.id)
+            .filter(|_| broker.is_active());
+        let is_well =
+            applied_offset.is_some_and(|it| it.is_well(times, now) && it.offset >= self.needed);
+        if let Some(test) = self.test {
+            let track = moves.watch.sample.tracks.get(&test.key);
             let mut stalls = track.into_iter().flat_map(|it| it.stalls());
             let has_stall = stalls.any(|it| it.1.is_sampled(times, times.long, now));
-            match trial.result(view.image, now) {
+            match test.result(view.image, now) {
                 Some(true) if is_well && !has_stall => return true,
                 None if !has_stall => {}
                 _ => self.fail_trial(view),
@@ -138,7 +142,7 @@ impl Probation {
             }
             records.extend(self.begin_trial(moves, broker));
             let is_shared = |it: &[i32]| it.len() > 1 && it.contains(&broker.id.0);
-            return self.trial.is_none()
+            return self.test.is_none()
                 && !view
                     .image
                     .partitions()
@@ -173,11 +177,7 @@ impl Probation {
             .filter(fits)
             .take(CHECKS_MAX)
             .min_by_key(rank)?;
-        let FoundPartition {
-            topic,
-            index,
-            state: old,
-        } = found;
+        let (topic, index, old) = (found.topic, found.index, found.state);
         let mut followers = old
             .isr()
             .iter()
@@ -194,7 +194,7 @@ impl Probation {
             "Trying broker {id} as the leader of {}-{index}",
             topic.name()
         );
-        self.trial = Some(LinkTest {
+        self.test = Some(LinkTest {
             key: PartitionKey::new(topic.id(), index),
             leader: id,
             follower,

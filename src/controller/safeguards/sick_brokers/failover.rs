@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::moves::{LinkTest, Moves};
-use super::probation::{Probation, lag_ms, pause_ms};
+use super::trial::{Trial, lag_ms, pause_ms};
 use super::verdict::Pattern;
 use super::watch::Watch;
 use super::watch::limit;
 use crate::controller::configs::own;
-use crate::controller::copies::Comparisons;
+use crate::controller::safeguards::broker_access::BrokerAccess;
 use crate::controller::safeguards::{Action, Policy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
@@ -23,14 +23,14 @@ use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{Diagnosis, Illness, Instant, NodeId, PartitionId};
 
 #[derive(Debug)]
-pub struct Sickness {
+pub(crate) struct Sickness {
     watch: Watch,
     queries: Vec<LogQuery>,
     diagnoses: Vec<Diagnosis>,
     next_round: Instant,
     /// Without anything to watch, no round is needed.
     is_awake: bool,
-    probations: BTreeMap<NodeId, Probation>,
+    trials: BTreeMap<NodeId, Trial>,
     /// The failures of brokers that have left the list, until these are forgotten.
     relapses: BTreeMap<NodeId, (u32, Instant)>,
     /// For each leader that seems unreachable: whether a follower reaches another leader.
@@ -51,7 +51,7 @@ impl Sickness {
             diagnoses: Vec::new(),
             next_round: Instant(0),
             is_awake: Policy::sick(image).0.is_some(),
-            probations: BTreeMap::new(),
+            trials: BTreeMap::new(),
             relapses: BTreeMap::new(),
             link_tests: BTreeMap::new(),
             cut_off: BTreeMap::new(),
@@ -60,17 +60,17 @@ impl Sickness {
     }
 
     /// For the shell, which passes each answer to [`Self::answered`].
-    pub fn take_queries(&mut self) -> Vec<LogQuery> {
+    pub(crate) fn take_queries(&mut self) -> Vec<LogQuery> {
         std::mem::take(&mut self.queries)
     }
 
-    pub fn answered(&mut self, view: &View<'_>, answer: &LogAnswer) {
+    pub(crate) fn answered(&mut self, view: &View<'_>, answer: &LogAnswer) {
         self.watch.answered(view.image, answer, view.now.instant);
     }
 
     /// Those of the last round, with the hung brokers that this rule keeps fenced.
     #[must_use]
-    pub fn diagnoses(&self) -> &[Diagnosis] {
+    pub(crate) fn diagnoses(&self) -> &[Diagnosis] {
         &self.diagnoses
     }
 
@@ -84,24 +84,30 @@ impl Sickness {
 
     pub(in crate::controller) fn due(&self) -> Instant {
         match self.is_awake {
-            true if self.probations.values().any(Probation::is_moving) => Instant(0),
+            true if self.trials.values().any(Trial::is_moving) => Instant(0),
             true => self.next_round,
             false => Instant::NEVER,
         }
     }
 
     /// A heartbeat with the broker's applied offset. Returns false if a fenced broker must stay so.
-    pub(in crate::controller) fn heard(
+    pub(in crate::controller) fn on_heartbeat(
         &mut self,
         view: &View<'_>,
-        logins: &Comparisons,
+        access: &BrokerAccess,
         broker: &Broker,
         offset: i64,
     ) -> bool {
         let (id, now) = (broker.id, view.now.instant);
-        let has_moved = self.watch.pulse(id).is_some_and(|it| it.offset != offset);
+        let has_moved = self
+            .watch
+            .applied_offset(id)
+            .is_some_and(|it| it.offset != offset);
         self.watch.applied(broker, offset, view.last_of(&[]).0, now);
-        let is_still = self.watch.pulse(id).is_some_and(|it| it.still_ms() > 0);
+        let is_still = self
+            .watch
+            .applied_offset(id)
+            .is_some_and(|it| it.still_ms() > 0);
         self.watch.remember(
             view.image,
             broker,
@@ -109,21 +115,18 @@ impl Sickness {
             now,
         );
         let all = Policy::sick(view.image);
-        let has_facts = || is_still || logins.listener(view, broker).is_some();
+        let has_facts = || is_still || access.listener(view, broker).is_some();
         self.is_awake = self.is_awake
             || all.0.is_some()
             || (has_facts() && Policy::of(view).sick_action() != Action::Off);
         if !all.contains(id.0) || Policy::of(view).sick_action() != Action::Failover {
             return true;
         }
-        let probation = self
-            .probations
-            .entry(id)
-            .or_insert_with(|| Probation::new(view, 0));
+        let trial = self.trials.entry(id).or_insert_with(|| Trial::new(view, 0));
         if has_moved {
-            probation.moved();
+            trial.moved();
         }
-        offset >= probation.needed
+        offset >= trial.needed
     }
 
     /// A leader wants this ISR. Returns false if the request must be refused for now: without its
@@ -151,11 +154,11 @@ impl Sickness {
         let times = self.watch.times;
         let is_well = |id: &i32| {
             self.watch
-                .pulse(NodeId(*id))
+                .applied_offset(NodeId(*id))
                 .is_some_and(|it| it.is_well(times, now))
         };
-        let probation = self.probations.get_mut(&leader);
-        let is_listed = probation.map(|it| it.fail_trial(view)).is_some();
+        let trial = self.trials.get_mut(&leader);
+        let is_listed = trial.map(|it| it.fail_trial(view)).is_some();
         if !old.iter().all(is_well) || (min_isr < 2 && !is_listed) {
             return true;
         }
@@ -178,70 +181,68 @@ impl Sickness {
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
-        logins: &Comparisons,
+        access: &BrokerAccess,
     ) -> (Vec<VersionedRecord>, bool) {
         let action = Policy::of(view).sick_action();
         let ids = Policy::sick(view.image).ids().map(NodeId);
         let before = BTreeSet::from_iter(ids);
         let stays = |id: &NodeId| action == Action::Failover && view.image.broker(*id).is_some();
-        let count = self.probations.len();
-        self.probations
-            .retain(|id, _| before.contains(id) && stays(id));
-        let was_removed = self.probations.len() < count;
+        let count = self.trials.len();
+        self.trials.retain(|id, _| before.contains(id) && stays(id));
+        let was_removed = self.trials.len() < count;
         for id in before.iter().filter(|id| stays(id)) {
-            self.probations
+            self.trials
                 .entry(*id)
-                .or_insert_with(|| Probation::new(view, 0));
+                .or_insert_with(|| Trial::new(view, 0));
         }
-        let moving = self.probations.iter_mut().find(|it| it.1.is_moving());
-        if let Some((broker, probation)) =
-            moving.and_then(|it| Some((view.image.broker(*it.0)?, it.1)))
+        let moving = self.trials.iter_mut().find(|it| it.1.is_moving());
+        if let Some((broker, trial)) = moving.and_then(|it| Some((view.image.broker(*it.0)?, it.1)))
         {
             return (
-                probation.step(&Moves::new(view, &self.watch), broker),
+                trial.step(&Moves::new(view, &self.watch), broker),
                 was_removed,
             );
         }
-        self.observe(view, logins, action);
+        self.observe(view, access, action);
         let mut records = Vec::new();
         if action == Action::Failover {
             records = self.act(view);
             self.written(view, &records);
         }
-        if !self.probations.keys().eq(&before) {
-            let ids = Vec::from_iter(self.probations.keys().map(NodeId::to_string));
+        if !self.trials.keys().eq(&before) {
+            let ids = Vec::from_iter(self.trials.keys().map(NodeId::to_string));
             let value = (!ids.is_empty()).then(|| ids.join(","));
             records.extend(own::store(view.image, SICK_BROKERS, value));
         }
         let has_tracks = action != Action::Off && !self.watch.sample.tracks.is_empty();
-        self.is_awake = has_tracks || !self.probations.is_empty() || !self.diagnoses.is_empty();
+        self.is_awake = has_tracks || !self.trials.is_empty() || !self.diagnoses.is_empty();
         (
             records,
-            was_removed || before.iter().any(|id| !self.probations.contains_key(id)),
+            was_removed || before.iter().any(|id| !self.trials.contains_key(id)),
         )
     }
 
-    fn observe(&mut self, view: &View<'_>, logins: &Comparisons, action: Action) {
+    fn observe(&mut self, view: &View<'_>, access: &BrokerAccess, action: Action) {
         let (image, now, times) = (view.image, view.now.instant, self.watch.times);
         self.next_round = now.plus_ms(times.period);
         self.refusals
             .retain(|_, since| now.since(*since) < times.session + lag_ms(view));
         self.relapses.retain(|_, it| it.1 > now);
-        let listener = |it| logins.listener(view, it).filter(|_| action != Action::Off);
+        let listener = |it| access.listener(view, it).filter(|_| action != Action::Off);
         self.queries.extend(self.watch.round(image, now, listener));
         let pattern = Pattern::new(&self.watch, image, now);
         let (mut all, mut cut_off) = (pattern.diagnoses(), pattern.cut_off());
         all.retain(|_| action != Action::Off);
-        for (&broker, probation) in &self.probations {
-            let pulse = self
+        for (&broker, trial) in &self.trials {
+            let applied_offset = self
                 .watch
-                .pulse(broker)
+                .applied_offset(broker)
                 .filter(|it| it.is_present(times, now));
-            let pulse =
-                pulse.filter(|it| it.still_ms() >= times.long && it.offset < probation.needed);
+            let applied_offset =
+                applied_offset.filter(|it| it.still_ms() >= times.long && it.offset < trial.needed);
             let is_registered =
                 |offset| image.registered_at(broker).is_some_and(|it| it.0 <= offset);
-            if pulse.is_some_and(|it| is_registered(it.offset))
+            if applied_offset.is_some_and(|it| is_registered(it.offset))
                 && image.broker(broker).is_some_and(|it| it.fenced)
             {
                 let (illness, peers) = (Illness::Hung, Vec::new());
@@ -297,7 +298,7 @@ impl Sickness {
         if records.is_empty() {
             records = test_disks(&moves);
         }
-        self.probations.retain(|id, it| {
+        self.trials.retain(|id, it| {
             let broker = view.image.broker(*id);
             let is_well = broker.is_some_and(|broker| it.review(&moves, broker, &mut records));
             if is_well {
@@ -316,16 +317,16 @@ impl Sickness {
         let (now, times) = (view.now.instant, self.watch.times);
         let is_steady = |id| {
             self.watch
-                .pulse(id)
+                .applied_offset(id)
                 .is_some_and(|it| it.is_steady(times, now, now))
         };
         let others = view.image.brokers().values().filter(|it| it.id != id);
         let others = others.filter(|other| {
             let runs = self
                 .watch
-                .pulse(other.id)
+                .applied_offset(other.id)
                 .is_some_and(|it| it.is_present(times, now));
-            (runs && self.probations.contains_key(&other.id))
+            (runs && self.trials.contains_key(&other.id))
                 || (other.is_active() && !is_steady(other.id))
         });
         others.count() < limit(view.image)
@@ -333,11 +334,11 @@ impl Sickness {
 
     fn convict(&mut self, view: &View<'_>, broker: &Broker, illness: Illness) {
         let id = broker.id;
-        let probation = self.probations.entry(id).or_insert_with(|| {
+        let trial = self.trials.entry(id).or_insert_with(|| {
             tracing::warn!("Broker {id} is {}; moving its leaders", illness.name());
-            Probation::new(view, self.relapses.remove(&id).map_or(0, |it| it.0))
+            Trial::new(view, self.relapses.remove(&id).map_or(0, |it| it.0))
         });
-        probation.convict(view, broker, illness);
+        trial.convict(view, broker, illness);
     }
 
     /// Whether the followers were in sync, have passed the test of their disks, and reach another

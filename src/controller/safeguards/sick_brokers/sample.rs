@@ -145,15 +145,8 @@ impl Sample {
     }
 }
 
-fn follow(
-    track: &mut Track,
-    image: &Image,
-    FoundPartition {
-        topic,
-        state: partition,
-        ..
-    }: FoundPartition<'_>,
-) {
+fn follow(track: &mut Track, image: &Image, found: FoundPartition<'_>) {
+    let (topic, partition) = (found.topic, found.state);
     let value = |key| topic.config()?.get(key);
     let is_set = |key| value(key).is_some_and(|it| !it.trim().is_empty());
     track.follow(image, partition, || THROTTLES.into_iter().any(is_set));

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::times::Times;
-use crate::controller::copies::{queried, query_of};
+use crate::controller::safeguards::broker_access::{queried, query_of};
 use crate::image::{Broker, Image, PartitionKey, ScanPosition};
 use crate::records::Endpoint;
 use crate::types::Instant;

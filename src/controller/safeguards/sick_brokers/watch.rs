@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::applied_offset::AppliedOffset;
 use super::output::Output;
-use super::pulse::Pulse;
 use super::sample::Sample;
 use super::times::Times;
 use super::track::Between;
-use crate::controller::copies::{queried, query_of};
+use crate::controller::safeguards::broker_access::{queried, query_of};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
@@ -28,7 +28,7 @@ pub(super) fn limit(image: &Image) -> usize {
 /// What is known of one registration.
 #[derive(Debug, Default)]
 pub(super) struct Signs {
-    pub pulse: Option<Pulse>,
+    pub applied_offset: Option<AppliedOffset>,
     /// The last growth of any of its logs, and of a log that it follows.
     pub wrote: Option<Between>,
     pub copied: Option<Between>,
@@ -100,8 +100,8 @@ impl Watch {
         self.brokers.get(&id).map(|it| &it.1)
     }
 
-    pub(super) fn pulse(&self, id: NodeId) -> Option<&Pulse> {
-        self.signs(id)?.pulse.as_ref()
+    pub(super) fn applied_offset(&self, id: NodeId) -> Option<&AppliedOffset> {
+        self.signs(id)?.applied_offset.as_ref()
     }
 
     fn signs_mut(&mut self, broker: &Broker) -> &mut Signs {
@@ -116,9 +116,9 @@ impl Watch {
     /// The broker runs, and has the metadata up to `offset`, while the quorum is at `log_end`.
     pub fn applied(&mut self, broker: &Broker, offset: i64, log_end: i64, now: Instant) {
         let times = self.times;
-        match &mut self.signs_mut(broker).pulse {
-            Some(pulse) => pulse.beat(times, offset, log_end, now),
-            none => *none = Some(Pulse::new(offset, log_end, now)),
+        match &mut self.signs_mut(broker).applied_offset {
+            Some(applied_offset) => applied_offset.beat(times, offset, log_end, now),
+            none => *none = Some(AppliedOffset::new(offset, log_end, now)),
         }
     }
 
@@ -201,7 +201,7 @@ impl Watch {
     #[must_use]
     pub fn has_suspicion(&self) -> bool {
         let mut stalls = self.sample.tracks.values().flat_map(|it| it.stalls());
-        let mut pulses = self.brokers.values().filter_map(|it| it.1.pulse);
+        let mut pulses = self.brokers.values().filter_map(|it| it.1.applied_offset);
         stalls.any(|it| it.1.last_seen() > it.1.since) || pulses.any(|it| it.still_ms() > 0)
     }
 
@@ -290,7 +290,7 @@ impl Watch {
     fn forget(&mut self, image: &Image, now: Instant) {
         self.brokers.retain(|id, (epoch, signs)| {
             let has_left = signs
-                .pulse
+                .applied_offset
                 .is_none_or(|it| now.since(it.heard_at) > self.times.session);
             if has_left {
                 (signs.known, signs.output) = (None, None);

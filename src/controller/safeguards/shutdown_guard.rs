@@ -11,12 +11,12 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::sessions::Sessions;
+use super::Policy;
 use crate::controller::View;
+use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::{Outcome, Stop, allows_unclean};
-use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::keys::SHUTDOWN_GUARD as KEY;
 use crate::types::format::{duration, list};
@@ -42,7 +42,7 @@ struct Hold {
 
 /// The held brokers. An entry ends when the image shows its broker as not active.
 #[derive(Debug, Default)]
-pub struct Guard {
+pub(in crate::controller) struct Guard {
     holds: BTreeMap<NodeId, Hold>,
 }
 
@@ -53,7 +53,10 @@ fn is_current(image: &Image, id: NodeId, hold: &Hold) -> bool {
 
 impl Guard {
     /// Each held broker, with a sentence on what it waits for.
-    pub fn holds<'a>(&'a self, image: &'a Image) -> impl Iterator<Item = (NodeId, String)> + 'a {
+    pub(super) fn holds<'a>(
+        &'a self,
+        image: &'a Image,
+    ) -> impl Iterator<Item = (NodeId, String)> + 'a {
         let holds = self.holds.iter();
         let holds = holds.filter(|(id, hold)| is_current(image, **id, hold));
         holds.map(|(id, hold)| (*id, hold.obstacle.sentence.clone()))
@@ -65,7 +68,7 @@ impl Guard {
     }
 
     /// Decides whether an active broker that wants to shut down must wait.
-    pub(super) fn must_wait(
+    pub(in crate::controller) fn must_wait(
         &mut self,
         view: &View<'_>,
         sessions: &Sessions,

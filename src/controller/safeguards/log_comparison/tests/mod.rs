@@ -95,12 +95,13 @@ impl World {
         self.now_ms += 10;
         for answer in self
             .soft
+            .safeguards
             .comparisons
             .take_queries()
             .into_iter()
             .filter_map(brokers)
         {
-            self.rule(|view, soft| soft.comparisons.answered(view, &answer));
+            self.rule(|view, soft| soft.safeguards.comparisons.answered(view, &answer));
         }
         while periodic::next_due(&self.soft).0 <= self.now_ms {
             let (before, is_requested) = (self.led_by(-1), self.soft.works.has_elections());
@@ -149,9 +150,11 @@ impl World {
     }
 
     fn note_kinds(&mut self) -> Vec<NoteKind> {
-        let notes = self.rule(|view, soft| soft.notes(view)).into_iter();
+        let notes = self
+            .rule(|view, soft| soft.safeguards.notes(view, &soft.brokers))
+            .into_iter();
         notes
-            .map(|it| it.kind)
+            .map(|it| it.kind())
             .filter(|it| *it != NoteKind::Absent)
             .collect()
     }
@@ -165,7 +168,7 @@ fn requested_election_responds_after_the_comparison_and_within_its_timeout() {
         assert_eq!(world.response(answering), [0; 5]);
         assert_eq!((world.led_by(2), world.now_ms), (5, end_ms));
         let mut tally = super::Tally::default();
-        world.soft.comparisons.add_tally_to(&mut tally);
+        world.soft.safeguards.comparisons.add_tally_to(&mut tally);
         assert_eq!([tally.compared, tally.overruled, tally.incomplete], [5; 3]);
     }
 }
@@ -362,6 +365,6 @@ fn removal_of_a_broker_begins_no_wait_while_it_counts() {
     let request = UnregisterBrokerRequest::default().with_broker_id(1.into());
     world.rule(|view, soft| {
         assert!(unregister::broker(view, soft, &request).is_ok());
-        assert_eq!(soft.comparisons.due(), Instant::NEVER);
+        assert_eq!(soft.safeguards.comparisons.due(), Instant::NEVER);
     });
 }

@@ -16,13 +16,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::leaders::ElectionConfigs;
-use super::partition_change::Change;
-use super::rules::Rules;
+use super::log_comparison::doubts::Deferred;
+use super::{BrokerList, Draft, Policy};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
-use crate::controller::copies::doubts::Deferred;
-use crate::controller::safeguards::{BrokerList, Draft, Policy};
+use crate::controller::partitions::leaders::ElectionConfigs;
+use crate::controller::partitions::partition_change::Change;
+use crate::controller::partitions::rules::Rules;
 use crate::image::{Broker, FoundPartition, Image, Partition, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
@@ -55,13 +55,8 @@ impl<'a> Hold<'a> {
         }
     }
 
-    fn concerns(
-        &self,
-        FoundPartition {
-            topic, state: it, ..
-        }: FoundPartition<'_>,
-        broker: NodeId,
-    ) -> bool {
+    fn concerns(&self, found: FoundPartition<'_>, broker: NodeId) -> bool {
+        let (topic, it) = (found.topic, found.state);
         it.replicas().len() > 1
             && !self.trusted.contains(broker.0)
             && !self.configs.allows_unclean(topic)
@@ -152,7 +147,7 @@ impl<'a> Hold<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub(in crate::controller) enum Refusal {
     CouldErase,
     /// The process may not be registered yet, or the leader seems dead.
     Early,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::pulse::Pulse;
+use super::applied_offset::AppliedOffset;
 use super::times::Times;
 use super::track::{Replica, Stall, Track};
 use super::watch::{Watch, limit};
@@ -139,23 +139,29 @@ impl<'a> Pattern<'a> {
     }
 
     pub(super) fn has_passed_test(&self, pair: &Pair<'_>) -> bool {
-        let both = self.watch.pulse(pair.follower.id).zip(pair.stall.test);
-        both.is_some_and(|(pulse, test)| pulse.offset >= test)
+        let both = self
+            .watch
+            .applied_offset(pair.follower.id)
+            .zip(pair.stall.test);
+        both.is_some_and(|(applied_offset, test)| applied_offset.offset >= test)
     }
 
     /// Whether a large change of the metadata explains the stall.
     fn is_excused(&self, pair: &Pair<'_>) -> bool {
-        let is_busy =
-            |it: &Pulse| it.is_busy(self.times) && it.current_as_of < Some(pair.stall.since);
-        self.watch.pulse(pair.follower.id).is_some_and(is_busy)
+        let is_busy = |it: &AppliedOffset| {
+            it.is_busy(self.times) && it.current_as_of < Some(pair.stall.since)
+        };
+        self.watch
+            .applied_offset(pair.follower.id)
+            .is_some_and(is_busy)
     }
 
     /// Whether the broker's metadata has stood still for so long, while most others' has moved.
     fn is_outdated(&self, id: NodeId, ms: u64) -> bool {
-        let own = self.watch.pulse(id);
+        let own = self.watch.applied_offset(id);
         let own = own.filter(|it| it.is_present(self.times, self.now) && it.still_ms() >= ms);
         own.is_some_and(|own| {
-            let pulses = self.active().filter_map(|it| self.watch.pulse(it));
+            let pulses = self.active().filter_map(|it| self.watch.applied_offset(it));
             let ahead =
                 pulses.filter(|it| it.is_well(self.times, self.now) && it.offset > own.offset);
             2 * ahead.count() >= self.active().count().max(2) - 1
@@ -187,14 +193,15 @@ impl<'a> Pattern<'a> {
             .behind(id)
             .filter(|it| served_at <= Some(it.stall.last_seen()));
         let is_sound = |pair: &Pair<'_>| {
-            let is_steady =
-                |pulse: &Pulse| pulse.is_steady(self.times, pair.stall.last_seen(), self.now);
+            let is_steady = |applied_offset: &AppliedOffset| {
+                applied_offset.is_steady(self.times, pair.stall.last_seen(), self.now)
+            };
             let wrote = self.watch.signs(pair.follower.id).and_then(|it| it.wrote);
             let writes = wrote
                 .is_some_and(|time| time.after > pair.stall.since && self.is_recent(Some(time.by)));
             [id, pair.follower.id]
                 .into_iter()
-                .all(|id| self.watch.pulse(id).is_none_or(is_steady))
+                .all(|id| self.watch.applied_offset(id).is_none_or(is_steady))
                 && self
                     .slow_behind
                     .get(&pair.follower.id)
@@ -228,7 +235,7 @@ impl<'a> Pattern<'a> {
     fn illness(&self, id: NodeId) -> Option<Illness> {
         let is_busy = self
             .watch
-            .pulse(id)
+            .applied_offset(id)
             .is_some_and(|it| it.is_busy(self.times));
         if self.is_hung(id) {
             Some(Illness::Hung)

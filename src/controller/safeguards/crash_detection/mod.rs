@@ -13,11 +13,13 @@
 //!
 //! In any other case the session runs out. A heartbeat ends a case, and undoes a wrong fencing.
 
+pub(super) mod ports;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ports::{Knock, Ports};
-use super::sessions::Sessions;
+use self::ports::{Ports, Probe};
 use crate::controller::View;
+use crate::controller::brokers::sessions::Sessions;
 use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, ScanPosition};
@@ -29,7 +31,7 @@ const RETRIES_MS: [u64; 9] = [2, 8, 30, 120, 120, 120, 250, 500, 1_000];
 const PORT_RETRIES: usize = 4;
 /// So many times, other witnesses are chosen; some may have crashed, too.
 const WITNESS_ROUNDS: usize = 3;
-/// Brokers get this time to find a new active controller, before it knocks.
+/// Brokers get this time to find a new active controller, before it probes.
 const ARRIVAL_MS: u64 = 200;
 /// A heartbeat is missed if it is late by this time.
 const LATE_MS: u64 = 500;
@@ -39,7 +41,7 @@ const LATE_MS: u64 = 500;
 pub enum Sign {
     /// The other side has closed the last heartbeat and the last fetch connection of a broker.
     Disconnected(NodeId),
-    Knocked(Knock, PortState),
+    Probed(Probe, PortState),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +58,7 @@ struct Case {
     epoch: BrokerEpoch,
     stage: Stage,
     round: u64,
-    /// The knocks of this round without a result.
+    /// The probes of this round without a result.
     open: usize,
     retries: usize,
     /// The name of the listener that has refused.
@@ -97,7 +99,7 @@ impl Objection {
 
 /// The cases of the active controller against brokers.
 #[derive(Debug, Default)]
-pub struct Crashes {
+pub(super) struct Crashes {
     pub ports: Ports,
     cases: BTreeMap<NodeId, Case>,
     /// The brokers that have sent this controller nothing since it took over.
@@ -112,21 +114,21 @@ pub struct Crashes {
 
 impl Crashes {
     /// Continues with what this node knew as a standby controller.
-    pub fn take_over(&mut self, ports: Ports, now: Instant) {
+    pub(super) fn take_over(&mut self, ports: Ports, now: Instant) {
         self.unseen = ports.broker_ids().collect();
         self.roll_call = (!self.unseen.is_empty()).then(|| now.plus_ms(ARRIVAL_MS));
         self.ports = ports;
     }
 
     /// A node has fetched the metadata log.
-    pub fn fetched(&mut self, id: NodeId) {
+    pub(super) fn fetched(&mut self, id: NodeId) {
         if self.unseen.remove(&id) {
             self.cases.remove(&id);
         }
     }
 
     /// A heartbeat has arrived, after which the broker is fenced or not.
-    pub(super) fn heard(&mut self, view: &View<'_>, broker: &Broker, is_fenced: bool) {
+    pub(super) fn on_heartbeat(&mut self, view: &View<'_>, broker: &Broker, is_fenced: bool) {
         self.unseen.remove(&broker.id);
         self.cases.remove(&broker.id);
         if !is_fenced {
@@ -181,10 +183,10 @@ impl Crashes {
         self.note_stall(view, due);
         match sign {
             Sign::Disconnected(id) => self.open_case(view, id, 0),
-            Sign::Knocked(knock, state) if knock.case.is_none() => {
-                self.ports.knocked(view, knock, state)
+            Sign::Probed(probe, state) if probe.case.is_none() => {
+                self.ports.probed(view, probe, state)
             }
-            Sign::Knocked(knock, state) => return self.knocked(view, sessions, knock, state),
+            Sign::Probed(probe, state) => return self.probed(view, sessions, probe, state),
         }
         None
     }
@@ -208,10 +210,10 @@ impl Crashes {
         }
     }
 
-    /// Without a listener to knock at, the case ends.
-    fn start_round(&mut self, suspect: NodeId, case: Case, knocks: Vec<Knock>) {
+    /// Without a listener to probe, the case ends.
+    fn start_round(&mut self, suspect: NodeId, case: Case, probes: Vec<Probe>) {
         self.ports.last_round += 1;
-        let (round, open) = (self.ports.last_round, knocks.len());
+        let (round, open) = (self.ports.last_round, probes.len());
         self.cases.extend((open > 0).then_some((
             suspect,
             Case {
@@ -222,8 +224,8 @@ impl Crashes {
         )));
         let case = Some((suspect, round));
         self.ports
-            .knocks
-            .extend(knocks.into_iter().map(|it| Knock { case, ..it }));
+            .probes
+            .extend(probes.into_iter().map(|it| Probe { case, ..it }));
     }
 
     fn pause(&mut self, view: &View<'_>, suspect: NodeId, case: Case) {
@@ -239,14 +241,14 @@ impl Crashes {
     }
 
     /// A case that this function does not put back has ended.
-    fn knocked<'a>(
+    fn probed<'a>(
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
-        knock: Knock,
+        probe: Probe,
         state: PortState,
     ) -> Option<&'a Broker> {
-        let (id, round) = knock.case?;
+        let (id, round) = probe.case?;
         self.cases.get(&id).filter(|it| it.round == round)?;
         let mut case = self.cases.remove(&id)?;
         let suspect = view
@@ -255,20 +257,20 @@ impl Crashes {
             .filter(|it| it.epoch == case.epoch && !it.fenced)?;
         let (refuses, is_unseen) = (state == PortState::Refuses, self.unseen.contains(&id));
         case.open -= 1;
-        if knock.broker != id {
+        if probe.broker != id {
             case.witnesses
-                .insert(knock.broker, state == PortState::Accepts);
+                .insert(probe.broker, state == PortState::Accepts);
         }
         match case.stage {
             Stage::Suspect if is_unseen && !refuses => {}
             Stage::Suspect if refuses && (case.open == 0 || !is_unseen) => {
-                case.listener = knock.listener;
+                case.listener = probe.listener;
                 return self.weigh(view, sessions, suspect, case);
             }
             _ if case.open > 0 => drop(self.cases.insert(id, case)),
             Stage::Suspect if case.retries < PORT_RETRIES => self.pause(view, id, case),
             Stage::Witnesses(_) if !case.has_failed_witness() => {
-                self.knock_at(id, case, Stage::Confirmation, &[suspect]);
+                self.probe_brokers(id, case, Stage::Confirmation, &[suspect]);
             }
             Stage::Witnesses(_) => return self.weigh(view, sessions, suspect, case),
             Stage::Confirmation if refuses => return self.weigh(view, sessions, suspect, case),
@@ -277,16 +279,16 @@ impl Crashes {
         None
     }
 
-    /// Knocks at one listener of each broker. The listener with the name of the one that has
+    /// Probes one listener of each broker. The listener with the name of the one that has
     /// refused comes first: a proxy or firewall in front of those would refuse for all brokers.
-    fn knock_at(&mut self, suspect: NodeId, case: Case, stage: Stage, brokers: &[&Broker]) {
+    fn probe_brokers(&mut self, suspect: NodeId, case: Case, stage: Stage, brokers: &[&Broker]) {
         let best = |broker: &&Broker| {
             self.ports
                 .accepted(broker)
                 .min_by_key(|it| it.listener != case.listener)
         };
-        let knocks = brokers.iter().filter_map(best).cloned().collect();
-        self.start_round(suspect, Case { stage, ..case }, knocks);
+        let probes = brokers.iter().filter_map(best).cloned().collect();
+        self.start_round(suspect, Case { stage, ..case }, probes);
     }
 
     /// Takes the next step of a case whose suspect has refused. Returns the suspect after the last.
@@ -312,7 +314,7 @@ impl Crashes {
                 return Some(suspect);
             }
             (Ok(missing), _) if missing.is_empty() => {
-                self.knock_at(id, case, Stage::Confirmation, &[suspect]);
+                self.probe_brokers(id, case, Stage::Confirmation, &[suspect]);
                 return None;
             }
             (Ok(_), Stage::Witnesses(WITNESS_ROUNDS)) => Objection::NoWitness,
@@ -322,7 +324,7 @@ impl Crashes {
                 } else {
                     1
                 };
-                self.knock_at(id, case, Stage::Witnesses(number), &missing);
+                self.probe_brokers(id, case, Stage::Witnesses(number), &missing);
                 return None;
             }
             (Err(objection), _) => objection,
@@ -398,18 +400,19 @@ impl Crashes {
             if is_last && configs.allows_unclean(topic) {
                 return Err(Objection::UncleanElection);
             }
-            let heirs = if is_last { it.elr() } else { it.isr() }.iter();
-            let mut heirs = heirs
+            let successors = if is_last { it.elr() } else { it.isr() }.iter();
+            let mut successors = successors
                 .map(|id| NodeId(*id))
                 .filter(|id| *id != suspect && view.image.may_lead(it, id.0));
-            if !silent.is_empty() && heirs.clone().any(|id| silent.contains(&id)) {
+            if !silent.is_empty() && successors.clone().any(|id| silent.contains(&id)) {
                 return Err(Objection::NoWitness);
             }
-            // Without an heir, the partition waits for the suspect, as it would after the session.
-            let waits = is_last && heirs.clone().next().is_none();
-            if !waits && !heirs.clone().any(|id| chosen.contains(&id)) {
+            // Without a successor, the partition waits for the suspect, as it would after the
+            // session.
+            let waits = is_last && successors.clone().next().is_none();
+            if !waits && !successors.clone().any(|id| chosen.contains(&id)) {
                 chosen.insert(
-                    heirs
+                    successors
                         .find(|id| lively.contains(id))
                         .ok_or(Objection::NoWitness)?,
                 );

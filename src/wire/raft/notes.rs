@@ -1,0 +1,73 @@
+//! The text of a note in a node's own view. Older releases parse it, so it must not change.
+
+use crate::types::{Illness, NodeId, Note, NoteKind, PartitionId};
+
+pub(super) fn encode(note: &Note) -> String {
+    match note {
+        Note::Sick { peers, .. } => peers
+            .iter()
+            .fold(note.to_string(), |text, id| format!("{text} {id}")),
+        _ => note.to_string(),
+    }
+}
+
+/// `None` if the text lacks the data of its kind. An illness of a later release is unknown.
+pub(super) fn decode(kind: NoteKind, text: String) -> Option<Note> {
+    Some(match kind {
+        NoteKind::Setting => {
+            let (key, value) = text.split_once('=')?;
+            Note::Setting {
+                key: key.to_owned(),
+                value: value.to_owned(),
+            }
+        }
+        NoteKind::Comparing | NoteKind::ComparedOnHold => {
+            let (partition, numbers) = text.split_once(": ")?;
+            let (topic, index) = partition.rsplit_once('-')?;
+            Note::Comparison {
+                is_on_hold: kind == NoteKind::ComparedOnHold,
+                topic: topic.to_owned(),
+                index: PartitionId(index.parse().ok()?),
+                numbers: numbers.to_owned(),
+            }
+        }
+        NoteKind::Sick => {
+            let mut words = text.split(' ');
+            let name = words.next()?;
+            let illness = Illness::ALL.into_iter().find(|known| known.name() == name);
+            Note::Sick {
+                illness: illness.unwrap_or(Illness::Unknown),
+                peers: words
+                    .map_while(|word| word.parse().ok().map(NodeId))
+                    .collect(),
+            }
+        }
+        _ => Note::Plain(kind, text),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_of_older_releases_keep_their_data() {
+        let (key, value) = ("a.b".into(), "c=d".into());
+        let (illness, peers) = (Illness::Hung, vec![NodeId(2), NodeId(3)]);
+        let comparison = Note::Comparison {
+            is_on_hold: true,
+            topic: "t-1".into(),
+            index: PartitionId(7),
+            numbers: "x: y".into(),
+        };
+        for (kind, text, note) in [
+            (NoteKind::Setting, "a.b=c=d", Note::Setting { key, value }),
+            (NoteKind::ComparedOnHold, "t-1-7: x: y", comparison),
+            (NoteKind::Sick, "hung 2 3", Note::Sick { illness, peers }),
+        ] {
+            assert_eq!(encode(&note), text);
+            assert_eq!(decode(kind, text.into()), Some(note));
+        }
+        assert_eq!(decode(NoteKind::Comparing, "t: x".into()), None);
+    }
+}
