@@ -50,8 +50,7 @@ test: cargo java python $(LINTING) ## lint, quick, compat, sim-short and suite-q
 	@$(MAKE) --no-print-directory -j2 building $(if $(T),compat-jars,suite-jars)
 	@$(MAKE) --no-print-directory -j2 running $(if $(T),,sim-short)
 
-# Each is a target, with its variables after colons. long-compat includes the tests of quorum,
-# secure, ladder and observer.
+# Each is a target, with its variables after colons. long-compat includes the tests of observer.
 ALL := test rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
   long-compat chaos:TIME=120:JAVA_VOTER=1 twins drills:KILLS=3 outages runbooks suite strimzi kerberos monitoring \
   page package deployments
@@ -177,16 +176,6 @@ planted-programs: cargo
 	$(PLANTING) test --no-run --test sim --message-format json-render-diagnostics \
 	  | sed -nE 's/.*"executable":"([^"]+)".*/\1/p' | while read -r it; do cp "$$it" .; done && mv sim-* sim
 
-.PHONY: quorum
-quorum: cargo java ## quorums of kraftd and Java controllers: every fault with each kind leading
-	compat/jars.sh 4.4.0 3.9.2
-	QUORUM=full cargo test --test compat -- --test-threads=1 --nocapture quorum::
-
-.PHONY: secure
-secure: cargo java ## secure listeners: every protocol and store, with and without Java's controllers
-	compat/jars.sh 4.4.0 3.9.2
-	SECURE=full cargo test --test compat -- --test-threads=1 --nocapture secure::
-
 .PHONY: observer
 observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=full adds 3.9); the steps of the README, 30 minutes
 	compat/jars.sh 4.4.0 3.9.2
@@ -196,15 +185,6 @@ observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=
 .PHONY: adoption
 adoption: cargo java ## the steps of the README, and the way back (KAFKA=3.9.2)
 	cargo test --test compat -- --nocapture quorum::adoption
-
-.PHONY: takeover
-takeover: cargo java ## kraftd.leadership=prefer beside Java voters of 3.9 and 4.4, under writes, with its times
-	COMPAT=full cargo test --test compat -- --nocapture quorum::takeover
-
-.PHONY: ladder
-ladder: cargo java ## every metadata.version, one after the other, with a Java takeover at each
-	compat/jars.sh 4.4.0 3.9.2
-	LADDER=full cargo test --test compat -- --test-threads=1 --nocapture ladder::
 
 .PHONY: chaos
 chaos: cargo java preload ## voters and Java brokers on sick machines, in random rounds: TIME=900 seconds, from SEED=1; JAVA_VOTER=1

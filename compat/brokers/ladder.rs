@@ -4,7 +4,7 @@
 //! 4.4.0 on the same directory.
 //!
 //! At each level, Java's loader must read the same image from the directory as kraftd. At some
-//! levels, or at all with `LADDER=full` (`make ladder`), a Java controller also takes over a copy.
+//! levels, or at all with `COMPAT=full`, a Java controller also takes over a copy.
 
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,7 @@
 //! Starts and stops the processes of a scenario, each in a temporary directory. There are no fixed
 //! sleeps: each wait has a condition and a timeout.
 
+mod brokers;
 mod client;
 mod cluster;
 mod driver;
@@ -24,6 +25,7 @@ pub(crate) mod tls;
 mod tokens;
 mod wait;
 
+pub(crate) use brokers::Brokers;
 pub(crate) use client::{
     Login, View, call, connect, describe_quorum, describe_quorum_on, read_frame,
 };
@@ -42,18 +44,16 @@ pub(crate) use quorum::{BROKER, Quorum, Voters};
 pub(crate) use timeout::{Timeout, now};
 pub(crate) use wait::{until, until_connects, until_ok, within};
 
-/// Whether the long form is requested: by `COMPAT=full`, or by the variable of a make target.
+/// Whether the long form is requested: by `COMPAT=full`, or by `make strimzi`.
 pub(crate) fn is_full() -> bool {
-    ["COMPAT", "QUORUM", "SECURE", "LADDER", "STRIMZI"]
-        .iter()
-        .any(|name| {
-            let value = std::env::var(name).unwrap_or_default();
-            assert!(
-                matches!(&*value, "" | "full"),
-                "{name}={value} is not `full`"
-            );
-            value == "full"
-        })
+    ["COMPAT", "STRIMZI"].iter().any(|name| {
+        let value = std::env::var(name).unwrap_or_default();
+        assert!(
+            matches!(&*value, "" | "full"),
+            "{name}={value} is not `full`"
+        );
+        value == "full"
+    })
 }
 
 /// The rows of a table that run: `always`, and in the long form also `long`.

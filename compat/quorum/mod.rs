@@ -2,7 +2,7 @@
 //! clients that create topics and set configs all the time, while leaders are killed, stopped,
 //! paused and cut off.
 //!
-//! By default a selection runs; `QUORUM=full` (`make quorum`) runs every fault with each kind of
+//! By default a selection runs; `COMPAT=full` runs every fault with each kind of
 //! node leading in every mixture.
 
 mod adoption;

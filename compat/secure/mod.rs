@@ -1,6 +1,6 @@
 //! Quorums, brokers and tools on secure listeners: SSL, SASL and an authorizer.
 //!
-//! By default a selection runs; `SECURE=full` (`make secure`) runs every
+//! By default a selection runs; `COMPAT=full` runs every
 //! protocol and store in every mixture of controllers, and with an older broker.
 
 mod advice;

@@ -13,7 +13,7 @@ use rustix::fs::Mode;
 use super::job::Job;
 use super::terms::{ALL, Fate, NEWEST, Outcome, SESSION, TIMEOUT};
 use crate::harness::{
-    Driver, Kind, Quorum, Release, Server, Voters, call, connect, free_port, now, until,
+    Brokers, Driver, Kind, Quorum, Release, Server, Voters, call, connect, now, until,
 };
 
 const BROKER_LINES: [&str; 2] = [
@@ -31,11 +31,11 @@ pub(super) struct Site {
     pub(super) targets: BTreeMap<&'static str, &'static [i32]>,
     pub(super) job: Option<Job>,
     driver: Driver,
-    running: BTreeMap<i32, Server>,
-    loading: BTreeMap<i32, Server>,
+    brokers: Brokers,
+    /// Those that do not count as running yet.
+    loading: Vec<i32>,
     /// Brokers that have ended or are silent.
     retired: Vec<Server>,
-    ports: BTreeMap<i32, u16>,
     outcome: Outcome,
     /// Dropped last, with the directories of the brokers.
     pub(super) quorum: Quorum,
@@ -53,10 +53,9 @@ impl Site {
             targets: BTreeMap::new(),
             job: None,
             driver: Driver::start_on(NEWEST, ""),
-            running: BTreeMap::new(),
-            loading: BTreeMap::new(),
+            brokers: Brokers::new(ALL),
+            loading: Vec::new(),
             retired: Vec::new(),
-            ports: ALL.iter().map(|id| (*id, free_port())).collect(),
             outcome: Outcome::default(),
             quorum,
         }
@@ -71,14 +70,12 @@ impl Site {
         for &id in ids {
             if !self.quorum.broker_dir(id).join("meta.properties").exists() {
                 self.quorum
-                    .format_broker(id, self.ports[&id], self.release, &BROKER_LINES);
+                    .format_broker(id, self.brokers.port(id), self.release, &BROKER_LINES);
             }
-            self.running
-                .insert(id, self.quorum.spawn_broker(id, self.release));
+            self.brokers
+                .run(id, self.quorum.spawn_broker(id, self.release));
         }
-        for (_, broker) in self.running.iter_mut().filter(|it| ids.contains(it.0)) {
-            broker.until_says("Kafka Server started");
-        }
+        self.brokers.until_started(ids);
     }
 
     /// A broker reads this file when it begins to load its logs, and a pipe makes that read wait.
@@ -93,11 +90,12 @@ impl Site {
             let pipe = self.recovery_points(id);
             fs::remove_file(&pipe).expect("it has run before");
             rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, Mode::RWXU).expect("a writable disk");
-            self.loading
-                .insert(id, self.quorum.spawn_broker(id, self.release));
+            self.brokers
+                .run(id, self.quorum.spawn_broker(id, self.release));
         }
-        for broker in self.loading.values_mut() {
-            broker.until_says("Loading logs from log dirs");
+        self.loading.extend(ids);
+        for &id in ids {
+            self.brokers[id].until_says("Loading logs from log dirs");
         }
     }
 
@@ -108,22 +106,24 @@ impl Site {
             fs::remove_file(&path).expect("a writable disk");
             pipe.write_all(b"0\n0\n").expect("the broker reads");
         }
-        self.running.append(&mut self.loading);
-        for (_, broker) in self.running.iter_mut().filter(|(id, _)| ids.contains(id)) {
-            broker.until_says("Kafka Server started");
-        }
+        self.loading.clear();
+        self.brokers.until_started(ids);
     }
 
     /// The broker no longer counts as running.
     pub(super) fn retire(&mut self, id: i32) -> &mut Server {
-        self.retired
-            .push(self.running.remove(&id).expect("it runs"));
+        self.retired.push(self.brokers.take(id));
         self.retired.last_mut().expect("just added")
     }
 
     pub(super) fn addresses(&self) -> String {
-        let ports = self.running.keys().map(|id| self.ports[id]);
-        Vec::from_iter(ports.map(|port| format!("localhost:{port}"))).join(",")
+        self.brokers.addresses(&self.running())
+    }
+
+    fn running(&self) -> Vec<i32> {
+        let mut ids = self.brokers.running();
+        ids.retain(|id| !self.loading.contains(id));
+        ids
     }
 
     /// Runs a job of the driver whose first argument is the address of brokers.
@@ -144,9 +144,14 @@ impl Site {
     /// The metadata of each running broker; `None` if one does not respond.
     pub(super) fn views(&mut self) -> Option<Vec<MetadataResponse>> {
         let request = MetadataRequest::default().with_topics(None);
-        let views = self.running.iter_mut().map(|(id, broker)| {
-            assert!(broker.is_running(), "broker {id} ended");
-            call(&mut connect(self.ports[id], None).ok()?, 12, &request).ok()
+        self.brokers.fail_if_ended();
+        let views = self.running().into_iter().map(|id| {
+            call(
+                &mut connect(self.brokers.port(id), None).ok()?,
+                12,
+                &request,
+            )
+            .ok()
         });
         views.collect()
     }
@@ -171,7 +176,7 @@ impl Site {
                     && selected.all(|(name, topic)| {
                         let mut partitions = topic.partitions.iter();
                         partitions.all(|it| {
-                            self.running.contains_key(&it.leader_id.0) && wanted(self, name, it)
+                            self.running().contains(&it.leader_id.0) && wanted(self, name, it)
                         })
                     })
             })
@@ -184,7 +189,7 @@ impl Site {
             self.are_led(topic, |site, name, partition| {
                 partition.replica_nodes.iter().all(|id| {
                     site.targets.get(name).is_none_or(|it| it.contains(&id.0))
-                        && site.running.contains_key(&id.0) == partition.isr_nodes.contains(id)
+                        && site.running().contains(&id.0) == partition.isr_nodes.contains(id)
                 })
             })
         });
@@ -249,7 +254,8 @@ impl Site {
         until("all partitions have a leader", TIMEOUT, || {
             self.are_led(None, |_, _, _| true)
         });
-        let brokers = Vec::from_iter(self.running.values().chain(&self.retired));
+        let running = self.running().into_iter().map(|id| &self.brokers[id]);
+        let brokers = Vec::from_iter(running.chain(&self.retired));
         let count = |text| {
             brokers
                 .iter()

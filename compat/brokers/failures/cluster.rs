@@ -1,6 +1,5 @@
 //! One controller and Java brokers with two log directories each, which fail one by one.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -8,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::harness::{
-    Driver, Ended, Kind, Release, Server, Setup, free_port, kraftd, now, release, run,
+    Brokers, Driver, Ended, Kind, Release, Server, Setup, free_port, kraftd, now, release, run,
     until_connects, until_ok,
 };
 
@@ -68,8 +67,7 @@ pub(super) struct Cluster {
     /// Of the brokers.
     pub(super) release: Release,
     controller: Option<Server>,
-    brokers: BTreeMap<i32, Server>,
-    ports: BTreeMap<i32, u16>,
+    brokers: Brokers,
     http_port: u16,
     /// Further lines, for one broker or for all.
     pub(super) broker_lines: Vec<(Option<i32>, String)>,
@@ -100,8 +98,7 @@ impl Cluster {
             kind,
             release: release(),
             controller: None,
-            brokers: BTreeMap::new(),
-            ports: brokers.iter().map(|id| (*id, free_port())).collect(),
+            brokers: Brokers::new(brokers),
             http_port: free_port(),
             broker_lines: Vec::new(),
             setup: Setup::new(),
@@ -138,7 +135,7 @@ impl Cluster {
         self.setup.format(self.kind, format);
         self.controller = Some(self.setup.spawn_controller(self.kind));
         until_connects(self.setup.controller_port);
-        let ids = Vec::from_iter(self.ports.keys().copied());
+        let ids = self.brokers.ids();
         ids.iter().for_each(|id| self.format(*id));
         self.start_brokers(&ids);
     }
@@ -259,17 +256,17 @@ impl Cluster {
     }
 
     pub(super) fn broker(&mut self, id: i32) -> &mut Server {
-        self.brokers.get_mut(&id).expect("it was started")
+        &mut self.brokers[id]
     }
 
     pub(super) fn spawn(&mut self, id: i32) {
         self.write_config(id);
         let server = Kind::Java(self.release).start(&format!("broker {id}"), &self.config(id), "");
-        self.brokers.insert(id, server);
+        self.brokers.run(id, server);
     }
 
     pub(super) fn until_started(&mut self, id: i32) {
-        self.broker(id).until_says("Kafka Server started");
+        self.brokers.until_started(&[id]);
     }
 
     pub(super) fn start_broker(&mut self, id: i32) {
@@ -283,13 +280,13 @@ impl Cluster {
 
     /// SIGKILL.
     pub(super) fn kill_broker(&mut self, id: i32) {
-        let mut server = self.brokers.remove(&id).expect("it runs");
+        let mut server = self.brokers.take(id);
         server.kill();
     }
 
     /// Performs a controlled shutdown and returns its duration.
     pub(super) fn stop_broker(&mut self, id: i32) -> Duration {
-        let mut server = self.brokers.remove(&id).expect("it runs");
+        let mut server = self.brokers.take(id);
         server.stop().1
     }
 
@@ -302,17 +299,16 @@ impl Cluster {
     }
 
     pub(super) fn port_of(&self, id: i32) -> u16 {
-        self.ports[&id]
+        self.brokers.port(id)
     }
 
     pub(super) fn address_of(&self, id: i32) -> String {
-        format!("localhost:{}", self.ports[&id])
+        self.brokers.address(id)
     }
 
     /// The address of a running broker.
     pub(super) fn address(&self) -> String {
-        let first = self.brokers.keys().next().expect("a broker runs");
-        self.address_of(*first)
+        self.address_of(self.brokers.running()[0])
     }
 
     pub(super) fn rows(&mut self, topic: &str) -> Result<Vec<Row>, String> {

@@ -111,18 +111,18 @@ fn java_brokers() {
         "create-assigned",
         &["many", &vec![format!("{A},{B}"); COUNT].join(";")],
     );
-    for port in pair.ports.values() {
-        until_led(*port, A, COUNT);
+    for id in [A, B] {
+        until_led(pair.brokers.port(id), A, COUNT);
     }
     pair.job("produce", &["many", "20000", "plain"]);
     for (id, left) in [(B, 1), (A, 0)] {
-        pair.brokers.remove(&id);
+        pair.brokers.kill(id);
         until_metric(http, ACTIVE, left);
     }
     segments::cut(&pair.quorum.broker_dir(A).join("many-0"), 0);
     pair.spawn(B);
-    let (partitions, start) = (until_led(pair.ports[&B], -1, COUNT), now());
-    query(None, (B, pair.ports[&B]), &partitions).unwrap();
+    let (partitions, start) = (until_led(pair.brokers.port(B), -1, COUNT), now());
+    query(None, (B, pair.brokers.port(B)), &partitions).unwrap();
     let one = start.elapsed();
     pair.spawn(A);
     until_metric(http, ACTIVE, 2);

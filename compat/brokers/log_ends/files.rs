@@ -50,9 +50,9 @@ fn answers_agree_with_the_files() {
         let mut recording = pair.compare("the leader", A, A) + &pair.compare("a follower", B, A);
         recording += &pair.query_at_other_address();
         pair.query_growing_log();
-        pair.brokers.remove(&A);
-        until_led(pair.ports[&B], B, TOPICS.len());
-        pair.brokers.remove(&B).expect("it runs").stop();
+        pair.brokers.kill(A);
+        until_led(pair.brokers.port(B), B, TOPICS.len());
+        pair.brokers.take(B).stop();
         segments::cut(&pair.folder(A, "cut"), 40);
         pair.spawn(A);
         recording += &pair.compare("without a leader, after a crash", A, -1);
@@ -109,8 +109,8 @@ impl Pair {
                 "alter",
                 &["BROKER", "", &format!("kraftd.demoted.brokers={other}")],
             );
-            for port in self.ports.values() {
-                until_led(*port, leader, TOPICS.len());
+            for id in [A, B] {
+                until_led(self.brokers.port(id), leader, TOPICS.len());
             }
             for (topic, ..) in TOPICS.iter().filter(|it| epoch < it.1) {
                 self.job("produce", &[topic, "20", "plain"]);
@@ -129,12 +129,12 @@ impl Pair {
     }
 
     fn query_growing_log(&mut self) {
-        let mut growing = until_led(self.ports[&A], A, TOPICS.len());
+        let mut growing = until_led(self.brokers.port(A), A, TOPICS.len());
         growing.retain(|it| &*it.topic == "growing");
         self.job("numbered", &["growing", "1", "2"]);
         until("the log has grown", TIMEOUT, || {
-            let logs =
-                [A, B].map(|id| query(None, (id, self.ports[&id]), &growing).expect("an answer"));
+            let logs = [A, B]
+                .map(|id| query(None, (id, self.brokers.port(id)), &growing).expect("an answer"));
             logs.concat()
                 .into_iter()
                 .map(|it| it.expect("a log"))
@@ -148,7 +148,7 @@ impl Pair {
 
     /// With all kinds of questions.
     fn partitions(&self, id: i32, leader: i32) -> Vec<QueriedPartition> {
-        let mut partitions = until_led(self.ports[&id], leader, TOPICS.len());
+        let mut partitions = until_led(self.brokers.port(id), leader, TOPICS.len());
         for (partition, (.., settings)) in partitions.iter_mut().zip(TOPICS) {
             let value = |key: &str| {
                 let mut lines = settings.iter();
@@ -172,7 +172,7 @@ impl Pair {
     /// Returns the lines of the fixture.
     fn compare(&self, title: &str, id: i32, leader: i32) -> String {
         let partitions = self.partitions(id, leader);
-        let (ends, text) = recorded(title, (id, self.ports[&id]), &partitions);
+        let (ends, text) = recorded(title, (id, self.brokers.port(id)), &partitions);
         for (partition, found) in partitions.iter().zip(ends.expect("an answer")) {
             let mut log = self.in_files(id, &partition.topic);
             let details = found.as_ref().ok().and_then(|log| log.details.as_ref());
@@ -187,13 +187,13 @@ impl Pair {
             };
             assert_eq!(found, expected, "{title}: {}", partition.topic);
         }
-        assert_eq!(self.brokers[&id].lines_with("] ERROR "), [""; 0]);
+        assert_eq!(self.brokers[id].lines_with("] ERROR "), [""; 0]);
         text
     }
 
     fn query_at_other_address(&self) -> String {
         let partitions = &self.partitions(A, A)[..1];
-        let (ends, text) = recorded("another broker", (A, self.ports[&B]), partitions);
+        let (ends, text) = recorded("another broker", (A, self.brokers.port(B)), partitions);
         let why = ends.expect_err("no evidence").to_string();
         assert!(why.starts_with("its address leads to"), "{why}");
         text

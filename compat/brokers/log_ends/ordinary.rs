@@ -26,9 +26,9 @@ pub(super) fn measure() {
     let http = free_port();
     let listener = format!("kraftd.http.listener=127.0.0.1:{http}");
     let mut pair = Pair::start(release(), &[&listener], &BROKER_LINES);
-    pair.ports.insert(C, free_port());
+    pair.brokers.add(C);
     pair.quorum
-        .format_broker(C, pair.ports[&C], pair.release, &BROKER_LINES);
+        .format_broker(C, pair.brokers.port(C), pair.release, &BROKER_LINES);
     pair.spawn(C);
     until_metric(http, ACTIVE, 3);
     let lists = vec![format!("{A},{B},{C}"); PARTITIONS].join(";");
@@ -51,7 +51,7 @@ pub(super) fn measure() {
     pair.write_for(30);
     pair.kill_in_turn(http, &[B, C]);
     pair.start_in_turn(http, &[&[A, B]]);
-    let address = format!("localhost:{}", pair.ports[&B]);
+    let address = pair.brokers.address(B);
     let flags = [
         "--bootstrap-server",
         &address,
@@ -67,7 +67,7 @@ pub(super) fn measure() {
 
 impl Pair {
     fn write_for(&mut self, seconds: u64) {
-        let (start, address) = (now(), format!("localhost:{}", self.ports[&B]));
+        let (start, address) = (now(), self.brokers.address(B));
         while start.elapsed() < Duration::from_secs(seconds) {
             for (topic, _) in TOPICS {
                 self.driver
@@ -78,15 +78,15 @@ impl Pair {
 
     fn kill_in_turn(&mut self, http: u16, ids: &[i32]) {
         for id in ids {
-            self.brokers.remove(id);
-            until_metric(http, ACTIVE, self.brokers.len() as i32);
+            self.brokers.kill(*id);
+            until_metric(http, ACTIVE, self.brokers.running().len() as i32);
         }
     }
 
     fn start_in_turn(&mut self, http: u16, groups: &[&[i32]]) {
         for ids in groups {
             ids.iter().for_each(|id| self.spawn(*id));
-            until_metric(http, ACTIVE, self.brokers.len() as i32);
+            until_metric(http, ACTIVE, self.brokers.running().len() as i32);
         }
     }
 

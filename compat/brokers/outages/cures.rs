@@ -172,7 +172,7 @@ fn follow_status(site: &mut Site, fault: Fault, is_late: bool) -> String {
 
 /// Stops the broker as the advice says, and then runs the election, if there is one.
 fn follow(site: &mut Site, finding: &Value) {
-    let server = &mut site.broker(VICTIM).server;
+    let server = &mut site.brokers[VICTIM];
     match finding["advice"].to_string().contains("SIGKILL") {
         true => server.kill(),
         false => drop(server.stop()),

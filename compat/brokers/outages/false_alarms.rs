@@ -76,7 +76,7 @@ fn pause(site: &mut Site) {
     hold(Duration::from_millis(200));
     site.inject(VICTIM, Fault::Frozen);
     last(8, 8);
-    site.broker(VICTIM).server.signal(Signal::CONT);
+    site.brokers[VICTIM].signal(Signal::CONT);
     last(3, 15);
 }
 
@@ -131,7 +131,7 @@ fn throttle(site: &mut Site) {
 fn catch_up(site: &mut Site) -> String {
     site.job("create-assigned", &["backlog", "102,103,101"]);
     site.until_in_sync("backlog");
-    site.broker(VICTIM).server.stop();
+    site.brokers[VICTIM].stop();
     site.job("produce", &["backlog", BACKLOG, "plain"]);
     expect_no_removal(site, |site| {
         site.delay_files(VICTIM, "backlog-0/00000000000000000000.log", Some(2_000));

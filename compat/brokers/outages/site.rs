@@ -11,8 +11,8 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::harness::{
-    Driver, Kind, Machine, Network, Quorum, Server, Voters, call, connect, free_port, hold, kraftd,
-    release, run, until, until_ok,
+    Brokers, Driver, Kind, Machine, Network, Quorum, Voters, call, connect, free_port, hold,
+    kraftd, release, run, until, until_ok,
 };
 
 pub(super) const BROKERS: [i32; 3] = [101, 102, 103];
@@ -65,15 +65,10 @@ pub(super) enum Access {
     Blind,
 }
 
-pub(super) struct Broker {
-    pub(super) server: Server,
-    machine: Machine,
-    port: u16,
-}
-
 pub(super) struct Site {
     pub(super) driver: Driver,
-    brokers: BTreeMap<i32, Broker>,
+    pub(super) brokers: Brokers,
+    machines: BTreeMap<i32, Machine>,
     /// Between the brokers.
     links: Network,
     access: Access,
@@ -86,7 +81,8 @@ impl Site {
         let lines = ["leader.imbalance.check.interval.seconds=5"];
         let mut site = Self {
             driver: Driver::start(),
-            brokers: BTreeMap::new(),
+            brokers: Brokers::new(&BROKERS),
+            machines: BTreeMap::new(),
             links: Network::default(),
             access,
             quorum: Quorum::new(Voters::Dynamic, voters, &lines),
@@ -94,9 +90,7 @@ impl Site {
         site.write_access();
         site.quorum.start_on_machines();
         BROKERS.into_iter().for_each(|id| site.add_broker(id));
-        for broker in site.brokers.values_mut() {
-            broker.server.until_says("Kafka Server started");
-        }
+        site.brokers.until_started(&BROKERS);
         site.job(
             "create-assigned",
             &[TOPIC, REPLICAS, "min.insync.replicas=2"],
@@ -106,7 +100,7 @@ impl Site {
     }
 
     fn add_broker(&mut self, id: i32) {
-        let [port, login, peer] = [(); 3].map(|()| free_port());
+        let [port, login, peer] = [self.brokers.port(id), free_port(), free_port()];
         let proxy = self.links.guard(id, peer);
         let direct = format!("CLIENT://localhost:{port},LOGIN://localhost:{login}");
         let lines = format!(
@@ -120,29 +114,19 @@ impl Site {
         );
         self.quorum.format_broker(id, port, release(), &[&lines]);
         let machine = Machine::new(self.quorum.path(&format!("machine-{id}")));
-        let server = self.spawn(id, &machine);
-        self.brokers.insert(
-            id,
-            Broker {
-                server,
-                machine,
-                port,
-            },
-        );
+        self.machines.insert(id, machine);
+        self.spawn(id);
     }
 
-    fn spawn(&self, id: i32, machine: &Machine) -> Server {
+    fn spawn(&mut self, id: i32) {
         let (name, config) = (format!("broker {id}"), self.quorum.broker_config(id));
-        Kind::Java(release()).start_on(Some(machine), &name, &config, "")
+        let process = Kind::Java(release()).start_on(self.machines.get(&id), &name, &config, "");
+        self.brokers.run(id, process);
     }
 
     pub(super) fn restart(&mut self, id: i32) {
-        self.broker(id).server = self.spawn(id, &self.brokers[&id].machine);
-        self.broker(id).server.until_says("Kafka Server started");
-    }
-
-    pub(super) fn broker(&mut self, id: i32) -> &mut Broker {
-        self.brokers.get_mut(&id).expect("one of the three")
+        self.spawn(id);
+        self.brokers.until_started(&[id]);
     }
 
     fn write_access(&mut self) {
@@ -207,11 +191,11 @@ impl Site {
     }
 
     pub(super) fn address(&self, id: i32) -> String {
-        format!("localhost:{}", self.brokers[&id].port)
+        self.brokers.address(id)
     }
 
     pub(super) fn addresses(&self) -> String {
-        BROKERS.map(|id| self.address(id)).join(",")
+        self.brokers.addresses(&BROKERS)
     }
 
     /// Runs a job whose first argument is the address of the brokers.
@@ -228,13 +212,13 @@ impl Site {
             .broker_dir(id)
             .canonicalize()
             .expect("a directory");
-        self.brokers[&id].machine.delay_files(&dir.join(prefix), ms);
+        self.machines[&id].delay_files(&dir.join(prefix), ms);
     }
 
     pub(super) fn inject(&mut self, id: i32, fault: Fault) {
         match fault {
-            Fault::Crash => self.broker(id).server.kill(),
-            Fault::Frozen => self.broker(id).server.signal(Signal::STOP),
+            Fault::Crash => self.brokers[id].kill(),
+            Fault::Frozen => self.brokers[id].signal(Signal::STOP),
             Fault::HungDisk => self.delay_files(id, "", None),
             Fault::HungFiles => self.delay_files(id, TOPIC, None),
             Fault::Unreachable => self.links.cut(id),
@@ -249,10 +233,9 @@ impl Site {
             self.quorum.machine(id).heal();
         }
         for id in BROKERS {
-            let broker = self.broker(id);
-            broker.machine.heal();
-            match broker.server.is_running() {
-                true => broker.server.signal(Signal::CONT),
+            self.machines[&id].heal();
+            match self.brokers[id].is_running() {
+                true => self.brokers[id].signal(Signal::CONT),
                 false => self.restart(id),
             }
         }
@@ -263,7 +246,7 @@ impl Site {
     pub(super) fn partitions(&self, id: i32, topic: &'static str) -> Option<Vec<Partition>> {
         let topic = MetadataRequestTopic::default().with_name(Some(TopicName(topic.into())));
         let request = MetadataRequest::default().with_topics(Some(vec![topic]));
-        let mut stream = connect(self.brokers[&id].port, None).ok()?;
+        let mut stream = connect(self.brokers.port(id), None).ok()?;
         let topic = call(&mut stream, 9, &request).ok()?.topics.pop()?;
         (topic.error_code == 0).then_some(topic.partitions)
     }

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{MetadataRequest, TopicName};
 
 use super::check::{Message, check};
 use crate::harness::{
-    Driver, Kind, Quorum, Server, Voters, call, connect, free_port, until, until_ok,
+    Brokers, Driver, Kind, Quorum, Server, Voters, call, connect, until, until_ok,
 };
 use crate::quorum::recovery::copy;
 
@@ -64,8 +64,7 @@ pub(super) struct Produced {
 pub(crate) struct Site {
     pub(super) produced: Produced,
     driver: Driver,
-    brokers: BTreeMap<i32, Server>,
-    ports: BTreeMap<i32, u16>,
+    brokers: Brokers,
     /// Dropped last, with the directories of the brokers.
     pub(crate) quorum: Quorum,
 }
@@ -88,21 +87,18 @@ impl Site {
 
     /// Starts the brokers and the producer for a running quorum.
     pub(crate) fn start_on(quorum: Quorum, broker_lines: &[&str], pause_ms: u32) -> Self {
-        let ports = BTreeMap::from(BROKERS.map(|id| (id, free_port())));
-        let brokers = BROKERS.map(|id| {
-            quorum.format_broker(id, ports[&id], RELEASE, broker_lines);
-            (id, quorum.spawn_broker(id, RELEASE))
-        });
+        let mut brokers = Brokers::new(&BROKERS);
+        for id in BROKERS {
+            quorum.format_broker(id, brokers.port(id), RELEASE, broker_lines);
+            brokers.run(id, quorum.spawn_broker(id, RELEASE));
+        }
         let mut site = Self {
             produced: Produced::default(),
             driver: quorum.start_driver(),
-            brokers: brokers.into(),
-            ports,
+            brokers,
             quorum,
         };
-        for broker in site.brokers.values_mut() {
-            broker.until_says("Kafka Server started");
-        }
+        site.brokers.until_started(&BROKERS);
         site.job("create-assigned", &[REPLICAS, "min.insync.replicas=2"]);
         site.job(
             "numbered",
@@ -114,23 +110,22 @@ impl Site {
     /// Runs a job on the topic.
     #[track_caller]
     fn job(&mut self, job: &str, args: &[&str]) -> Vec<String> {
-        let addresses = BROKERS.map(|id| format!("localhost:{}", self.ports[&id]));
-        let addresses = addresses.join(",");
+        let addresses = self.brokers.addresses(&BROKERS);
         self.driver.job(&[&[job, &addresses, TOPIC], args].concat())
     }
 
     pub(crate) fn broker(&self, id: i32) -> &Server {
-        &self.brokers[&id]
+        &self.brokers[id]
     }
 
     /// SIGKILL.
     pub(crate) fn kill_broker(&mut self, id: i32) {
-        self.brokers.remove(&id).expect("it runs").kill();
+        self.brokers.take(id).kill();
     }
 
     pub(crate) fn spawn_broker(&mut self, id: i32) {
         let server = self.quorum.spawn_broker(id, RELEASE);
-        self.brokers.insert(id, server);
+        self.brokers.run(id, server);
     }
 
     /// Waits until these brokers report the same partitions, all as `wanted`.
@@ -143,10 +138,8 @@ impl Site {
     ) -> Partitions {
         let mut first = None;
         until_ok(TIMEOUT, || {
-            for (id, broker) in &mut self.brokers {
-                assert!(broker.is_running(), "broker {id} ended");
-            }
-            let mut views = brokers.iter().map(|id| describe(self.ports[id]));
+            self.brokers.fail_if_ended();
+            let mut views = brokers.iter().map(|id| describe(self.brokers.port(*id)));
             first = views.next().flatten();
             let is_wanted = first.as_ref().is_some_and(|it| it.values().all(&wanted));
             let is_done = is_wanted && views.all(|it| it == first);
