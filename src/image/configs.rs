@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
-use super::diff::{Change, merge_sorted, merge_unshared};
+use super::merge::{Change, merge_sorted, merge_unshared};
 use super::store::index::hash_of;
 use super::store::intern::Pool;
 use super::store::ordered::OrderedMap;

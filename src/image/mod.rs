@@ -30,6 +30,7 @@ mod emit;
 mod features;
 mod filters;
 pub mod gap;
+mod merge;
 mod quotas;
 mod replay;
 mod replay_topics;

@@ -17,8 +17,7 @@ use std::fmt;
 
 use super::Provenance;
 use super::leaf::Leaf;
-use super::names::{self, SCRAM_MECHANISMS};
-use super::text::one_line;
+use super::names::{self, SCRAM_MECHANISMS, one_line};
 use crate::image::{ConfigMap, Image, QuotaValues, TopicRef, ZkMigration};
 use crate::types::features::METADATA_VERSION;
 use crate::types::{NodeId, PartitionId, counted, ids};

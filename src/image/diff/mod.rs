@@ -8,13 +8,12 @@
 //! ignore them, compare the results of [`Image::settled`].
 
 mod fields;
-mod merge;
 #[cfg(test)]
 mod tests;
 mod topics;
 
-pub use self::merge::Change;
 pub use super::configs::ConfigKey;
+pub use super::merge::Change;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -22,13 +21,12 @@ use uuid::Uuid;
 pub use fields::{BrokerField, PartitionField};
 pub use topics::{TopicChange, TopicChangeKind};
 
+use super::merge::{merge, merge_unshared};
 use super::{
     Acl, Broker, Controller, DelegationToken, Image, QuotaEntity, ScramCredential, ScramKey,
     ZkMigration,
 };
 use crate::types::{NodeId, Offset};
-use merge::merge;
-pub(super) use merge::{merge_sorted, merge_unshared};
 
 /// A quota of an entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,9 +2,9 @@
 
 use smallvec::SmallVec;
 
+use super::super::merge::Change;
 use super::super::topics::Topic;
 use super::super::{Image, Partition, TopicRef};
-use super::Change;
 use crate::types::PartitionId;
 
 /// The kind of change of a topic.

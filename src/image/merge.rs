@@ -15,7 +15,7 @@ pub(super) fn merge<'a, K: Ord, V>(
 }
 
 /// [`merge`] that skips shared memory.
-pub(in crate::image) fn merge_unshared<'a, K: Ord, V>(
+pub(super) fn merge_unshared<'a, K: Ord, V>(
     before: &'a OrderedMap<K, V>,
     after: &'a OrderedMap<K, V>,
     same: impl Fn(&V, &V) -> bool,
@@ -25,7 +25,7 @@ pub(in crate::image) fn merge_unshared<'a, K: Ord, V>(
 }
 
 /// The entries that only one side has or for which `same` is false. Both sides must be sorted.
-pub(in crate::image) fn merge_sorted<K: Ord, V>(
+pub(super) fn merge_sorted<K: Ord, V>(
     before: impl Iterator<Item = (K, V)>,
     after: impl Iterator<Item = (K, V)>,
     same: impl Fn(&V, &V) -> bool,
@@ -72,7 +72,7 @@ pub struct Change<K, V> {
 }
 
 impl<K, V> Change<K, V> {
-    pub(in crate::image) fn map_key<L>(self, key: impl FnOnce(K) -> L) -> Change<L, V> {
+    pub(super) fn map_key<L>(self, key: impl FnOnce(K) -> L) -> Change<L, V> {
         Change {
             key: key(self.key),
             before: self.before,
