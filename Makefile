@@ -83,7 +83,8 @@ lint: lint-rest ## format and clippy
 
 OWN_TARGETS := sick::chaos sick::scenes twins:: outages:: log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
 # Only the full form has time for these; other tests of the short form cover most of their behaviour.
-REPEATED := $(if $(COMPAT)$(T),,secure::mistakes wait_outlasts quorum::rolling log_ends::files state_matches_metadata_shell state_at_offset_matches_java)
+REPEATED := $(if $(COMPAT)$(T),,secure::mistakes wait_outlasts quorum::rolling log_ends::files state_matches_metadata_shell state_at_offset_matches_java \
+  commands_answer_with_what scripted_restarts quorum::takeover)
 
 .PHONY: compat
 compat: cargo compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)

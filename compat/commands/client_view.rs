@@ -9,8 +9,8 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, TopicName};
 use serde_json::Value;
 
 use crate::harness::{
-    BROKER, Driver, Kind, Quorum, Server, Voters, call, connect, free_port, is_full, kraftd,
-    release, run, shell, tool_script, until,
+    BROKER, Driver, Kind, Quorum, Server, Voters, call, connect, free_port, kraftd, release, run,
+    shell, tool_script, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -233,9 +233,6 @@ impl Site {
 
 #[test]
 fn commands_answer_with_what_the_brokers_tell() {
-    if !is_full() {
-        return;
-    }
     let mut site = Site::start();
     let (one, pairs) = (
         BROKER.to_string(),

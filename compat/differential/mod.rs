@@ -20,7 +20,6 @@ mod tree;
 
 use std::collections::BTreeSet;
 
-use crate::harness::is_full;
 use allowed::Allowed;
 use run::{Outcome, Run};
 
@@ -118,7 +117,5 @@ fn scripted_reassignments_and_unusual_values_have_the_same_results_as_in_java() 
 /// Only in the long form: it needs controllers of its own, whose sessions expire.
 #[test]
 fn scripted_restarts_have_the_same_results_as_in_java() {
-    if is_full() {
-        scripts::restarts(&mut Run::with_session_timeout(5, scripts::SESSION));
-    }
+    scripts::restarts(&mut Run::with_session_timeout(5, scripts::SESSION));
 }

@@ -58,5 +58,9 @@ pub(crate) fn is_full() -> bool {
 
 /// The rows of a table that run: `always`, and in the long form also `long`.
 pub(crate) fn rows<T: Clone>(always: &[T], long: &[T]) -> Vec<T> {
+    assert!(
+        !always.is_empty(),
+        "the test would pass without a row: skip it in the Makefile"
+    );
     [always, if is_full() { long } else { &[] }].concat()
 }

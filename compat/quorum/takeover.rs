@@ -12,7 +12,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kraftd::image::configs::BROKER;
 
 use crate::harness::{
-    Kind, OLDEST, Quorum, Voters, call, connect, free_port, kraftd, now, rows, run, until,
+    Kind, OLDEST, Quorum, Voters, call, connect, free_port, kraftd, now, run, until,
 };
 
 const OWN: i32 = 1;
@@ -47,7 +47,7 @@ fn write(port: u16, results: &Sender<Option<(Instant, u16)>>) {
 
 #[test]
 fn preferred_voter_takes_over_from_java_under_writes() {
-    for (release, voters) in rows(&[], &[(OLDEST, Voters::Static), ("4.4.0", Voters::Dynamic)]) {
+    for (release, voters) in [(OLDEST, Voters::Static), ("4.4.0", Voters::Dynamic)] {
         let (java, http) = (Kind::Java(release), format!("127.0.0.1:{}", free_port()));
         let mut quorum = Quorum::new(voters, &[Kind::Kraftd, java, java], &[]);
         quorum.start_all(&["-r", "3.9-IV0"]);

@@ -5,7 +5,7 @@ use kraftd::keys;
 
 use super::cluster::Cluster;
 use super::status::{CONFIGS, status};
-use crate::harness::{Kind, OLDEST, is_full, release, run, shell, tool_script};
+use crate::harness::{Kind, OLDEST, release, run, shell, tool_script};
 
 #[derive(Clone, Copy)]
 enum Via {
@@ -19,9 +19,6 @@ struct Scene(Cluster);
 
 #[test]
 fn settings_work_with_the_tools_of_the_release() {
-    if !is_full() {
-        return;
-    }
     let mut scene = Scene(Cluster::new(Kind::Java(release()), &[2]));
     scene.0.launch(&[]);
     scene.0.create("orders", "2", &[]);
