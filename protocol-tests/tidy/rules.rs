@@ -83,7 +83,7 @@ raft/getters.rs tools/quorum/outline.rs | the time of a report
 raft/recovery/ image/gap.rs cli/recover/ | the gaps after a loss
 runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore
-server/peer/log_ends/extents.rs | the age of messages
+server/brokers/log_ends/extents.rs | the age of messages
 raft/own_view.rs wire/raft/own_view.rs | the clock in the answer to a survey
 net/oauth/ net/tls/ server/login.rs server/peer/login.rs runtime/security.rs | validity periods
 controller/security/tokens/ | validity periods of delegation tokens

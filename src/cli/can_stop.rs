@@ -12,7 +12,7 @@ use super::{progress, quorum, report, sickness, status};
 use crate::advice::stop::{Answer, Evidence, Nodes, Proof, Question, Reply, waves};
 use crate::advice::{Check, Finding, QuorumView, Severity};
 use crate::observe::text::one_line;
-use crate::server::peer::closed_brokers;
+use crate::server::brokers::closed_brokers;
 use crate::types::format::list;
 use crate::types::{Failure, FailureKind};
 

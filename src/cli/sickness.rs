@@ -9,7 +9,7 @@ use super::{network, report};
 use crate::advice::QuorumView;
 use crate::image::Image;
 use crate::runtime::Client;
-use crate::server::peer::Rounds;
+use crate::server::brokers::Rounds;
 use crate::tools::elect::answers::Listener;
 use crate::types::{BrokerEpoch, Diagnosis, Failure};
 

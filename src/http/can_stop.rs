@@ -14,7 +14,7 @@ use crate::advice::QuorumView;
 use crate::advice::node::quorum_view;
 use crate::advice::stop::{Answer, Nodes, Proof, Question, Reply};
 use crate::observe::live::Live;
-use crate::server::peer::closed_brokers;
+use crate::server::brokers::closed_brokers;
 use crate::types::format::age_ms;
 
 const POLL: Duration = Duration::from_millis(25);

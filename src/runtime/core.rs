@@ -25,6 +25,7 @@ use crate::net::kubernetes;
 use crate::node::{Answer, Effect, Event, Node, Published, Request};
 use crate::observe::live::Live;
 use crate::raft::Response;
+use crate::server::brokers::BrokerClient;
 use crate::server::core::Busy;
 use crate::server::{self, Peers};
 use crate::storage::threads::Disk;
@@ -117,6 +118,7 @@ pub(super) struct Core {
     disk: Disk,
     loader: Loader,
     peers: Arc<Peers>,
+    brokers: BrokerClient,
     leader_watch: LeaderWatch,
     /// The [`Instant`] of the start, or of the last change of the published leader.
     leader_changed: Arc<AtomicU64>,
@@ -135,7 +137,7 @@ impl Core {
         live: Arc<Live>,
         clock: Clock,
         disk: Disk,
-        peers: Arc<Peers>,
+        (peers, brokers): (Arc<Peers>, BrokerClient),
     ) -> Self {
         live.publish(Arc::new(node.published().clone()));
         let mut core = Self {
@@ -155,6 +157,7 @@ impl Core {
             clock,
             disk,
             peers,
+            brokers,
         };
         core.report();
         core
@@ -249,8 +252,8 @@ impl Core {
                 Effect::Disk(command) => self.disk.submit(command),
                 Effect::Send { call, to, request } => self.peers.send(call, &to, request),
                 Effect::Register { to, registration } => self.peers.register(to, *registration),
-                Effect::Probe(probe) => self.peers.probe(*probe),
-                Effect::Query(query) => self.peers.query(*query),
+                Effect::Probe(probe) => self.brokers.probe(*probe),
+                Effect::Query(query) => self.brokers.query(*query),
                 Effect::Hangup(name) => self.peers.hangup(name),
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),
                 Effect::LoadSnapshot(id) => self.loader.start(id),

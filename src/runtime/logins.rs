@@ -6,7 +6,7 @@ use super::client::{Client, ClientConfig};
 use super::security::{self, Secured};
 use crate::config::keys::BROKER_CLIENT_CONFIG;
 use crate::config::{Config, Finding, Severity};
-use crate::server::peer::BROKER_TIMEOUT;
+use crate::server::brokers::BROKER_TIMEOUT;
 
 /// What the files of a controller's configuration contain.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! The connections to other controllers, as configured.
+//! The connections to other controllers and to brokers, as configured.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use tokio::runtime::Handle;
 use super::message::Message;
 use super::parts;
 use crate::config::Config;
+use crate::server::brokers::BrokerClient;
 use crate::server::security::Security;
 use crate::server::{PeerSettings, Peers};
 
@@ -38,12 +39,14 @@ pub(super) fn connect(
     brokers: Option<PeerSettings>,
     cluster_id: &str,
     core: Sender<Message>,
-) -> Arc<Peers> {
+) -> (Arc<Peers>, BrokerClient) {
     let notify = move |event| {
         // The core may have ended.
         let _ = core.send(Message::Event(event));
     };
-    Arc::new(
-        Peers::new(settings, Handle::current(), notify).with_broker_client(brokers, cluster_id),
+    let brokers = BrokerClient::new(brokers, cluster_id, Handle::current(), notify.clone());
+    (
+        Arc::new(Peers::new(settings, Handle::current(), notify)),
+        brokers,
     )
 }

@@ -8,6 +8,7 @@
 //!
 //! In the other direction, `peer` has the connections to other controllers.
 
+pub mod brokers;
 mod client;
 mod closing;
 mod connection;

@@ -8,7 +8,7 @@ use crate::advice::settings::{FileValue, OF_CONTROLLER, Winner};
 use crate::config::HostPort;
 use crate::image::configs;
 use crate::server::PeerSettings;
-use crate::server::peer::listing::{Layers, Place};
+use crate::server::brokers::listing::{Layers, Place};
 use crate::server::peer::{Connection, PeerError, explain_broker};
 use crate::types::{Failure, FailureKind, NodeId};
 

@@ -13,7 +13,7 @@ use crate::image::replayer::{OnFault, Replayer};
 use crate::image::{Image, configs};
 use crate::records::{ConfigRecord, FeatureLevelRecord, Record, RegisterBrokerRecord, TopicRecord};
 use crate::server::PeerSettings;
-use crate::server::peer::listing::{Place, Reassignments};
+use crate::server::brokers::listing::{Place, Reassignments};
 use crate::server::peer::{Connection, PeerError};
 use crate::types::format::count;
 use crate::types::ids::DIR_UNASSIGNED;

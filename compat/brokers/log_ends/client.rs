@@ -6,8 +6,8 @@ use std::time::Duration;
 use kafka_protocol::messages::MetadataRequest;
 use kraftd::config::HostPort;
 use kraftd::runtime::{ClientConfig, ClientOptions};
+use kraftd::server::brokers::log_ends::{self, Recipient};
 use kraftd::server::peer::PeerSettings;
-use kraftd::server::peer::log_ends::{self, Recipient};
 use kraftd::types::log_end::{LogEnds, QueriedPartition};
 use kraftd::types::{NodeId, PartitionId};
 

@@ -314,7 +314,7 @@ impl Observer {
             node_id: config.node_id,
             ..self.client.settings.clone()
         };
-        let peers = peers::connect(
+        let (peers, brokers) = peers::connect(
             peer_settings.clone(),
             None,
             &opened.cluster_id,
@@ -327,7 +327,7 @@ impl Observer {
             Arc::clone(live),
             shell.clock,
             opened.disk,
-            Arc::clone(&peers),
+            (Arc::clone(&peers), brokers),
         );
         let report: fn(&str) = match self.copies_once {
             // Commands that copy the log do not enable logging.

@@ -12,7 +12,7 @@ use crate::observe::live::Live;
 use crate::runtime::client::Client;
 use crate::runtime::logins::broker_client;
 use crate::server::PeerSettings;
-use crate::server::peer::Rounds;
+use crate::server::brokers::Rounds;
 
 const PAUSE: Duration = Duration::from_secs(1);
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);

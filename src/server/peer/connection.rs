@@ -50,7 +50,7 @@ impl Connection {
     }
 
     /// A larger response is an error.
-    pub(super) async fn open_limited(
+    pub(in crate::server) async fn open_limited(
         settings: &PeerSettings,
         to: &HostPort,
         response_bytes_max: usize,
@@ -127,12 +127,12 @@ impl Connection {
         self.protocol.supports(apis::VOTE)
     }
 
-    pub(super) fn supports(&self, api: Api) -> bool {
+    pub(in crate::server) fn supports(&self, api: Api) -> bool {
         self.protocol.supports(api)
     }
 
     /// Whether the login still lasts.
-    pub(super) fn is_logged_in(&self) -> bool {
+    pub(in crate::server) fn is_logged_in(&self) -> bool {
         self.renew_at.is_none_or(|it| Instant::now() < it)
     }
 
@@ -142,7 +142,7 @@ impl Connection {
     }
 
     /// See [`login::mechanisms`].
-    pub(super) async fn mechanisms(mut self) -> Result<Vec<String>, PeerError> {
+    pub(in crate::server) async fn mechanisms(mut self) -> Result<Vec<String>, PeerError> {
         login::mechanisms(&mut self.stream).await
     }
 
@@ -166,7 +166,7 @@ impl Connection {
     }
 
     /// Sends any request; its response has `shape`.
-    pub(super) async fn call<M: Decodable>(
+    pub(in crate::server) async fn call<M: Decodable>(
         &mut self,
         api: Api,
         request: &impl Encodable,
@@ -178,7 +178,7 @@ impl Connection {
     }
 
     /// Returns the version and the unchecked body of the response.
-    pub(super) async fn send(
+    pub(in crate::server) async fn send(
         &mut self,
         api: Api,
         body: impl FnOnce(i16, &mut BytesMut) -> Result<(), CallFault>,

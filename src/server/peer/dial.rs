@@ -20,7 +20,7 @@ const PROBES_MAX: u32 = 5;
 const PROBE_PAUSE: Duration = Duration::from_secs(2);
 
 /// Tries the addresses in order, each for its share of the time.
-pub(super) async fn connect(
+pub(in crate::server) async fn connect(
     addresses: &[SocketAddr],
     deadline: Instant,
 ) -> Result<TcpStream, PeerError> {

@@ -1,4 +1,4 @@
-//! Connections to other controllers, and to brokers.
+//! Connections to other controllers.
 //!
 //! ```text
 //! core thread -> Peers -> a connector for each other node (one task, one connection at a time)
@@ -18,25 +18,19 @@
 //! may need fetches of this node, and responses come in the order of the requests.
 
 mod buffers;
-mod connection;
+pub(super) mod connection;
 mod connector;
 mod describe;
 mod detour;
-mod dial;
+pub(super) mod dial;
 mod elections;
-mod errors;
-mod kept;
-pub mod listing;
-pub mod log_ends;
+pub(super) mod errors;
 mod login;
 mod port;
-mod probe;
 mod protocol;
-mod queries;
 mod register;
-mod resolver;
-mod rounds;
-mod shared;
+pub(super) mod resolver;
+pub(super) mod shared;
 mod status;
 mod steps;
 
@@ -47,25 +41,19 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
 use self::connector::Connector;
-use self::queries::Queries;
 use self::resolver::Resolver;
 use self::shared::{Shared, lock};
 use crate::controller::brokers::register_controller::Registration;
-use crate::controller::safeguards::{Probe, Sign};
 use crate::node::Event;
 use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
 use crate::server::limits::open_files::OpenFiles;
 use crate::types::CallId;
-use crate::types::log_end::{LogAnswer, LogQuery};
 
 pub use self::connection::Connection;
 pub use self::describe::{Cluster, Features, Settings};
 pub use self::elections::Changes;
 pub use self::errors::PeerError;
 pub use self::port::{Port, Service, Unusable, explain_broker, visit};
-pub use self::probe::closed_brokers;
-pub use self::queries::BROKER_TIMEOUT;
-pub use self::rounds::Rounds;
 pub use self::shared::PeerSettings;
 pub use self::status::PeerStatus;
 
@@ -78,7 +66,6 @@ pub struct Peers {
     shared: Arc<Shared>,
     connectors: Mutex<HashMap<PeerName, Arc<Connector>>>,
     registration: Mutex<Option<AbortHandle>>,
-    queries: Arc<Queries>,
 }
 
 impl Peers {
@@ -109,24 +96,7 @@ impl Peers {
             shared: Arc::new(shared),
             connectors: Mutex::default(),
             registration: Mutex::default(),
-            queries: Arc::new(Queries::new(None, String::new())),
         }
-    }
-
-    /// Sets how [`Self::query`] connects; PLAINTEXT without `settings`.
-    #[must_use]
-    pub fn with_broker_client(mut self, settings: Option<PeerSettings>, cluster_id: &str) -> Self {
-        self.queries = Arc::new(Queries::new(settings, cluster_id.to_owned()));
-        self
-    }
-
-    /// Exactly one [`Event::LogEnds`] follows.
-    pub fn query(&self, query: LogQuery) {
-        let (shared, queries) = (Arc::clone(&self.shared), Arc::clone(&self.queries));
-        self.runtime.spawn(async move {
-            let ends = queries.run(&query).await;
-            (shared.notify)(Event::LogEnds(Box::new(LogAnswer { query, ends })));
-        });
     }
 
     /// Registers this controller with the active one; [`Event::Registered`] has the result. Cancels
@@ -142,15 +112,6 @@ impl Peers {
         if let Some(earlier) = earlier {
             earlier.abort();
         }
-    }
-
-    /// [`Event::Broker`] has the result.
-    pub fn probe(&self, mut it: Probe) {
-        let shared = Arc::clone(&self.shared);
-        self.runtime.spawn(async move {
-            let state = probe::for_controller(&mut it).await;
-            (shared.notify)(Event::Broker(Box::new(Sign::Probed(it, state))));
-        });
     }
 
     /// Sends a request. [`Event::Answered`] with the same `call` follows, unless [`Self::hangup`]

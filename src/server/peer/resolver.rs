@@ -42,13 +42,13 @@ impl Host {
     }
 }
 
-pub(super) struct Resolver {
+pub(in crate::server) struct Resolver {
     resolve: Resolve,
     hosts: Mutex<HashMap<(String, u16), Host>>,
 }
 
 /// The system's resolver, for all connections of the process.
-pub(super) fn system() -> Arc<Resolver> {
+pub(in crate::server) fn system() -> Arc<Resolver> {
     static SYSTEM: LazyLock<Arc<Resolver>> = LazyLock::new(|| {
         Resolver::new(Arc::new(|host, port| {
             Box::pin(async move {
@@ -66,7 +66,7 @@ impl Resolver {
         Arc::new(Self { resolve, hosts })
     }
 
-    pub(super) async fn addresses(
+    pub(in crate::server) async fn addresses(
         &self,
         (host, port): (&str, u16),
         limit: Duration,

@@ -35,6 +35,6 @@ pub(super) struct Shared {
 }
 
 /// Each change under these locks is one step, so a panic leaves nothing inconsistent.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(in crate::server) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -11,7 +11,7 @@ use crate::config::HostPort;
 use crate::image::{Broker, FoundPartition, Image};
 use crate::records::Endpoint;
 use crate::server::PeerSettings;
-use crate::server::peer::log_ends::{self, Recipient};
+use crate::server::brokers::log_ends::{self, Recipient};
 use crate::tools::brokers::PARALLEL;
 use crate::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
 use crate::types::{NodeId, PartitionId, SecurityProtocol, Uuid};

@@ -7,7 +7,7 @@ use kafka_protocol::protocol::Decodable as _;
 use super::*;
 use crate::config::HostPort;
 use crate::records::testing::hex;
-use crate::server::peer::log_ends::Recipient;
+use crate::server::brokers::log_ends::{self, Recipient};
 use crate::types::PartitionId;
 use crate::types::cleanup::Cleanup;
 use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Questions};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::log_ends::Identified;
-use super::shared::lock;
+use crate::server::peer::shared::lock;
 use crate::types::log_end::Wanted;
 use crate::types::{BrokerEpoch, NodeId};
 

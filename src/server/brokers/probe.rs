@@ -8,10 +8,10 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use super::{dial, resolver};
 use crate::controller::safeguards::Probe;
 use crate::image::Image;
 use crate::raft::CallFault;
+use crate::server::peer::{dial, resolver};
 use crate::types::{NodeId, PortState};
 
 /// Limits the sockets of the callers that wait for the result.

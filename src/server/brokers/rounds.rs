@@ -8,11 +8,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::log_ends::{Identified, Recipient, metadata_offset, query_over};
-use super::shared::PeerSettings;
 use crate::config::HostPort;
 use crate::controller::safeguards::{OutsideWatch, Reaction};
 use crate::image::{Broker, Image};
 use crate::records::Endpoint;
+use crate::server::peer::shared::PeerSettings;
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
 use crate::types::{self, BrokerEpoch, Diagnosis, NodeId};
 

@@ -12,10 +12,10 @@ use tokio::time::{sleep, timeout};
 
 use super::kept::Kept;
 use super::log_ends::{self, Recipient};
-use super::shared::{PeerSettings, lock};
 use crate::config::HostPort;
 use crate::keys::BROKER_CLIENT_CONFIG;
 use crate::server::limits::open_files::OpenFiles;
+use crate::server::peer::shared::{PeerSettings, lock};
 use crate::server::security::Security;
 use crate::types::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
 use crate::types::log_end::{LogEnds, LogQuery, QueryFailure, Wanted};

@@ -7,12 +7,12 @@ mod search;
 use tokio::time::Instant;
 
 pub use self::identity::{Identified, Recipient};
-use super::connection::Connection;
-use super::errors::PeerError;
-use super::port::Port;
-use super::shared::PeerSettings;
 use crate::config::HostPort;
 use crate::raft::CallFault;
+use crate::server::peer::Port;
+use crate::server::peer::connection::Connection;
+use crate::server::peer::errors::PeerError;
+use crate::server::peer::shared::PeerSettings;
 use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use crate::types::quote;
 use crate::wire::log_ends::Edge;

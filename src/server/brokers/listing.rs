@@ -9,9 +9,9 @@ use kafka_protocol::messages::describe_topic_partitions_request::Cursor;
 use kafka_protocol::messages::describe_topic_partitions_response as described;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
-use super::connection::Connection;
-use super::errors::PeerError;
 use crate::records::PartitionRecord;
+use crate::server::peer::connection::Connection;
+use crate::server::peer::errors::PeerError;
 use crate::types::ids::{DIR_LOST, DIR_UNASSIGNED};
 use crate::types::{ErrorCode, Uuid};
 use crate::wire::check::Shape;

@@ -1,0 +1,65 @@
+//! The client for brokers: probes of their ports, and queries about their logs and settings. It
+//! uses the connections and logins of `peer`.
+
+mod kept;
+pub mod listing;
+pub mod log_ends;
+mod probe;
+mod queries;
+mod rounds;
+
+use std::sync::Arc;
+
+use tokio::runtime::Handle;
+
+use self::queries::Queries;
+use super::peer::PeerSettings;
+use crate::controller::safeguards::{Probe, Sign};
+use crate::node::Event;
+use crate::types::log_end::{LogAnswer, LogQuery};
+
+pub use self::probe::closed_brokers;
+pub use self::queries::BROKER_TIMEOUT;
+pub use self::rounds::Rounds;
+
+/// Runs the probes and queries of the controller.
+pub struct BrokerClient {
+    runtime: Handle,
+    queries: Arc<Queries>,
+    notify: Arc<dyn Fn(Event) + Send + Sync>,
+}
+
+impl BrokerClient {
+    /// Queries use PLAINTEXT without `settings`. `notify` gets the results and must not block.
+    #[must_use]
+    pub fn new(
+        settings: Option<PeerSettings>,
+        cluster_id: &str,
+        runtime: Handle,
+        notify: impl Fn(Event) + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            runtime,
+            queries: Arc::new(Queries::new(settings, cluster_id.to_owned())),
+            notify: Arc::new(notify),
+        }
+    }
+
+    /// Exactly one [`Event::LogEnds`] follows.
+    pub fn query(&self, query: LogQuery) {
+        let (notify, queries) = (Arc::clone(&self.notify), Arc::clone(&self.queries));
+        self.runtime.spawn(async move {
+            let ends = queries.run(&query).await;
+            notify(Event::LogEnds(Box::new(LogAnswer { query, ends })));
+        });
+    }
+
+    /// [`Event::Broker`] has the result.
+    pub fn probe(&self, mut probe: Probe) {
+        let notify = Arc::clone(&self.notify);
+        self.runtime.spawn(async move {
+            let state = probe::for_controller(&mut probe).await;
+            notify(Event::Broker(Box::new(Sign::Probed(probe, state))));
+        });
+    }
+}
