@@ -1,6 +1,6 @@
 //! A static quorum grows from one voter, or all voters but one are formatted again. The empty ones
 //! start first. The laws of `world` assume one history, so these stories have their own small
-//! network, without snapshots and messages.
+//! network, without messages and downloads of snapshots.
 
 mod forks;
 mod stakes;
@@ -183,7 +183,8 @@ impl Voters {
         }
         if let Some(at) = late {
             self.restart_with(at, choice);
-            // The quorum may have gone on without the last commits of this voter, which then keeps them.
+            // The quorum may have gone on without the last commits of this voter, which then keeps
+            // them.
             if is_holder(at) && logs[at] > logs[kept] {
                 self.wait(3_000);
                 self.kill(at);

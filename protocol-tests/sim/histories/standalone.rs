@@ -37,7 +37,14 @@ impl Voters {
         host.disk.memory = disk;
     }
 
-    /// The node may first run alone, and so get later epochs than the quorum, and a topic.
+    /// With a snapshot, the sole voter knows only a later epoch as that of another quorum.
+    fn may_have_shrunk(&self) -> bool {
+        let [sole, other] = [0, 1].map(|at| self.hosts[at].raft().expect("a process"));
+        sole.newest_snapshot().is_some() && other.epoch() <= sole.epoch().next()
+    }
+
+    /// The node may first run alone, and so get later epochs than the quorum, a snapshot and a
+    /// topic.
     pub(super) fn format_one_as_standalone(&mut self) {
         let count = self.hosts.len();
         self.make_history(&Vec::from_iter(0..count));
@@ -45,13 +52,18 @@ impl Voters {
         (0..count).for_each(|at| self.kill(at));
         self.wait(600);
         self.format_as_standalone(0);
-        let (lives, has_topic) = pick(&mut self.rng, &[(0, false), (4, false), (4, true)]);
+        let (lives, has_topic) = pick(
+            &mut self.rng,
+            &[(0, false), (1, false), (1, true), (4, false), (4, true)],
+        );
+        self.config.snapshots.bytes_between = pick(&mut self.rng, &[100, u64::MAX]);
         (0..lives).for_each(|_| self.make_history(&[0]));
         if has_topic {
             self.create_topic(1, 1);
             self.brokers.clear();
         }
         self.kill(0);
+        self.config.snapshots.bytes_between = u64::MAX;
         self.make_history(&Vec::from_iter(1..count));
         let lists_others = self.rng.below(2) == 0;
         self.hosts[0].set_lists_others(lists_others);
@@ -64,6 +76,8 @@ impl Voters {
                     self.hosts[0].is_active(),
                     "a sole voter with a topic has stopped"
                 );
+            } else if self.may_have_shrunk() {
+                self.wait(5_000);
             } else {
                 self.until("the sole voter yields", |voters| {
                     voters.may_halt == Some((0, true))

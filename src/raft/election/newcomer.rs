@@ -23,10 +23,9 @@ impl Raft {
         self.newcomer.as_ref().is_some_and(|look| !look.has_topics)
     }
 
-    /// A snapshot hides whether the quorum has shrunk, and a removed voter may still claim to lead.
+    /// As far as the log shows. A snapshot hides earlier voters.
     fn has_always_been_alone(&self) -> bool {
         self.kraft_version() > 0
-            && self.log.snapshot_end().is_none()
             && self.voters.is_only(self.config.node)
             && self.voters.has_never_grown()
             && self.loss().is_none_or(|_| self.log.end() == Offset::ZERO)
@@ -113,7 +112,7 @@ impl Raft {
             _ => leader,
         };
         if let Some(member) = member.filter(|_| self.is_unrelated(response.hint.epoch)) {
-            self.yield_to(member, step);
+            self.yield_to(member, leader.map(|_| response.hint.epoch), step);
         }
     }
 
@@ -121,8 +120,10 @@ impl Raft {
         self.has_always_been_alone() && self.epoch < epoch.least_jump()
     }
 
-    fn yield_to(&self, member: NodeId, step: &mut Step) {
-        if self.is_newcomer() {
+    /// `led` is an epoch in which the other quorum has a leader. After a snapshot, this node may be
+    /// the rest of that quorum. A removed voter can then still claim to lead, but no later epoch.
+    fn yield_to(&self, member: NodeId, led: Option<Epoch>, step: &mut Step) {
+        if self.is_newcomer() && (self.log.snapshot_end().is_none() || led > Some(self.epoch)) {
             step.local.push(Output::OtherQuorum { member });
         }
     }
@@ -159,7 +160,8 @@ impl Raft {
         if !is_for_former_voter || !self.is_unrelated(epoch) {
             return None;
         }
-        self.yield_to(sender, step);
+        let is_leader = !matches!(request, Request::Vote(_));
+        self.yield_to(sender, is_leader.then_some(epoch), step);
         Some(Response::busy(request))
     }
 }

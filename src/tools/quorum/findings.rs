@@ -218,9 +218,11 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
     let mut advice = "Start it, or repair the network, its host name or the login.".to_owned();
     if quorum.leader().is_none() {
-        advice += " If the disks of a majority are lost, see `kraftd help recover`. If it ran Java \
-                   and has ended with a fatal fault, its start can drop committed metadata: first \
-                   read \"Java voters\" in docs/recovery.md.";
+        advice += " If the disks of a majority are lost, see `kraftd help recover`.";
+    }
+    if quorum.leader().is_none() || !quorum.java_voters().is_empty() {
+        advice += " If it ran Java and has ended with a fatal fault, its start can drop committed \
+                   metadata: first read \"Java voters\" in docs/recovery.md.";
     }
     Some(finding(Check::Unreachable, what, &advice))
 }
@@ -273,6 +275,14 @@ fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
         base64url(other.directory),
         base64url(voter.directory)
     );
+    // A node with a quorum of its own never catches up, so the leader would refuse to add it.
+    if member
+        .view
+        .is_some_and(|view| matches!(&view.voters[..], [only] if only.key == other))
+    {
+        let advice = "Start it on its old directory. If that is lost, follow `stale-voter-set`.";
+        return Some(finding(Check::OtherDirectory, what, advice));
+    }
     let advice = "Start it on its old directory. If that is lost, replace the voter while the \
                   quorum has a leader:";
     Some(Finding {
