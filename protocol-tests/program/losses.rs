@@ -584,7 +584,7 @@ fn old_voter_stops_alone_if_its_brokers_have_joined_the_others() {
             quorum.until("the finding", || {
                 let report = output(&[command, &at]).out;
                 let is_lost = report.contains("metadata is lost");
-                (report.contains("Voter 1 has stopped") && !is_lost).then_some(())
+                (report.contains("Voter 1 no longer votes") && !is_lost).then_some(())
             });
         }
         quorum.kill(&[1, 2, 3]);

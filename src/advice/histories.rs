@@ -38,7 +38,7 @@ pub fn stopped_voter(
         Reach::Voter if topics == Some(0) => String::from(
             "No broker has replicas in that history, so the other voters continue. If you do not \
              need it either, stop the voter, move its __cluster_metadata-0 away, and start it: the \
-             leader refills it. `kraftd state DIR` shows what you give up.",
+             leader refills it. `kraftd diff DIR DIR` shows what you give up.",
         ),
         Reach::Voter => format!(
             "Its brokers have started in the leader's history, so the other voters continue. A \
@@ -48,7 +48,7 @@ pub fn stopped_voter(
     };
     let topics = topics.map(|topics| format!(" with {}", count(topics, "topic")));
     let topics = topics.unwrap_or_default();
-    let text = format!("{split}. Voter {id} has stopped, and keeps its log{topics}.");
+    let text = format!("{split}. Voter {id} no longer votes, and keeps its log{topics}.");
     Some(Finding::new(
         Check::TwoHistories,
         Severity::Degraded,

@@ -8,7 +8,7 @@ use super::recovery::loss::Mark;
 use super::role_name::RoleName;
 use crate::types::BrokerNote;
 use crate::types::report::NodeReport;
-use crate::types::split::{Lineage, Member, Split};
+use crate::types::split::{Member, Split};
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
 /// Listener name, host and port.
@@ -399,8 +399,8 @@ pub struct OwnView {
     pub disk_overdue_ms: Option<u64>,
     /// See [`super::Raft::split`].
     pub split: Option<Split>,
-    /// Only with that mark, and only if the log still has the start of its last epoch.
-    pub lineage: Option<Lineage>,
+    /// With that mark: when its last epoch began, if its log still has that record.
+    pub birth: Option<Timestamp>,
     /// The number of topics in its log, while it has that mark. The node adds it.
     pub topics: Option<usize>,
     /// Only in the answer of the active controller to a survey. The node adds them.

@@ -82,7 +82,9 @@ impl Raft {
             last_epoch: self.log.last_epoch(),
             voters: voters.collect(),
             split: self.split(),
-            lineage: self.lineage(),
+            birth: self
+                .split()
+                .and_then(|_| self.log.birth(self.log.last_epoch())),
             topics: None,
             members: None,
             report: Default::default(),

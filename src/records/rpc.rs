@@ -250,8 +250,6 @@ message! {
         reach: i8, 0+, tag 0;
         /// When the last epoch of its log began, in milliseconds since 1970, or 0.
         birth_ms: i64, 0+, tag 1;
-        /// The highest commit offset that it has known.
-        committed: i64, 0+, tag 2;
     }
 
     /// kraftd's own tagged field in the response to Fetch. Further fields must be tagged.

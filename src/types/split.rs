@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::{Epoch, NodeId, Offset, Timestamp, Uuid};
+use super::{Epoch, NodeId, Timestamp, Uuid};
 
 /// Two voters have logs that cannot become one without the loss of committed records. Voters that
 /// find different proofs agree on the greatest mark.
@@ -29,14 +29,6 @@ pub enum Reach {
     Voter,
     /// All voters stop until the operator chooses.
     Quorum,
-}
-
-/// What another voter needs to tell whether it has the history of this log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lineage {
-    /// The time of the first record of the last epoch.
-    pub birth: Timestamp,
-    pub committed: Offset,
 }
 
 /// One process of a broker. The incarnation is nil if the log has replicas of an unknown broker.

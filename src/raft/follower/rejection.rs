@@ -23,7 +23,8 @@ impl Rejection {
                 "the leader lost committed metadata: keep this node's metadata directory as it \
                  is, stop the leader and restore its directory from a valid copy, or use `kraftd \
                  recover` with this one; if the loss was accepted, see \"After a loss\" in \
-                 docs/recovery.md",
+                 docs/recovery.md; but first run `kraftd quorum`, because this node may be the \
+                 one with a wrong directory or list of voters",
             ),
             Self::DifferentLog(_) => Some(
                 "one of the two nodes has the directory of another quorum, or a copy that lost \

@@ -23,7 +23,7 @@ use crate::raft::output::{Output, PeerName};
 use crate::raft::roles::Role;
 use crate::raft::step::Step;
 use crate::raft::transition::Transition;
-use crate::types::split::{Choice, Lineage, Member, Reach, Split};
+use crate::types::split::{Choice, Member, Reach, Split};
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 /// The time between two comparisons of the marks of frozen voters.
@@ -62,36 +62,26 @@ impl Raft {
             || answers.any(|answer| answer.key.id == node && answer.log.0 == epoch)
     }
 
-    pub(in crate::raft) fn lineage(&self) -> Option<Lineage> {
-        Some(Lineage {
-            birth: self
-                .split()
-                .and_then(|_| self.log.birth(self.log.last_epoch()))?,
-            committed: self.log.committed_floor(),
-        })
-    }
-
     /// One leader has written an epoch with one birth. If both logs end there, one is the start of
-    /// the other. If this log goes on, it must have all that the other voter knows as committed.
+    /// the other. If this log goes on, it must have the whole other log.
     fn has_history_of(&self, view: &OwnView) -> bool {
         let end = OffsetAndEpoch {
             offset: Offset(view.log_end),
             epoch: view.last_epoch,
         };
-        view.lineage.is_some_and(|lineage| {
-            self.log.birth(end.epoch) == Some(lineage.birth)
-                && (self.log.last_epoch() == end.epoch
-                    || self.log.truncation_point(end) >= lineage.committed)
-        })
+        view.birth.is_some()
+            && self.log.birth(end.epoch) == view.birth
+            && (self.log.last_epoch() == end.epoch || self.log.truncation_point(end) == end.offset)
     }
 
-    /// Both logs are frozen, so the result stays true.
+    /// The other log is frozen or chosen, so the result stays true.
     fn note_history(&mut self, view: &OwnView, step: &mut Step) {
         let Some(split) = self.split().filter(|split| split.awaits_choice()) else {
             return;
         };
         let is_side = |id: NodeId| split.sides.contains(&id);
-        if view.split == Some(split)
+        let is_unchanged = |kept| view.split == Some(Split { kept, ..split });
+        if (is_unchanged(None) || is_unchanged(Some(view.key.id)))
             && is_side(view.key.id)
             && !is_side(self.config.node.id)
             && self.recovery.history_of.is_none()

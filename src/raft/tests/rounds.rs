@@ -37,7 +37,7 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
         notes: Vec::new(),
         disk_overdue_ms: None,
         split: None,
-        lineage: None,
+        birth: None,
         topics: None,
         members: None,
         report: Default::default(),

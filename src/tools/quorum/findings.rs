@@ -280,10 +280,10 @@ fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
         .view
         .is_some_and(|view| matches!(&view.voters[..], [only] if only.key == other))
     {
-        let advice = "Start it on its old directory. If that is lost, follow `stale-voter-set`.";
+        let advice = "Start it on the latter one. If that is lost, follow `stale-voter-set`.";
         return Some(finding(Check::OtherDirectory, what, advice));
     }
-    let advice = "Start it on its old directory. If that is lost, replace the voter while the \
+    let advice = "Start it on the latter one. If that is lost, replace the voter while the \
                   quorum has a leader:";
     Some(Finding {
         remedies: vec![Action::ReplaceVoter(tool_address(quorum), voter).into()],
@@ -328,7 +328,8 @@ fn other_leader(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
     let (own, right) = (opinion(member.view?)?, opinion(quorum.leader()?)?);
     let what = format!("Node {} has {own}, but the quorum has {right}.", member.id);
     let advice = "This is normal during an election. If it lasts, check the network between both \
-                  nodes, and that only one node was formatted with --standalone.";
+                  nodes, that both list the same voters, and that only one node was formatted with \
+                  --standalone.";
     (own != right).then(|| finding(Check::OtherLeader, what, advice))
 }
 
@@ -375,12 +376,17 @@ fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
         list(own)
     );
     let advice = match own.iter().all(|it| it.key.directory.is_nil()) {
-        true => "Set the same controller.quorum.voters on all nodes, and restart the changed ones.",
+        true => {
+            "Set the same controller.quorum.voters, with all voters, on all nodes. Restart the \
+             changed ones, and run this command again: a node that has led alone has another \
+             history."
+        }
         false if own.len() == 1 => {
             "It gets the voters from the leader: list the current ones in its \
-             controller.quorum.bootstrap.servers. If it was formatted as a quorum of its own, move \
-             its directory away and format it with --no-initial-controllers. That gives up its \
-             metadata, so check with `kraftd state DIR` that no broker needs its topics."
+             controller.quorum.bootstrap.servers. If it was formatted as a quorum of its own, \
+             compare the logs with `kraftd diff DIR DIR`. If this node has the topics of the \
+             brokers, stop the other controllers instead. Otherwise give its metadata up: move its \
+             directory away, and format it with --no-initial-controllers."
         }
         false => {
             "It gets the voters from the leader: list the current ones in its \

@@ -182,10 +182,20 @@ impl<'a> Quorum<'a> {
 /// Whether a node is its own only voter beside a larger quorum that works without it. Its epoch
 /// then says nothing, unless it shows the jump of `kraftd recover`.
 fn is_apart(view: &View, all: &[(&HostPort, &View)]) -> bool {
+    let has_observers = |own: &View| own.replication.iter().any(|led| !led.observers.is_empty());
+    // The remedy for a dynamic voter is a new format, so it must not hit the brokers' controller.
+    let is_dynamic = view
+        .voters
+        .iter()
+        .any(|voter| !voter.key.directory.is_nil());
+    let is_used = is_dynamic && has_observers(view);
     let works = |other: &View| {
         let size = other.voters.len();
-        let agreeing = all.iter().filter(|(_, third)| third.voters.len() == size);
+        let agreeing = all
+            .iter()
+            .filter(|(_, third)| third.voters.len() == size && third.leader() != view.id);
         size > 1
+            && (has_observers(other) || !is_used)
             && (other.replication.is_some() || agreeing.count() >= majority(size))
             && view.epoch() < other.epoch().map(|epoch| Epoch(epoch).least_jump().0)
     };

@@ -155,7 +155,7 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
     Some(OwnView {
         report,
         split: split.map(split::decode),
-        lineage: split.and_then(split::decode_lineage),
+        birth: split.and_then(split::decode_birth),
         members,
         topics: split.and_then(|it| it.topics.try_into().ok()),
         cluster_id: message.cluster_id,

@@ -2,8 +2,8 @@
 
 use crate::raft::OwnView;
 use crate::records::rpc;
-use crate::types::split::{Lineage, Member, Reach, Registration, Split};
-use crate::types::{Epoch, NodeId, Offset, Timestamp};
+use crate::types::split::{Member, Reach, Registration, Split};
+use crate::types::{Epoch, NodeId, Timestamp};
 
 pub(super) fn encode(view: &OwnView) -> Vec<rpc::ViewedSplit> {
     let topics = view.topics.and_then(|count| count.try_into().ok());
@@ -19,8 +19,7 @@ pub(super) fn encode(view: &OwnView) -> Vec<rpc::ViewedSplit> {
             Reach::Voter => 1,
             Reach::Undecided => 2,
         },
-        birth_ms: view.lineage.map_or(0, |lineage| lineage.birth.0),
-        committed: view.lineage.map_or(0, |lineage| lineage.committed.0),
+        birth_ms: view.birth.map_or(0, |birth| birth.0),
         ..Default::default()
     }))
 }
@@ -39,11 +38,8 @@ pub(super) fn decode(split: &rpc::ViewedSplit) -> Split {
     }
 }
 
-pub(super) fn decode_lineage(split: &rpc::ViewedSplit) -> Option<Lineage> {
-    (split.birth_ms != 0).then_some(Lineage {
-        birth: Timestamp(split.birth_ms),
-        committed: Offset(split.committed),
-    })
+pub(super) fn decode_birth(split: &rpc::ViewedSplit) -> Option<Timestamp> {
+    (split.birth_ms != 0).then_some(Timestamp(split.birth_ms))
 }
 
 pub(super) fn encode_members(view: &OwnView) -> Vec<rpc::ViewedMember> {

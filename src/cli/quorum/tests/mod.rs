@@ -236,7 +236,7 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
         notes: Vec::new(),
         disk_overdue_ms: None,
         split: None,
-        lineage: None,
+        birth: None,
         topics: None,
         members: None,
         report: Default::default(),
@@ -333,4 +333,16 @@ fn voter_that_leads_only_itself_is_not_the_quorum_unless_it_has_jumped() {
             Some(NodeId(leader))
         );
     }
+}
+
+#[test]
+fn sole_voter_is_the_quorum_if_the_others_follow_it_or_have_no_broker() {
+    let mut survey = Survey::healthy();
+    survey.view(0).voters.truncate(1);
+    let observers = std::mem::take(&mut survey.replication().observers);
+    assert_eq!(Quorum::new(&survey.0).leader().unwrap().id, Some(NodeId(0)));
+    survey.view(1).replication = survey.view(0).replication.clone();
+    assert_eq!(Quorum::new(&survey.0).leader().unwrap().id, Some(NodeId(1)));
+    survey.replication().observers = observers;
+    assert_eq!(Quorum::new(&survey.0).leader().unwrap().id, Some(NodeId(0)));
 }
