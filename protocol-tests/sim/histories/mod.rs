@@ -8,7 +8,7 @@ mod standalone;
 mod voters;
 
 use kraftd::types::split::{Choice, Reach, Split};
-use kraftd::types::{Epoch, Offset};
+use kraftd::types::{Epoch, Offset, majority};
 
 use self::stakes::Stakes;
 use self::voters::Voters;
@@ -17,43 +17,49 @@ use crate::config::Config;
 use crate::host::{Host, formatted};
 use crate::laws::histories_apart;
 
-pub(crate) fn run(config: &Config, seed: u64) {
+/// Returns what the story has excused.
+pub(crate) fn run(config: &Config, seed: u64) -> Vec<&'static str> {
     let mut config = config.clone();
     config.snapshots.bytes_between = u64::MAX;
     config.unknown_name = false;
-    let count = config.voters;
-    let mut it = Voters::new(config, seed);
-    if it.config.kraft_version > 0 && it.rng.below(3) == 0 {
-        return it.format_one_as_standalone();
+    let mut voters = Voters::new(config, seed);
+    play(&mut voters);
+    voters.excused
+}
+
+fn play(voters: &mut Voters) {
+    let count = voters.config.voters;
+    if voters.config.kraft_version > 0 && voters.rng.below(3) == 0 {
+        return voters.format_one_as_standalone();
     }
-    it.advertises_in_vain = it.config.kraft_version == 0 && it.rng.below(3) == 0;
-    if it.rng.below(4) == 0 {
-        let old = it.roll_back_a_majority();
-        return it.meet_and_choose(old);
+    voters.advertises_in_vain = voters.config.kraft_version == 0 && voters.rng.below(3) == 0;
+    if voters.rng.below(4) == 0 {
+        let old = voters.roll_back_a_majority();
+        return voters.meet_and_choose(old);
     }
-    let stakes = pick(&mut it.rng, &Stakes::ALL);
-    let grows = it.config.kraft_version == 0 && it.rng.below(3) > 0;
+    let stakes = pick(&mut voters.rng, &Stakes::ALL);
+    let grows = voters.config.kraft_version == 0 && voters.rng.below(3) > 0;
     let before = if grows { 1 } else { count };
-    (it.config.voters, it.config.listed) = (before, before);
-    it.make_history(&Vec::from_iter(0..before));
-    it.fill_old_history(stakes);
-    (0..count).for_each(|at| it.kill(at));
-    for host in &mut it.hosts[1..] {
-        host.disk.memory = formatted(host.key, &it.config);
+    (voters.config.voters, voters.config.listed) = (before, before);
+    voters.make_history(&Vec::from_iter(0..before));
+    voters.fill_old_history(stakes);
+    (0..count).for_each(|at| voters.kill(at));
+    for host in &mut voters.hosts[1..] {
+        host.disk.memory = formatted(host.key, &voters.config);
     }
-    (it.config.voters, it.config.listed) = (count, count);
-    it.wait(600);
-    it.make_history(&Vec::from_iter(1..count));
-    it.fill_new_history(stakes);
+    (voters.config.voters, voters.config.listed) = (count, count);
+    voters.wait(600);
+    voters.make_history(&Vec::from_iter(1..count));
+    voters.fill_new_history(stakes);
     if !stakes.stop_the_quorum() {
-        if !it.old_voter_wins() {
-            return it.go_on_without_the_old_voter();
+        if !voters.old_voter_wins() {
+            return voters.go_on_without_the_old_voter();
         }
-        it.until("the others stop too", |voters| {
+        voters.until("the others stop too", |voters| {
             voters.common_mark().is_some()
         });
     }
-    it.meet_and_choose(1);
+    voters.meet_and_choose(1);
 }
 
 impl Voters {
@@ -61,11 +67,23 @@ impl Voters {
     fn meet_and_choose(&mut self, old: usize) {
         // Of five voters, one may miss the split and the choice.
         let count = self.hosts.len();
-        let running = count - usize::from(count > 3 && old == 1 && self.rng.below(2) == 0);
+        let mut running = count - usize::from(count > 3 && old == 1 && self.rng.below(2) == 0);
         (running..count).for_each(|at| self.kill(at));
         (0..old).for_each(|at| self.restart(at));
         for _ in 0..2 {
             self.restart_some(running);
+            self.until("all voters have one mark", |voters| {
+                voters.common_mark().is_some() || voters.needs_absent_voter()
+            });
+            if self.needs_absent_voter() {
+                self.wait(10_000);
+            }
+            if self.needs_absent_voter() {
+                self.excused
+                    .push("excused a choice that waits for an absent voter");
+                self.restart(running);
+                running = count;
+            }
             self.until("all voters have one mark", |voters| {
                 voters.common_mark().is_some()
             });
@@ -80,6 +98,16 @@ impl Voters {
         choices.retain(|choice| choice.node.0 as usize <= running);
         let choice = pick(&mut self.rng, &choices);
         self.choose(choice, running, old);
+    }
+
+    /// A minority has stopped alone, and the rest is a majority only with a voter that is down.
+    /// That voter may be restarting, so its absence must not stop the quorum for good.
+    fn needs_absent_voter(&self) -> bool {
+        let rafts = || self.hosts.iter().filter_map(Host::raft);
+        let marks = Vec::from_iter(rafts().filter_map(|raft| raft.split()));
+        let needed = majority(self.hosts.len()) + marks.len();
+        marks.iter().all(|mark| mark.reach == Reach::Voter)
+            && (rafts().count() + 1..=self.hosts.len()).contains(&needed)
     }
 
     fn position(&self, at: usize) -> (Epoch, Offset) {
@@ -186,6 +214,8 @@ impl Voters {
             // The quorum may have gone on without the last commits of this voter, which then keeps
             // them.
             if is_holder(at) && logs[at] > logs[kept] {
+                self.excused
+                    .push("excused a late voter with more of the chosen history");
                 self.wait(3_000);
                 self.kill(at);
                 self.hosts[at].disk.memory = formatted(self.hosts[at].key, &self.config);

@@ -77,6 +77,8 @@ impl Voters {
                     "a sole voter with a topic has stopped"
                 );
             } else if self.may_have_shrunk() {
+                self.excused
+                    .push("excused a sole voter whose snapshot hides its origin");
                 self.wait(5_000);
             } else {
                 self.until("the sole voter yields", |voters| {

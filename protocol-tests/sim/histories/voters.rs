@@ -33,6 +33,7 @@ pub(super) struct Voters {
     pub advertises_in_vain: bool,
     /// The node that may stop its process, and whether it has.
     pub may_halt: Option<(usize, bool)>,
+    pub excused: Vec<&'static str>,
     now: u64,
     /// Each with its time, its node and the life of that node.
     events: Vec<(u64, usize, u64, Event)>,
@@ -52,6 +53,7 @@ impl Voters {
             brokers: Vec::new(),
             advertises_in_vain: false,
             may_halt: None,
+            excused: Vec::new(),
             now: 0,
             events: Vec::new(),
             callers: BTreeMap::new(),

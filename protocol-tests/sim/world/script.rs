@@ -140,7 +140,10 @@ impl Scenario {
             Self::Failover(failover) => world.failover(failover),
             Self::Sick(episode) => world.episode(episode),
             Self::Takeover(scene) => world.takeover(scene),
-            Self::TwoHistories => crate::histories::run(&world.config, world.rng.faults.next_u64()),
+            Self::TwoHistories => {
+                let excused = crate::histories::run(&world.config, world.rng.faults.next_u64());
+                excused.into_iter().for_each(|event| world.count(event));
+            }
             Self::Edge(edge) => world.edge(edge),
             Self::Study(study) => world.study(study),
             Self::Recovery(example) => world.counterexample(example),
