@@ -6,6 +6,7 @@ use kraftd::types::split::Reach;
 use super::voters::Voters;
 use crate::brokers::FIRST;
 use crate::brokers::broker::Broker;
+use crate::chance::pick;
 use crate::clients::admin;
 use crate::host::{Host, formatted};
 
@@ -94,6 +95,7 @@ impl Voters {
     /// With a higher epoch, the old voter can win an election before any conflict shows.
     pub(super) fn old_voter_wins(&mut self) -> bool {
         let leads = |voters: &Self| voters.hosts[0].raft().is_some_and(|raft| raft.is_leader());
+        self.lag_ms = pick(&mut self.rng, &[0, 0, 300, 800]);
         self.restart(0);
         self.until("the old voter leads or knows its reach", |voters| {
             leads(voters)
@@ -101,6 +103,7 @@ impl Voters {
                     .old_reach()
                     .is_some_and(|reach| reach != Reach::Undecided)
         });
+        self.lag_ms = 0;
         leads(self)
     }
 

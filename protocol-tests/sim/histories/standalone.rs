@@ -67,6 +67,8 @@ impl Voters {
         self.make_history(&Vec::from_iter(1..count));
         let lists_others = self.rng.below(2) == 0;
         self.hosts[0].set_lists_others(lists_others);
+        // The answers may come after the node has stopped waiting for them.
+        self.lag_ms = pick(&mut self.rng, &[0, 0, 600, 1_400]);
         for _ in 0..2 {
             self.may_halt = (!has_topic).then_some((0, false));
             self.restart(0);

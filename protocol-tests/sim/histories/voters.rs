@@ -33,6 +33,8 @@ pub(super) struct Voters {
     pub advertises_in_vain: bool,
     /// The node that may stop its process, and whether it has.
     pub may_halt: Option<(usize, bool)>,
+    /// Each message to the first voter takes so much longer.
+    pub lag_ms: u64,
     pub excused: Vec<&'static str>,
     now: u64,
     /// Each with its time, its node and the life of that node.
@@ -53,6 +55,7 @@ impl Voters {
             brokers: Vec::new(),
             advertises_in_vain: false,
             may_halt: None,
+            lag_ms: 0,
             excused: Vec::new(),
             now: 0,
             events: Vec::new(),
@@ -202,8 +205,8 @@ impl Voters {
 
     fn deliver(&mut self, at: usize, life: u64, event: Event) {
         let most_ms = if self.rng.below(100) == 0 { 500 } else { 20 };
-        self.events
-            .push((self.now + self.rng.below(most_ms), at, life, event));
+        let delay_ms = self.rng.below(most_ms) + if at == 0 { self.lag_ms } else { 0 };
+        self.events.push((self.now + delay_ms, at, life, event));
     }
 
     fn request(&mut self, to: usize, request: node::Request) -> Ticket {
