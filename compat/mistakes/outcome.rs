@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::hosts::{BROKER, VOTERS};
-use super::scene::Plot;
 use super::site::{ORDERS, Site, slowly};
 use crate::harness::{now, release, within};
 
@@ -64,10 +63,8 @@ impl Outcome {
                 }),
             );
         let logs = leader.map_or_else(|| VOTERS.to_vec(), |id| vec![id]);
-        // With some files, the broker never gets the topic.
-        let is_unwritten = matches!(site.scene.plot, Plot::Files(_)) && !site.broker_has_orders();
         Self {
-            keeps_topic: is_unwritten
+            keeps_topic: site.never_had_orders
                 || (site.broker_has_orders() && logs.iter().any(|id| site.log_has(*id, ORDERS))),
             commits: leader.is_some(),
             broker_follows,

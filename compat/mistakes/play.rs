@@ -53,7 +53,7 @@ impl Site {
         self.start(&VOTERS);
         within(TIMEOUT, slowly(|| self.leader().is_some()));
         self.spawn(BROKER);
-        within(TIMEOUT / 2, slowly(|| self.try_write(ORDERS, BROKER)));
+        self.never_had_orders = !within(TIMEOUT / 2, slowly(|| self.try_write(ORDERS, BROKER)));
         // The second leader is found by the addresses that the voters have advertised.
         if let Some(view) = self.leader() {
             self.cause_election(view.epoch + 1);

@@ -22,6 +22,8 @@ pub(super) enum Remedy {
     KeepHistory,
     MoveLogAway,
     LostMajority,
+    /// The same runbook, with the history that the node lacks.
+    RecoverFromOther,
     FormatWithoutVoters,
     ReplaceVoter,
     CorrectList,
@@ -43,6 +45,8 @@ pub(super) struct Operator<'a> {
     /// Where there is a choice, the operator keeps the history with [`ORDERS`], or the other one.
     wants_orders: bool,
     pub(super) had_choice: bool,
+    /// By the last report.
+    has_leader: bool,
     /// Which of the [`TOPICS`] the log had that the operator chose.
     chosen: Option<[bool; 2]>,
     pub(super) done: Vec<(Remedy, i32)>,
@@ -55,6 +59,7 @@ impl<'a> Operator<'a> {
             site,
             wants_orders,
             had_choice: false,
+            has_leader: false,
             chosen: None,
             done: Vec::new(),
         };
@@ -62,6 +67,8 @@ impl<'a> Operator<'a> {
         for look in 0..LOOKS_MAX {
             report = operator.report();
             let findings = findings(&report);
+            let is_leaderless = |finding: &Finding| finding.check == "no-leader";
+            operator.has_leader = !findings.iter().any(is_leaderless);
             if findings.is_empty() && !operator.site.runs(CLONE) {
                 return operator;
             }
@@ -104,7 +111,13 @@ impl<'a> Operator<'a> {
                 remedy
             }
             _ if says("\"Lost majority\"") && self.wants(node) => Remedy::LostMajority,
-            _ if says("move its __cluster_metadata-0 away") => Remedy::MoveLogAway,
+            _ if says("move its __cluster_metadata-0 away") => match self.has_leader {
+                true => Remedy::MoveLogAway,
+                false if VOTERS.into_iter().all(|id| self.site.runs(id)) => {
+                    Remedy::RecoverFromOther
+                }
+                false => return None,
+            },
             _ if says("format it with --no-initial-controllers") => Remedy::FormatWithoutVoters,
             _ if says("replace the voter") => Remedy::ReplaceVoter,
             _ if says("controller.quorum.voters") && !self.site.lists.is_empty() => {
@@ -166,6 +179,10 @@ impl<'a> Operator<'a> {
         match remedy {
             Remedy::KeepHistory => self.keep_history(&finding.commands),
             Remedy::LostMajority => self.recover_from(node),
+            Remedy::RecoverFromOther => {
+                let source = VOTERS.into_iter().find(|id| self.wants(*id));
+                self.recover_from(source.expect("a voter with the other history"));
+            }
             Remedy::ReplaceVoter => self.replace_voter(finding),
             Remedy::MoveLogAway => {
                 self.restart(node, |site| drop(site.move_away(&site.metadata_dir(node))))

@@ -47,6 +47,8 @@ pub(super) struct Site {
     /// By host. A process that has ended by itself stays here, with its log.
     pub(super) servers: BTreeMap<i32, Server>,
     pub(super) hosts: Hosts,
+    /// With some files, the broker never gets the topic.
+    pub(super) never_had_orders: bool,
     /// Dropped last, after the processes that write there.
     dir: TempDir,
 }
@@ -59,6 +61,7 @@ impl Site {
             lists: BTreeMap::new(),
             servers: BTreeMap::new(),
             hosts,
+            never_had_orders: false,
             dir: TempDir::with_prefix("kraftd-mistakes-").expect("a temporary directory"),
         }
     }

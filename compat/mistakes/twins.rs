@@ -16,12 +16,18 @@ use super::site::Site;
 const JOBS: usize = 6;
 
 /// The row of "Where kraftd can do worse" in docs/differences.md that allows this outcome.
-fn exception(scene: Scene, cast: Cast, own: Outcome) -> Option<&'static str> {
+fn exception(scene: Scene, cast: Cast, own: Outcome, java: Outcome) -> Option<&'static str> {
+    let with_broker = Outcome {
+        broker_follows: true,
+        ..own
+    };
     match scene.plot {
         Plot::Mistake(Mistake::OldVolumeRetiredBroker, _) if own.keeps_topic => {
             Some("a voter has another metadata log than the leader")
         }
-        Plot::Mistake(Mistake::GrownInWrongOrder, _) if cast == Cast::OddKraftd && own.commits => {
+        Plot::Mistake(Mistake::GrownInWrongOrder, _)
+            if cast == Cast::OddKraftd && with_broker.compare(java).is_ge() =>
+        {
             Some("a broker lists only that voter")
         }
         _ => None,
@@ -112,7 +118,7 @@ fn compare(follows_remedies: bool) -> Vec<String> {
             follow_remedies(site, own, true);
         }
         let table = include_str!("../../docs/differences.md");
-        let is_listed = exception(scene, cast, own).is_some_and(|row| table.contains(row));
+        let is_listed = exception(scene, cast, own, java).is_some_and(|row| table.contains(row));
         assert!(own.compare(java).is_ge() || is_listed, "worse than Java");
     });
     println!("{:?}", tally.into_inner().expect("no panic"));

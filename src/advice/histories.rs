@@ -21,10 +21,14 @@ pub fn stopped_voter(
     topics: Option<usize>,
     has_java_voter: bool,
 ) -> Option<Finding> {
-    let choice = "Compare this log with those of the leader and of a broker, with `kraftd diff DIR \
-                  DIR`. To keep it, follow \"Lost majority\" in docs/runbooks.md with this \
-                  directory as the source; the leader's history is then lost. To give it up, stop \
-                  the voter, move its __cluster_metadata-0 away, and start it.";
+    let give_up = "To give it up while the other voters have a leader, stop the voter, move its \
+                   __cluster_metadata-0 away, and start it. If they have none although all run, \
+                   recover from a directory with the other history: see `kraftd help recover`.";
+    let choice = format!(
+        "Compare this log with those of the leader and of a broker, with `kraftd diff DIR DIR`. To \
+         keep it, follow \"Lost majority\" in docs/runbooks.md with this directory as the source; \
+         the leader's history is then lost. {give_up}"
+    );
     let advice = match split.reach {
         Reach::Quorum if has_java_voter => format!(
             "Java voters do not stop for that. Restart no broker now: a broker that starts renames \
@@ -35,10 +39,9 @@ pub fn stopped_voter(
         Reach::Undecided => {
             "Within seconds, it decides whether the other voters must stop too.".to_owned()
         }
-        Reach::Voter if topics == Some(0) => String::from(
-            "No broker has replicas in that history, so the other voters continue. If you do not \
-             need it either, stop the voter, move its __cluster_metadata-0 away, and start it: the \
-             leader refills it. `kraftd diff DIR DIR` shows what you give up.",
+        Reach::Voter if topics == Some(0) => format!(
+            "No broker has replicas in that history, so the other voters continue. `kraftd diff \
+             DIR DIR` shows what else this log has. {give_up}"
         ),
         Reach::Voter => format!(
             "Its brokers have started in the leader's history, so the other voters continue. A \

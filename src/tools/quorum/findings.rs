@@ -19,6 +19,9 @@ const DELAY_MS_MAX: u64 = 5_000;
 /// UnregisterController needs metadata.version 4.4-IV2.
 const UNREGISTER_SINCE: i16 = 33;
 
+const AFTER_FATAL_FAULT: &str = " If it ran Java and has ended with a fatal fault, its start can \
+    drop committed metadata: first read \"Java voters\" in docs/recovery.md.";
+
 fn finding(check: Check, text: String, advice: &str) -> Finding {
     let severity = match check.is_advice() {
         true => Severity::Advice,
@@ -119,6 +122,8 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     let members = quorum.members.iter();
     let responding = members.filter(|it| it.voter.is_some() && it.view.is_some());
     let recovering = responding.clone().filter_map(recovering).count();
+    let has_stopped = |member: &&Controller<'_>| other_history(member, true).is_some();
+    let stopped = responding.clone().filter(has_stopped).count();
     let is_replaced = |it: &&Controller<'_>| other_directory(quorum, it).is_some();
     let replaced = responding.clone().filter(is_replaced).count();
     let (responding, voters) = (responding.count(), quorum.voters.len());
@@ -135,6 +140,9 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
         false if responding - replaced < needed => {
             "Too few voters have their own directories. Start them on these, or use `kraftd \
              recover` with the directory of an intact voter."
+        }
+        false if responding - stopped < needed => {
+            "A voter with another history does not vote. Start any missing voter, and keep all logs."
         }
         false if responding - recovering < needed => {
             "Too few voters are intact to elect a leader alone. Start any missing voter, \
@@ -221,8 +229,7 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
         advice += " If the disks of a majority are lost, see `kraftd help recover`.";
     }
     if quorum.leader().is_none() || !quorum.java_voters().is_empty() {
-        advice += " If it ran Java and has ended with a fatal fault, its start can drop committed \
-                   metadata: first read \"Java voters\" in docs/recovery.md.";
+        advice += AFTER_FATAL_FAULT;
     }
     Some(finding(Check::Unreachable, what, &advice))
 }
@@ -436,13 +443,18 @@ fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
         (answer.is_bootstrap || (quorum.voters.is_empty() && !quorum.is_outside))
             && !addresses.any(|it| *it == answer.address)
     });
+    let mut advice =
+        "Check the address and the client's settings, and that a controller runs there.".to_owned();
+    if quorum.voters.is_empty() && !quorum.views.is_empty() {
+        advice += AFTER_FATAL_FAULT;
+    }
     let found = answers.filter_map(|answer| {
         let address = &answer.address;
         Some(match &answer.view {
             Err(error) => finding(
                 Check::Unreachable,
                 format!("Cannot query a controller at {address}: {error}."),
-                "Check the address and the client's settings, and that a controller runs there.",
+                &advice,
             ),
             Ok(view) => finding(
                 Check::OtherCluster,

@@ -189,11 +189,12 @@ fn is_apart(view: &View, all: &[(&HostPort, &View)]) -> bool {
         .iter()
         .any(|voter| !voter.key.directory.is_nil());
     let is_used = is_dynamic && has_observers(view);
+    let ids = |own: &View| BTreeSet::from_iter(own.voters.iter().map(|voter| voter.key.id));
     let works = |other: &View| {
         let size = other.voters.len();
         let agreeing = all
             .iter()
-            .filter(|(_, third)| third.voters.len() == size && third.leader() != view.id);
+            .filter(|(_, third)| ids(third) == ids(other) && third.leader() != view.id);
         size > 1
             && (has_observers(other) || !is_used)
             && (other.replication.is_some() || agreeing.count() >= majority(size))
