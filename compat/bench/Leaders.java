@@ -58,7 +58,7 @@ final class Leaders {
         String of = "leaders." + Scale.name(size) + "." + brokers + ".";
         String[][] lines = {
             {"moved", "partitions", Integer.toString(size / brokers), ""},
-            {"last", "ms", Long.toString(Math.round(5 + 0.0015 * size / brokers)), "< Java / 30"},
+            {"last", "ms", Long.toString(Math.round(5 + 0.0015 * size / brokers)), "< Java / 40"},
             {"last.max", "ms", "", goal},
             {"fenced", "ms", "", ""},
             {"others.worst", "ms", "", ""},

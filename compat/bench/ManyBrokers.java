@@ -1,5 +1,8 @@
 package kraftd.bench;
 
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
@@ -11,9 +14,9 @@ import org.apache.kafka.common.record.internal.MemoryRecords;
  * A thousand brokers, each on its own connection, send heartbeats: at the default rate (500 a
  * second in all), then as fast as a few clients can. At last they only fetch the idle log.
  *
- * <p>Expected: at the default rate each heartbeat has to wake every thread. Four thread switches, a
- * read and a write take 15 to 20 us, the decision less than 1 us. Concurrent heartbeats share the
- * switches: 6 us each, so that the clients on the same machine are the limit.
+ * <p>Expected: at the default rate each heartbeat wakes one thread. That, a read and a write take
+ * 15 to 20 us, the decision less than 1 us. Concurrent heartbeats share the wake-up: 6 us each, so
+ * that the clients on the same machine are the limit.
  */
 final class ManyBrokers {
     private static final int BROKERS = 1_000;
@@ -46,18 +49,19 @@ final class ManyBrokers {
             rows.add(new Row(of + "p50", "ms", "", ours.p50, theirs.p50, ""));
             rows.add(new Row(of + "p99", "ms", "", ours.p99, theirs.p99, ""));
             rows.add(new Row(of + "cpu", "us", expected[i], ours.cpuUs, theirs.cpuUs,
-                "< Java / 10"));
+                "< Java / 3"));
         }
         rows.add(new Row("fetchers.responses", "1/s", "2000", kraftd[2].rate, java[2].rate, ""));
         rows.add(new Row("fetchers.cpu", "% of a core", "5", kraftd[2].cpuUs / 1e4,
-            java[2].cpuUs / 1e4, ""));
+            java[2].cpuUs / 1e4, "< 8"));
     }
 
     private Figures[] one(Servers.Kind kind) throws Exception {
         if (!Servers.kinds().contains(kind)) {
             return new Figures[] {Figures.NONE, Figures.NONE, Figures.NONE};
         }
-        try (Servers servers = new Servers(paths, kind, "broker.session.timeout.ms=3600000")) {
+        try (Servers servers = new Servers(paths, kind, "broker.session.timeout.ms=3600000");
+                ServerSocket listener = listen()) {
             Process controller = servers.startController();
             servers.awaitActive(controller).close();
             Connection[] connections = new Connection[BROKERS];
@@ -66,7 +70,8 @@ final class ManyBrokers {
             Clients.together(CLIENTS, client -> {
                 for (int n = next.getAndIncrement(); n < BROKERS; n = next.getAndIncrement()) {
                     connections[n] = new Connection(servers.port);
-                    epochs[n] = Requests.addBroker(connections[n], Servers.CLUSTER, n + 1);
+                    epochs[n] = Requests.addBroker(connections[n], Servers.CLUSTER, n + 1,
+                        listener.getLocalPort());
                 }
             });
             Figures[] figures = new Figures[3];
@@ -84,6 +89,21 @@ final class ManyBrokers {
             }
             return figures;
         }
+    }
+
+    /** kraftd connects once to each broker. At a closed port, it would retry during the run. */
+    private static ServerSocket listen() throws IOException {
+        ServerSocket listener = new ServerSocket(0, BROKERS, InetAddress.getLoopbackAddress());
+        new Thread(() -> {
+            try {
+                while (true) {
+                    listener.accept().close();
+                }
+            } catch (IOException closed) {
+                // The benchmark has ended.
+            }
+        }).start();
+        return listener;
     }
 
     /** The responses and the CPU time in a second, after as long a warm-up. */

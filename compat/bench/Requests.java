@@ -132,12 +132,19 @@ final class Requests {
      * controller's disk. Returns its epoch.
      */
     static long addBroker(Connection connection, String clusterId, int id) throws IOException {
+        return addBroker(connection, clusterId, id, 1);
+    }
+
+    /** The same for a broker that listens on this port. */
+    static long addBroker(Connection connection, String clusterId, int id, int port)
+            throws IOException {
         Uuid directory = Uuid.randomUuid();
         BrokerRegistrationRequestData request = new BrokerRegistrationRequestData()
             .setBrokerId(id).setClusterId(clusterId).setIncarnationId(Uuid.randomUuid())
             .setLogDirs(List.of(directory)).setPreviousBrokerEpoch(-1);
         request.listeners().add(new BrokerRegistrationRequestData.Listener()
-            .setName("PLAINTEXT").setHost("localhost").setPort(1).setSecurityProtocol((short) 0));
+            .setName("PLAINTEXT").setHost("localhost").setPort(port)
+            .setSecurityProtocol((short) 0));
         request.features().add(feature(MetadataVersion.FEATURE_NAME,
             MetadataVersion.MINIMUM_VERSION.featureLevel(),
             MetadataVersion.latestProduction().featureLevel()));

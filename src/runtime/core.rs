@@ -1,18 +1,15 @@
-//! The core thread, which runs [`Node`]. All other threads reach it through a channel.
+//! The core thread, which runs [`Node`]. Other threads reach it through a channel.
 //!
-//! Requests in the channel are limited by permits (`queued.max.requests`); without a permit the
-//! listener has to wait. The core returns the permit when it takes the request out of the channel,
-//! so fetches that wait for records do not block others. The server limits the requests that wait
-//! inside the core. Events need no permit: the core causes them itself.
+//! Waking a thread costs more CPU than a heartbeat does. So while the core thread sleeps, it leaves
+//! the core in [`Idle`], where a network thread can run it for one routine request.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
-use tokio::sync::{Semaphore, oneshot};
+use foldhash::HashMap;
+use tokio::sync::oneshot;
 
 use super::clock::Clock;
 use super::leaderless::LeaderWatch;
@@ -22,75 +19,55 @@ use super::snapshot::Loader;
 use super::status::{self, Reporter};
 use crate::controller::safeguards::Sign;
 use crate::net::kubernetes;
-use crate::node::{Answer, Effect, Event, Node, Published, Request};
+use crate::node::{Answer, Effect, Event, Node, Published};
 use crate::observe::live::Live;
 use crate::raft::Response;
+use crate::server::Peers;
 use crate::server::brokers::BrokerClient;
-use crate::server::core::Busy;
-use crate::server::{self, Peers};
 use crate::storage::threads::Disk;
-use crate::types::{Instant, NodeId, Offset, Ticket};
+use crate::types::{Instant, Offset, Ticket};
 
-/// The core as the listeners use it.
-#[derive(Clone)]
-pub(super) struct CoreClient {
-    sender: Sender<Message>,
-    permits: Arc<Semaphore>,
-    tickets: Arc<AtomicU64>,
-    published: Arc<ArcSwap<Published>>,
-    leader_changed: Arc<AtomicU64>,
-    clock: Clock,
+/// The core while its thread sleeps.
+#[derive(Default)]
+pub(super) struct Idle {
+    core: Mutex<Option<Box<Core>>>,
+    /// The messages of listeners in the channel. No request may overtake them.
+    pub(super) queued: AtomicUsize,
 }
 
-impl CoreClient {
-    pub(super) fn new(
-        sender: Sender<Message>,
-        requests_max: usize,
-        published: Arc<ArcSwap<Published>>,
-        core: &Core,
-    ) -> Self {
-        Self {
-            sender,
-            permits: Arc::new(Semaphore::new(requests_max)),
-            tickets: Arc::new(AtomicU64::new(1)),
-            published,
-            leader_changed: Arc::clone(&core.leader_changed),
-            clock: core.clock,
+impl Idle {
+    /// Handles a routine request on this thread, if the core is free. Otherwise returns the message.
+    pub(super) fn handle(&self, message: Message) -> Option<Message> {
+        let Ok(mut slot) = self.core.try_lock() else {
+            return Some(message);
+        };
+        let is_next = self.queued.load(Ordering::SeqCst) == 0;
+        match (&mut *slot, &message) {
+            (Some(core), Message::Request { request, .. })
+                if is_next && core.end.is_none() && core.node.is_routine(request) =>
+            {
+                core.handle_while_idle(message);
+                None
+            }
+            _ => Some(message),
         }
     }
-}
 
-impl server::core::Core for CoreClient {
-    fn submit(&self, request: Box<Request>) -> Result<oneshot::Receiver<Answer>, Busy> {
-        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
-            return Err(Busy(request));
-        };
-        let (reply, receiver) = oneshot::channel();
-        let message = Message::Request {
-            ticket: Ticket(self.tickets.fetch_add(1, Ordering::Relaxed)),
-            arrived: self.clock.now().instant,
-            request,
-            reply,
-            permit,
-        };
-        // If the core has ended, `reply` is dropped with the message, and the receiver fails.
-        let _ = self.sender.send(message);
-        Ok(receiver)
+    fn leave(&self, core: Box<Core>) {
+        *self.core.lock().unwrap_or_else(PoisonError::into_inner) = Some(core);
     }
 
-    fn published(&self) -> Arc<Published> {
-        self.published.load_full()
-    }
-
-    fn since_leader_change(&self) -> Duration {
-        let changed = Instant(self.leader_changed.load(Ordering::SeqCst));
-        Duration::from_millis(self.clock.now().instant.since(changed))
-    }
-
-    fn disconnected(&self, broker: NodeId) {
-        let sign = Box::new(Sign::Disconnected(broker));
-        // The core may have ended.
-        let _ = self.sender.send(Message::Event(Event::Broker(sign)));
+    fn take_back(&self) -> Box<Core> {
+        let core = self
+            .core
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        assert!(
+            !self.core.is_poisoned(),
+            "the core has panicked on a network thread"
+        );
+        core.expect("only the core thread takes the core")
     }
 }
 
@@ -112,16 +89,20 @@ const MESSAGES_MAX: usize = 64;
 /// Runs the node until it stops.
 pub(super) struct Core {
     node: Node,
-    messages: Receiver<Message>,
+    pub(super) idle: Arc<Idle>,
+    /// When the core thread wakes up without a message.
+    sleeps_until: Instant,
+    effects: Vec<Effect>,
+    end: Option<End>,
     pub(super) live: Arc<Live>,
-    clock: Clock,
+    pub(super) clock: Clock,
     disk: Disk,
     loader: Loader,
     peers: Arc<Peers>,
     brokers: BrokerClient,
     leader_watch: LeaderWatch,
     /// The [`Instant`] of the start, or of the last change of the published leader.
-    leader_changed: Arc<AtomicU64>,
+    pub(super) leader_changed: Arc<AtomicU64>,
     /// When another node, or none, last replaced this one as the published leader.
     led_until: Option<Instant>,
     pub(super) reporter: Reporter,
@@ -133,7 +114,7 @@ impl Core {
     /// Publishes the state at the start: readers may come before the core thread runs.
     pub(super) fn new(
         node: Node,
-        (core, messages): (Sender<Message>, Receiver<Message>),
+        core: Sender<Message>,
         live: Arc<Live>,
         clock: Clock,
         disk: Disk,
@@ -150,9 +131,12 @@ impl Core {
             leader_changed: Arc::new(AtomicU64::new(clock.now().instant.0)),
             led_until: None,
             reporter: Reporter::new(clock.now()),
-            pending: HashMap::new(),
+            pending: HashMap::default(),
             node,
-            messages,
+            idle: Arc::default(),
+            sleeps_until: Instant(0),
+            effects: Vec::new(),
+            end: None,
             live,
             clock,
             disk,
@@ -173,68 +157,99 @@ impl Core {
     }
 
     /// Runs until the node stops or halts. After a stop the disk is closed.
-    pub(super) fn run(mut self) -> End {
-        let end = self.run_node();
-        if end == End::Stopped {
-            self.report();
-            self.disk.join();
-            // No response follows, so their connections close.
-            self.pending.clear();
-            if let Some(led_until) = self.led_until.filter(|_| kubernetes::is_pod()) {
-                let (raft, cluster_id) = (self.node.raft(), &self.live.status().cluster_id);
-                redirect::run(raft, cluster_id, &self.messages, self.clock, led_until);
-            }
-        }
-        end
-    }
-
-    fn run_node(&mut self) -> End {
-        let mut effects = Vec::new();
-        let mut woke = self.clock.microseconds();
-        self.step(Event::WakeUp, &mut effects);
+    pub(super) fn run(self, messages: &Receiver<Message>) -> End {
+        let (idle, clock, mut core) = (Arc::clone(&self.idle), self.clock, Box::new(self));
+        let mut woke = clock.microseconds();
+        core.step(Event::WakeUp);
         loop {
-            if let Some(end) = self.execute(&mut effects) {
+            if let Some(end) = core.end.take() {
+                if end == End::Stopped {
+                    core.close(messages);
+                }
                 return end;
             }
-            self.report();
-            self.node.add_busy_time(self.clock.microseconds() - woke);
-            let received = self.messages.recv_timeout(self.time_to_wakeup());
-            woke = self.clock.microseconds();
+            core.report();
+            core.node.add_busy_time(clock.microseconds() - woke);
+            let others = core.leader_watch.next().min(core.reporter.next);
+            core.sleeps_until = core.node.next_wakeup().min(others);
+            let pause = Duration::from_millis(core.sleeps_until.since(clock.now().instant));
+            idle.leave(core);
+            let received = messages.recv_timeout(pause);
+            core = idle.take_back();
+            woke = clock.microseconds();
             match received {
-                Ok(message) => self.handle(message, &mut effects),
+                _ if core.end.is_some() => {}
+                Ok(message) => core.handle(message, messages),
                 Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return End::Stopped,
+                Err(RecvTimeoutError::Disconnected) => core.end = Some(End::Stopped),
             }
-            let now = self.clock.now().instant;
-            if self.node.next_wakeup() <= now {
-                // Responses and commits do not wait for a step of periodic work.
-                if let Some(end) = self.execute(&mut effects) {
-                    return end;
-                }
-                self.step(Event::WakeUp, &mut effects);
+            if core.end.is_none() {
+                core.run_timers();
             }
-            let status = || self.peers.status();
-            if let Some(warning) = self.leader_watch.check(now, self.node.raft(), status) {
-                tracing::warn!("{warning}");
-            }
+        }
+    }
+
+    fn close(mut self, messages: &Receiver<Message>) {
+        self.report();
+        self.disk.join();
+        // No response follows, so their connections close.
+        self.pending.clear();
+        if let Some(led_until) = self.led_until.filter(|_| kubernetes::is_pod()) {
+            let (raft, cluster_id) = (self.node.raft(), &self.live.status().cluster_id);
+            redirect::run(raft, cluster_id, messages, self.clock, led_until);
+        }
+    }
+
+    fn run_timers(&mut self) {
+        let now = self.clock.now().instant;
+        if self.node.next_wakeup() <= now {
+            self.step(Event::WakeUp);
+        }
+        let status = || self.peers.status();
+        if let Some(warning) = self.leader_watch.check(now, self.node.raft(), status) {
+            tracing::warn!("{warning}");
         }
     }
 
     /// Handles the available messages together: they share a batch of the log and its sync.
-    fn handle(&mut self, first: Message, effects: &mut Vec<Effect>) {
-        let others = self.messages.try_iter().take(MESSAGES_MAX - 1);
+    fn handle(&mut self, first: Message, messages: &Receiver<Message>) {
+        let others = messages.try_iter().take(MESSAGES_MAX - 1);
         for message in std::iter::once(first).chain(others) {
+            if !matches!(message, Message::Event(_)) {
+                self.idle.queued.fetch_sub(1, Ordering::SeqCst);
+            }
             let event = event_of(message, &mut self.pending);
-            self.node.process_event(self.clock.now(), event, effects);
+            self.node
+                .process_event(self.clock.now(), event, &mut self.effects);
         }
-        self.node.settle(self.clock.now(), effects);
+        self.node.settle(self.clock.now(), &mut self.effects);
+        self.execute();
     }
 
-    fn step(&mut self, event: Event, effects: &mut Vec<Effect>) {
-        self.node.step(self.clock.now(), event, effects);
+    fn handle_while_idle(&mut self, message: Message) {
+        let began = self.clock.microseconds();
+        let event = event_of(message, &mut self.pending);
+        self.step(event);
+        self.node.add_busy_time(self.clock.microseconds() - began);
+        if self.end.is_some() || self.node.next_wakeup() < self.sleeps_until {
+            self.sleeps_until = Instant(0);
+            // The core thread waits at the other end.
+            let _ = self.loader.core.send(Message::Event(Event::WakeUp));
+        }
     }
 
-    fn execute(&mut self, effects: &mut Vec<Effect>) -> Option<End> {
+    fn step(&mut self, event: Event) {
+        self.node.step(self.clock.now(), event, &mut self.effects);
+        self.execute();
+    }
+
+    fn execute(&mut self) {
+        let mut effects = std::mem::take(&mut self.effects);
+        self.end = self.execute_until_end(&mut effects);
+        self.effects = effects;
+    }
+
+    fn execute_until_end(&mut self, effects: &mut Vec<Effect>) -> Option<End> {
         for effect in effects.drain(..) {
             match effect {
                 Effect::Reply { ticket, mut answer } => {
@@ -276,12 +291,6 @@ impl Core {
         }
         self.live.publish(published);
     }
-
-    fn time_to_wakeup(&self) -> Duration {
-        let next = self.node.next_wakeup().min(self.leader_watch.next());
-        let ms = next.min(self.reporter.next).since(self.clock.now().instant);
-        Duration::from_millis(ms)
-    }
 }
 
 /// The event of a message. Keeps the sender for the response to a request.
@@ -302,6 +311,7 @@ fn event_of(message: Message, pending: &mut HashMap<Ticket, oneshot::Sender<Answ
                 request,
             }
         }
+        Message::Disconnected(broker) => Event::Broker(Box::new(Sign::Disconnected(broker))),
         Message::Event(event) => event,
     }
 }

@@ -3,7 +3,7 @@
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::node::{Answer, Event, Request};
-use crate::types::{Instant, Ticket};
+use crate::types::{Instant, NodeId, Ticket};
 
 /// A message to the core thread.
 pub(super) enum Message {
@@ -14,5 +14,7 @@ pub(super) enum Message {
         reply: oneshot::Sender<Answer>,
         permit: OwnedSemaphorePermit,
     },
+    /// A broker has closed its connections.
+    Disconnected(NodeId),
     Event(Event),
 }

@@ -8,6 +8,7 @@
 mod client;
 pub(crate) mod clock;
 mod core;
+mod core_client;
 mod credentials;
 mod feed;
 mod implementations;
@@ -42,7 +43,8 @@ use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
 use self::clock::Clock;
-use self::core::{Core, CoreClient, End};
+use self::core::{Core, End};
+use self::core_client::CoreClient;
 use self::message::Message;
 use self::monitor::Monitor;
 use self::parts::FirstImage;
@@ -127,6 +129,7 @@ struct Loaded {
     /// See [`Monitor::attach`].
     _monitored: watch::Sender<()>,
     core: Core,
+    messages: Receiver<Message>,
     client: CoreClient,
     settings: Arc<Settings>,
     listening: Listening,
@@ -197,14 +200,7 @@ impl Start<'_> {
             &opened.cluster_id,
             sender.clone(),
         );
-        let mut core = Core::new(
-            node,
-            (sender.clone(), messages),
-            live,
-            clock,
-            opened.disk,
-            peers,
-        );
+        let mut core = Core::new(node, sender.clone(), live, clock, opened.disk, peers);
         core.reporter.tls = secured.tls();
         let client = CoreClient::new(sender.clone(), requests_max, published, &core);
         // The core has published the dynamic settings.
@@ -218,6 +214,7 @@ impl Start<'_> {
                 progress::log,
             )?,
             core,
+            messages,
             client,
             settings,
             listening,
@@ -243,7 +240,7 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<
     };
     let (core, sender) = (loaded.core, loaded.sender);
     tokio::spawn(forward_snapshot_signals(snapshot, sender.clone()));
-    let mut ended = loaded.thread.run(move || core.run());
+    let mut ended = loaded.thread.run(move || core.run(&loaded.messages));
     let client = Arc::new(loaded.client);
     let mut server = loaded.listening.serve(client, loaded.settings, levels);
     tracing::info!("kraftd started");

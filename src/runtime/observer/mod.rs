@@ -323,7 +323,7 @@ impl Observer {
         let committed = opened.recovered.commit.map_or(Offset::ZERO, |it| it.offset);
         let core = Core::new(
             node,
-            (sender.clone(), messages),
+            sender.clone(),
             Arc::clone(live),
             shell.clock,
             opened.disk,
@@ -338,7 +338,7 @@ impl Observer {
         let printed = self.start_readers(live, committed, &readers)?;
         Ok(Running {
             sender,
-            ended: shell.thread.run(move || core.run()),
+            ended: shell.thread.run(move || core.run(&messages)),
             peers,
             readers,
             printed,

@@ -1,0 +1,89 @@
+//! The core as the listeners use it.
+//!
+//! Requests in the channel are limited by permits (`queued.max.requests`); without a permit the
+//! listener has to wait. The core returns the permit when it takes the request out of the channel,
+//! so fetches that wait for records do not block others. The server limits the requests that wait
+//! inside the core. Events need no permit: the core causes them itself.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::Sender;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use tokio::sync::{Semaphore, oneshot};
+
+use super::clock::Clock;
+use super::core::{Core, Idle};
+use super::message::Message;
+use crate::node::{Answer, Published, Request};
+use crate::server::{self, core::Busy};
+use crate::types::{Instant, NodeId, Ticket};
+
+pub(super) struct CoreClient {
+    sender: Sender<Message>,
+    idle: Arc<Idle>,
+    permits: Arc<Semaphore>,
+    tickets: AtomicU64,
+    published: Arc<ArcSwap<Published>>,
+    leader_changed: Arc<AtomicU64>,
+    clock: Clock,
+}
+
+impl CoreClient {
+    pub(super) fn new(
+        sender: Sender<Message>,
+        requests_max: usize,
+        published: Arc<ArcSwap<Published>>,
+        core: &Core,
+    ) -> Self {
+        Self {
+            sender,
+            idle: Arc::clone(&core.idle),
+            permits: Arc::new(Semaphore::new(requests_max)),
+            tickets: AtomicU64::new(1),
+            published,
+            leader_changed: Arc::clone(&core.leader_changed),
+            clock: core.clock,
+        }
+    }
+
+    /// If the core has ended, the message is dropped, and the receiver of its reply fails.
+    fn enqueue(&self, message: Message) {
+        self.idle.queued.fetch_add(1, Ordering::SeqCst);
+        let _ = self.sender.send(message);
+    }
+}
+
+impl server::core::Core for CoreClient {
+    fn submit(&self, request: Box<Request>) -> Result<oneshot::Receiver<Answer>, Busy> {
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
+            return Err(Busy(request));
+        };
+        let (reply, receiver) = oneshot::channel();
+        let message = Message::Request {
+            ticket: Ticket(self.tickets.fetch_add(1, Ordering::Relaxed)),
+            arrived: self.clock.now().instant,
+            request,
+            reply,
+            permit,
+        };
+        if let Some(message) = self.idle.handle(message) {
+            self.enqueue(message);
+        }
+        Ok(receiver)
+    }
+
+    fn published(&self) -> Arc<Published> {
+        self.published.load_full()
+    }
+
+    fn since_leader_change(&self) -> Duration {
+        let changed = Instant(self.leader_changed.load(Ordering::SeqCst));
+        Duration::from_millis(self.clock.now().instant.since(changed))
+    }
+
+    fn disconnected(&self, broker: NodeId) {
+        self.enqueue(Message::Disconnected(broker));
+    }
+}
