@@ -52,6 +52,42 @@ final class Http {
         }
     }
 
+    /** The status page before a broker is fenced, at that moment, and a second later. */
+    void pages(List<Row> rows) throws Exception {
+        int size = Integer.parseInt(SIZES[0]);
+        Scale.Figures figures = new Scale.Figures();
+        try (Servers template = new Servers(paths, Servers.Kind.KRAFTD)) {
+            template.fill(size);
+            for (int i = 0; i < repeats; i++) {
+                List<String> settings = List.of(LONG_SESSION, listener(true));
+                try (Servers servers = new Servers(template, Servers.Kind.KRAFTD, "", settings);
+                        Connection connection = servers.awaitActive(servers.startController())) {
+                    load(connection, true, WARM_UP_SECONDS, new Scale.Figures());
+                    visit("calm.", figures);
+                    int broker = Heartbeats.FENCED;
+                    while (!Requests.heartbeat(connection, broker, broker, true)) {
+                        TimeUnit.MILLISECONDS.sleep(20);
+                    }
+                    visit("fenced.", figures);
+                    TimeUnit.SECONDS.sleep(1);
+                    visit("later.", figures);
+                }
+            }
+        }
+        for (String moment : List.of("calm.", "fenced.", "later.")) {
+            for (String view : List.of("overview", "broker", "neighbour")) {
+                rows.add(row(Scale.name(size) + "." + moment + view, "ms",
+                    figures.median(moment + view), "< 150"));
+            }
+        }
+    }
+
+    private void visit(String moment, Scale.Figures figures) throws IOException {
+        figures.add(moment + "overview", get("/"));
+        figures.add(moment + "broker", get("/?view=broker&name=" + Heartbeats.FENCED));
+        figures.add(moment + "neighbour", get("/?view=broker&name=" + Heartbeats.FIRST));
+    }
+
     private static Row row(String name, String unit, double value, String target) {
         return new Row("http." + name, unit, "", value, Double.NaN, target);
     }

@@ -4,6 +4,7 @@
 #                           fencing, heartbeats, creates (1 and 3 voters), tls, logins, http,
 #                           answers (status, history, can-stop, plan and the audit log),
 #                           leaders (the last new leader, with 30 and 300 brokers),
+#                           pages (the status page around the failure of a broker),
 #                           watch (the cost of looking for sick brokers),
 #                           large (300 brokers, ACLs, HTTP, the start and the shutdown guard)
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs

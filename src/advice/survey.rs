@@ -143,7 +143,7 @@ impl Survey {
         for topic in topics {
             let min_isr = defaults.with_config(topic.config());
             for (index, partition) in topic.partitions().filter(|it| !it.1.is_whole()) {
-                if matches!(scope, Scope::Broker(id) if !partition.replicas().contains(&id)) {
+                if matches!(scope, Scope::Broker(id) if !partition.has_replica(id)) {
                     continue;
                 }
                 let add = |it: &mut Listed| {

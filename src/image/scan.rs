@@ -257,6 +257,16 @@ impl Image {
         self.scan_from(Among::Naming(broker), from, is_member(broker))
     }
 
+    /// The partitions with a replica on `broker`.
+    pub fn partitions_with_replica(
+        &self,
+        broker: NodeId,
+    ) -> impl Iterator<Item = FoundPartition<'_>> {
+        self.scan(Among::Naming(broker), move |state| {
+            state.replicas().contains(&broker.0)
+        })
+    }
+
     /// The partitions that `broker` leads.
     pub fn partitions_with_leader(
         &self,

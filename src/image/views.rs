@@ -115,6 +115,20 @@ impl std::fmt::Debug for Partition<'_> {
 }
 
 impl<'a> Partition<'a> {
+    /// Mostly a no needs no look at the list.
+    #[inline]
+    #[must_use]
+    pub fn has_replica(self, broker: i32) -> bool {
+        self.row.brokers.may_contain(broker) && self.replicas().contains(&broker)
+    }
+
+    /// Partitions of one image with the same shape differ at most in their epochs.
+    #[must_use]
+    pub const fn shape(self) -> [u32; 4] {
+        let row = self.row;
+        [row.replicas, row.isr, row.rest, row.leader.cast_unsigned()]
+    }
+
     /// The assigned brokers; the first one is the preferred leader.
     #[must_use]
     #[inline]

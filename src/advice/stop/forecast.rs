@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use foldhash::quality::FixedState;
-use indexmap::IndexSet;
+use indexmap::{IndexMap, IndexSet};
 
 use crate::advice::survey::Listed;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::rules::Rules;
-use crate::controller::partitions::stop::{Outcome, State, Stop, allows_unclean};
+use crate::controller::partitions::stop::{Effect, Outcome, State, Stop, allows_unclean};
 use crate::image::{FoundPartition, Partition};
 use crate::types::Diagnosis;
 
@@ -20,6 +20,9 @@ pub(super) const OUTCOMES: [(Outcome, &str); 5] = [
     (Outcome::DelaysRecovery, "delaysRecovery"),
     (Outcome::NoReserve, "noReserve"),
 ];
+
+/// Most partitions of a large cluster look like others. A forecast keeps so many results.
+const EFFECTS_MAX: usize = 20_000;
 
 #[derive(Default)]
 pub(super) struct Forecast {
@@ -58,11 +61,13 @@ impl Forecast {
         sick: &[Diagnosis],
         limit: usize,
     ) -> Self {
-        let is_touched = |it: Partition<'_>| it.replicas().iter().any(|id| nodes.contains(id));
+        let ids = Vec::from_iter(nodes.iter().copied());
+        let is_touched = |state: Partition<'_>| ids.iter().any(|id| state.has_replica(*id));
         let topics = rules.image.topics_unordered();
         let topics = topics.filter(|topic| topic.partitions().any(|(_, it)| is_touched(it)));
         let mut topics = Vec::from_iter(topics);
-        topics.sort_unstable_by_key(|it| it.name());
+        topics.sort_by_cached_key(|topic| topic.name());
+        let mut effects = IndexMap::<_, _, FixedState>::default();
         let mut forecast = Self::default();
         let allows_unclean = allows_unclean(rules.image);
         for topic in topics {
@@ -76,31 +81,39 @@ impl Forecast {
                 min_isr: defaults.with_config(config),
                 allows_unclean: allows_unclean(config),
             };
-            for (index, partition) in topic.partitions().filter(|(_, it)| is_touched(*it)) {
-                forecast.add(
-                    &stop,
-                    FoundPartition {
-                        topic,
-                        index,
-                        state: partition,
-                    },
-                    limit,
-                );
+            for (index, state) in topic.partitions().filter(|(_, state)| is_touched(*state)) {
+                let found = FoundPartition {
+                    topic,
+                    index,
+                    state,
+                };
+                if effects.len() == EFFECTS_MAX {
+                    effects.clear();
+                }
+                let known = effects.entry((state.shape(), stop.min_isr.own, stop.allows_unclean));
+                let effect = known.or_insert_with(|| stop.effect(found));
+                forecast.add(&stop, found, effect.as_ref(), limit);
             }
         }
         forecast
     }
 
-    fn add(&mut self, stop: &Stop<'_>, found: FoundPartition<'_>, limit: usize) {
+    fn add(
+        &mut self,
+        stop: &Stop<'_>,
+        found: FoundPartition<'_>,
+        effect: Option<&Effect>,
+        limit: usize,
+    ) {
         let partition = found.state;
         let replicas = partition.replicas().iter();
         self.replicas += replicas.filter(|id| (stop.stops)(**id)).count();
-        let Some(effect) = stop.effect(found) else {
+        let Some(effect) = effect else {
             return;
         };
-        let after = effect.after;
+        let after = &effect.after;
         self.leaders += usize::from((stop.stops)(partition.leader()) && after.leader >= 0);
-        match (effect.outcome, effect.missing) {
+        match (effect.outcome, &effect.missing) {
             (outcome, _) if effect.is_cure => {
                 let runs =
                     |id: &i32| !(stop.stops)(*id) && stop.rules.image.may_lead(partition, *id);
@@ -121,10 +134,11 @@ impl Forecast {
         if let Some(outcome) = effect.outcome {
             self.outcomes[outcome as usize].add(limit, found);
         }
-        let is_same = after.leader == partition.leader() && after.isr == partition.isr();
-        if !is_same && self.after.len() < limit {
+        let is_same = || after.leader == partition.leader() && after.isr == partition.isr();
+        if self.after.len() < limit && !is_same() {
             self.changed.add(limit, found);
-            self.after.push(self.states.insert_full(after).0 as u32);
+            self.after
+                .push(self.states.insert_full(after.clone()).0 as u32);
         }
     }
 }

@@ -23,7 +23,8 @@ pub struct Defaults {
 /// The setting of one topic.
 #[derive(Clone, Copy)]
 pub struct MinIsr<'a> {
-    own: Option<usize>,
+    /// Set on the topic itself.
+    pub own: Option<usize>,
     defaults: &'a Defaults,
 }
 

@@ -65,7 +65,7 @@ impl Outcome {
 }
 
 /// A partition without some of its brokers.
-#[derive(Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
     pub leader: i32,
     pub isr: Vec<i32>,

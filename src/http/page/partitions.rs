@@ -8,6 +8,7 @@ use crate::advice::{Condition, Counts, Severity, Since};
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::http::response::Error;
 use crate::image::{FoundPartition, Partition, TopicRef};
+use crate::types::NodeId;
 use crate::types::ids::base64url;
 
 const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
@@ -23,12 +24,17 @@ pub(super) fn all_of(topic: TopicRef<'_>) -> impl Iterator<Item = FoundPartition
     })
 }
 
-fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
-    let (topic, partition) = (found.topic, found.state);
-    let counts = &page.facts.metadata.counts;
-    counts.topics.get(topic.name())?;
-    let (min_isr, mut all) = (counts.min_isr(topic.name()), Condition::ALL.into_iter());
-    all.find(|it| it.applies(partition, min_isr))
+pub(super) fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
+    let state = Some(found.state).filter(|state| !state.is_whole())?;
+    let min_isr = page
+        .facts
+        .metadata
+        .counts
+        .default_min_isr
+        .with_config(found.topic.config());
+    Condition::ALL
+        .into_iter()
+        .find(|condition| condition.applies(state, min_isr))
 }
 
 /// The partitions in the condition that the parameter `state` names.
@@ -55,20 +61,22 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
 /// Those in trouble first, the worst first.
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     let matches = page.matcher();
-    let is_own = |found: &FoundPartition<'_>| found.state.replicas().contains(&id);
-    let names = page.facts.metadata.counts.troubled().map(|it| it.0);
-    let topics = names.filter_map(|name| page.image.topic_by_name(name));
-    let own = topics.filter(|it| matches(it.name())).flat_map(all_of);
-    let own = own.filter(is_own);
-    let mut troubled = Vec::from_iter(own.filter_map(|it| Some((worst(page, it)? as usize, it))));
-    troubled.sort_by_key(|(rank, _)| *rank);
-    let mut topics = Vec::from_iter(page.image.topics_unordered());
-    topics.retain(|it| matches(it.name()));
-    topics.sort_unstable_by_key(|it| (Counts::is_internal(it.name()), it.name()));
-    let others = topics.into_iter().flat_map(all_of).filter(is_own);
-    let others = others.filter(|it| worst(page, *it).is_none());
-    let found = troubled.into_iter().map(|(_, it)| it).chain(others);
-    table(page, "with a replica on this broker", found)
+    let own = page.image.partitions_with_replica(NodeId(id));
+    let mut rows = Vec::from_iter(
+        own.filter(|found| matches(found.topic.name()))
+            .map(|found| {
+                let rank = worst(page, found).map_or(u8::MAX, |condition| condition as u8);
+                let name = found.topic.name();
+                (rank, Counts::is_internal(name), name, found.index)
+            }),
+    );
+    page.sort_visible(Size::Full, &mut rows);
+    let visible = rows.iter().take(page.rows(Size::Full).end);
+    let found = visible.filter_map(|(.., name, index)| {
+        page.image
+            .partition(page.image.topic_by_name(name)?.id(), *index)
+    });
+    counted_table(page, "with a replica on this broker", found, rows.len())
 }
 
 pub(super) fn table<'a>(
@@ -76,13 +84,26 @@ pub(super) fn table<'a>(
     note: &str,
     found: impl Iterator<Item = FoundPartition<'a>>,
 ) -> Markup {
+    counted_table(page, note, found, 0)
+}
+
+/// See [`Table::rows_min`].
+fn counted_table<'a>(
+    page: &Page<'_>,
+    note: &str,
+    found: impl Iterator<Item = FoundPartition<'a>>,
+    rows_min: usize,
+) -> Markup {
     let columns = [
         "Partition|name",
         "State|name",
         "Leader|n leader",
         "Replicas|name",
     ];
-    let table = Table::new("Partitions", Size::Full, columns).note(note);
+    let table = Table {
+        rows_min,
+        ..Table::new("Partitions", Size::Full, columns).note(note)
+    };
     table.render(
         page,
         found,

@@ -118,6 +118,15 @@ impl Page<'_> {
         }
     }
 
+    /// Only the rows up to the end of the page need to be in order.
+    pub(super) fn sort_visible(&self, size: Size, rows: &mut [impl Ord]) {
+        let end = self.rows(size).end.min(rows.len());
+        if end < rows.len() {
+            rows.select_nth_unstable(end);
+        }
+        rows[..end].sort_unstable();
+    }
+
     /// The positions of the rows to show.
     pub(super) fn rows(&self, size: Size) -> std::ops::Range<usize> {
         let page: Option<u32> = self.query.get("page").and_then(|it| it.parse().ok());
@@ -165,6 +174,8 @@ pub(super) struct Table<'a, const N: usize> {
     pub(super) note: Markup,
     /// Replaces the number of rows.
     pub(super) total: Option<String>,
+    /// The number of rows, if the items end after the visible ones.
+    pub(super) rows_min: usize,
     /// A line below the rows.
     pub(super) foot: Option<Markup>,
     /// Headings, each with its classes after `|`: `n` for numbers, `wide` and `wider` for columns
@@ -179,6 +190,7 @@ impl<'a, const N: usize> Table<'a, N> {
             title,
             note: Markup::default(),
             total: None,
+            rows_min: 0,
             foot: None,
             columns,
             size,
@@ -209,7 +221,7 @@ impl<'a, const N: usize> Table<'a, N> {
             rows.extend(visible.contains(&total).then(|| cells(item)));
             total += 1;
         }
-        self.render_rows(page, &rows, total)
+        self.render_rows(page, &rows, total.max(self.rows_min))
     }
 
     pub(super) fn render_rows(

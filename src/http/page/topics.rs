@@ -69,7 +69,13 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         Some("name") => 0,
         Some("partitions") => topic.partition_count(),
         _ if !search.is_empty() => usize::from(topic.name().starts_with(search)),
-        _ => worst(topic.name()).map_or(0, |(it, _)| Condition::ALL.len() - it as usize),
+        _ if counts.topics.is_empty() => 0,
+        _ => {
+            let own = partitions::all_of(topic).filter_map(|found| partitions::worst(page, found));
+            own.map(|worst| Condition::ALL.len() - worst as usize)
+                .max()
+                .unwrap_or(0)
+        }
     };
     let topics = page
         .image
@@ -79,12 +85,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
     let mut found: Vec<_> = topics
         .map(|it| (Reverse(rank(it)), is_last(it.name()), it.name()))
         .collect();
-    // Only the rows up to the end of the page need to be in order.
-    let end = page.rows(size).end;
-    match end < found.len() {
-        true => found.select_nth_unstable(end).0.sort_unstable(),
-        false => found.sort_unstable(),
-    }
+    page.sort_visible(size, &mut found);
     let columns = [
         "Name|name",
         "Partitions|n",
