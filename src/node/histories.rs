@@ -44,8 +44,8 @@ pub(super) fn other_quorum(member: NodeId) -> String {
     format!(
         "This node is the only voter of a quorum without topics, but node {member} belongs to \
          another quorum of the same cluster. One of them was formatted with --standalone by \
-         mistake; `kraftd diff DIR DIR` shows what each has. If that is this node, move its directory \
-         away, format it with --no-initial-controllers and the cluster's id, start it, and follow \
-         `kraftd quorum`. Otherwise stop node {member}, and start this node again"
+         mistake; `kraftd diff DIR DIR` shows what each has. If that is this node, move its \
+         directory away, format it with --no-initial-controllers and the cluster's id, start it, \
+         and follow `kraftd quorum`. Otherwise stop node {member}, and start this node again"
     )
 }

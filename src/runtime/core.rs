@@ -36,7 +36,8 @@ pub(super) struct Idle {
 }
 
 impl Idle {
-    /// Handles a routine request on this thread, if the core is free. Otherwise returns the message.
+    /// Handles a routine request on this thread, if the core is free. Otherwise returns the
+    /// message.
     pub(super) fn handle(&self, message: Message) -> Option<Message> {
         let Ok(mut slot) = self.core.try_lock() else {
             return Some(message);

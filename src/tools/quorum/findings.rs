@@ -142,7 +142,8 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
              recover` with the directory of an intact voter."
         }
         false if responding - stopped < needed => {
-            "A voter with another history does not vote. Start any missing voter, and keep all logs."
+            "A voter with another history does not vote. Start any missing voter, and keep all \
+             logs."
         }
         false if responding - recovering < needed => {
             "Too few voters are intact to elect a leader alone. Start any missing voter, \
