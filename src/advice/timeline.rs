@@ -8,7 +8,6 @@ use indexmap::IndexMap;
 use smallvec::SmallVec;
 
 use super::layout::INTERNAL;
-use super::producer_ids::Blocks;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
 use crate::image::configs;
@@ -16,7 +15,6 @@ use crate::records::batch::Batch;
 use crate::records::rescue::Rescue;
 use crate::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
 use crate::types::format::clock;
-use crate::types::ids::is_reserved;
 use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// A map keeps at least this many entries, and at most twice as many.
@@ -97,10 +95,6 @@ pub struct BrokerPast {
     pub events: VecDeque<(Timestamp, BrokerEvent)>,
     /// Each time that it fell out of sync since its registration, with the first partition.
     pub exits: VecDeque<(Timestamp, PartitionKey)>,
-    /// Those of its last registration.
-    directories: Vec<Uuid>,
-    /// That registration is known to have all directories of the previous one.
-    has_kept_directories: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -235,9 +229,6 @@ pub struct Timeline {
     pub(super) unclean: BTreeMap<Uuid, (Timestamp, i32)>,
     /// The last rescue of each topic. Its election is not in `unclean`.
     pub(super) rescues: BTreeMap<Uuid, (Timestamp, Rescue)>,
-    /// The last partition of each topic whose only replica has begun in another directory.
-    pub(super) emptied: BTreeMap<Uuid, (Timestamp, i32)>,
-    pub producers: Blocks,
     /// The rescue that the previous record has announced.
     announced: Option<Rescue>,
     pub(super) internal: InternalPast,
@@ -293,7 +284,6 @@ impl Timeline {
                 let has_moved = moved.is_some() || it.leader != NO_LEADER_CHANGE;
                 self.leader_moved = has_moved.then_some(time);
                 self.change_partition(it, time, announced);
-                self.check_emptied(it, time);
             }
             Record::Partition(it) if it.isr.len() < it.replicas.len() => {
                 let past = self.partitions.entry((it.topic_id, it.partition_id), time);
@@ -301,17 +291,7 @@ impl Timeline {
             }
             Record::Topic(it) => self.internal.create(&it.name, it.topic_id, time),
             Record::RemoveTopic(it) => self.internal.delete(it.topic_id, time, self.is_whole()),
-            Record::RegisterBroker(new) => {
-                let past = self.broker_mut(new.broker_id);
-                past.has_kept_directories = past
-                    .events
-                    .iter()
-                    .any(|(_, event)| *event == BrokerEvent::Registered)
-                    && past.directories.iter().all(|id| new.log_dirs.contains(id));
-                past.directories.clone_from(&new.log_dirs);
-                self.note(new.broker_id, time, BrokerEvent::Registered);
-            }
-            Record::ProducerIds(block) => self.producers.add(time, block.broker_id),
+            Record::RegisterBroker(it) => self.note(it.broker_id, time, BrokerEvent::Registered),
             Record::UnregisterBroker(it) => {
                 self.note(it.broker_id, time, BrokerEvent::Unregistered);
             }
@@ -427,24 +407,6 @@ impl Timeline {
             if exits.back().is_none_or(is_new) {
                 push(exits, (time, key));
             }
-        }
-    }
-
-    /// A broker creates the replicas of a missing directory anew, and reports their new place.
-    fn check_emptied(&mut self, change: &PartitionChangeRecord, time: Timestamp) {
-        let (Some(&[new]), None) = (change.directories.as_deref(), &change.replicas) else {
-            return;
-        };
-        let offline = self.offline_since((change.topic_id, change.partition_id));
-        let is_usual =
-            |past: &BrokerPast| past.has_kept_directories && past.directories.contains(&new);
-        if offline.is_some_and(|since| since.is_exact)
-            && !is_reserved(new)
-            && !self.brokers.values().any(is_usual)
-            && self.emptied.len() < ENTRIES_MIN
-        {
-            self.emptied
-                .insert(change.topic_id, (time, change.partition_id));
         }
     }
 

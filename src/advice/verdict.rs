@@ -9,7 +9,7 @@ use super::finding::{Finding, Severity};
 use super::remedy::Shared;
 use super::subject::Subject;
 use super::survey::{Listed, Scope};
-use super::{agreement, cluster, moves, outages, topics, trouble};
+use super::{cluster, moves, topics, trouble};
 use crate::image::FoundPartition;
 
 pub struct Verdict {
@@ -27,8 +27,6 @@ pub struct Verdict {
     pub affected: Option<[Listed; Condition::ALL.len()]>,
     /// For the scope of a topic: its partitions that need attention, the worst first.
     pub explanations: Vec<Explanation>,
-    /// The checks that lack their facts, each with the reason.
-    pub unchecked: Vec<String>,
 }
 
 impl Verdict {
@@ -44,17 +42,7 @@ impl Verdict {
             findings.extend(trouble::findings(subject, &survey));
             findings.extend(topics::findings(subject, &survey));
             let others = moves::findings(subject, &survey).into_iter();
-            let others = others
-                .chain(cluster::findings(subject))
-                .chain(outages::findings(subject));
-            let readings = &subject.quorum.readings;
-            if !readings.authorizing.is_empty()
-                && findings
-                    .iter()
-                    .all(|known| known.check != Check::AuthorizerMissing)
-            {
-                findings.extend(agreement::missing_authorizer(&[], &[readings.controller]));
-            }
+            let others = others.chain(cluster::findings(subject));
             findings.extend(others.filter(|it| match subject.scope {
                 Scope::Cluster => true,
                 Scope::Topic(name) => it.topics.iter().any(|topic| **topic == *name),
@@ -85,7 +73,6 @@ impl Verdict {
             findings,
             affected,
             explanations,
-            unchecked: subject.map(outages::unchecked).unwrap_or_default(),
         }
     }
 
@@ -121,7 +108,7 @@ fn rank(finding: &Finding) -> impl Ord + use<> {
         is_of_metadata,
         matches!(
             finding.check,
-            Check::ReplicaLagging | Check::ReplicaStuck | Check::FollowersLagging
+            Check::ReplicaLagging | Check::FollowersLagging
         ),
         effect,
     )

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::past::Past;
 use super::remote::SourceArgs;
-use super::{progress, quorum, report, status, watch};
+use super::{progress, quorum, report, sickness, status};
 use crate::advice::stop::{Answer, Evidence, Nodes, Proof, Question, Reply, waves};
 use crate::advice::{Check, Finding, QuorumView, Severity};
 use crate::observe::text::one_line;
@@ -170,25 +170,13 @@ fn never_known(why: String) -> Answer {
     answer
 }
 
-/// A look with the sick brokers and the progress that the leader does not report.
-fn look_and_watch(
-    source: &SourceArgs,
-    question: &Question<'_>,
-) -> Result<Result<Look, Box<Answer>>, Failure> {
+/// A look with the sick brokers that the leader does not report.
+fn look_and_watch(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
     let mut seen = look(source)?;
     let Ok(first) = &seen else {
         return Ok(seen);
     };
-    let waits = question
-        .answer(first.evidence())
-        .is_ok_and(|answer| answer.waits_for_nodes());
-    let measures = waits && !watch::is_measured(&first.quorum.readings);
-    let watched = watch::watch(
-        &source.fetch.remote,
-        &first.quorum,
-        &first.past.image,
-        measures,
-    )?;
+    let watched = sickness::watch(&source.fetch.remote, &first.quorum, &first.past.image)?;
     if watched.took_long {
         drop(seen);
         seen = look(source)?;
@@ -207,7 +195,7 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
         min_isr: args.source.min_isr(args.min_isr),
         lists_all: args.all,
     };
-    let mut look = match look_and_watch(&args.source, &question)? {
+    let mut look = match look_and_watch(&args.source)? {
         Ok(look) => look,
         Err(answer) => return Ok(*answer),
     };

@@ -57,10 +57,6 @@ impl Facts {
             now: self.now,
             doubt: doubt.as_deref(),
         });
-        let readings = &self.quorum.readings;
-        let open =
-            Vec::from_iter((!readings.authorizing.is_empty()).then_some(readings.controller));
-        answer.doubt_denial(question.operation, &[Vec::new(), open]);
         let note = "Assumed: the brokers have this node's super.users and \
                     allow.everyone.if.no.acl.found (super-users, allow-if-no-acl).";
         answer.notes.extend(own.map(|_| note.to_owned()));

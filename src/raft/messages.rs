@@ -6,7 +6,6 @@ use bytes::Bytes;
 
 use super::recovery::loss::Mark;
 use super::role_name::RoleName;
-use crate::records::readings::Readings;
 use crate::types::BrokerNote;
 use crate::types::report::NodeReport;
 use crate::types::split::{Member, Split};
@@ -408,7 +407,6 @@ pub struct OwnView {
     pub members: Option<Vec<Member>>,
     /// The shell adds it.
     pub report: NodeReport,
-    pub readings: Option<Box<Readings>>,
 }
 
 /// A voter as another node sees it.

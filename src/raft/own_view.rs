@@ -88,7 +88,6 @@ impl Raft {
             topics: None,
             members: None,
             report: Default::default(),
-            readings: None,
             notes: Vec::new(),
             disk_overdue_ms: self.disk_overdue_ms(step.now.instant),
         }

@@ -5,7 +5,6 @@
 use uuid::Uuid;
 
 use super::fault::RecordFault;
-use super::readings::Readings;
 use super::schema::message;
 use super::wire::{Format, Reader, Wire};
 
@@ -183,8 +182,6 @@ message! {
         has_members: bool, 0+, tag 11;
         /// Its registered brokers.
         members: Vec<ViewedMember>, 0+, tag 12;
-        /// What it has measured at the brokers, if it does.
-        readings: Vec<Readings>, 0+, tag 13;
     }
 
     /// A registered broker in [`OwnView`].

@@ -259,9 +259,6 @@ impl Core {
                     {
                         self.report();
                         own.report = status::report(&self.live);
-                        let readings = &self.live.status().readings;
-                        own.readings =
-                            (readings.watched_ms > 0).then(|| readings.shortened().into());
                     }
                     if let Some(reply) = self.pending.remove(&ticket) {
                         // The client may have disconnected.

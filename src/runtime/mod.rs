@@ -15,7 +15,6 @@ mod implementations;
 mod leaderless;
 mod logins;
 mod message;
-mod meter;
 mod monitor;
 pub mod observer;
 mod parts;
@@ -65,7 +64,6 @@ use crate::types::Offset;
 
 pub use self::client::{Client, ClientConfig, ClientOptions, HTTP_KEY};
 pub use self::logins::{Logins, secure};
-pub use self::meter::Measurement;
 pub use self::parts::settings_in;
 pub use self::signals::exit_on_stop;
 pub use self::snapshot::load_whole as load_snapshot;
@@ -196,7 +194,6 @@ impl Start<'_> {
             client.secured.keep_current(&client.config);
             client.settings
         });
-        meter::Duty::of_controller(&settings, brokers.clone(), secured.http.is_some()).spawn(&live);
         let peers = peers::connect(
             peer_settings.clone(),
             brokers,

@@ -28,7 +28,7 @@ const KEYS: [&str; 5] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
 ];
-/// The topics in one request.
+/// The topics in one DescribeConfigs.
 const BATCH: usize = 500;
 
 pub(crate) struct ClientView {
@@ -65,16 +65,9 @@ impl ClientView {
         let mut reader = Reader {
             connection: open().await.map_err(failed)?,
             replayer: Replayer::empty(OnFault::Stop),
-            without_settings: BTreeSet::new(),
         };
-        let names = async { open().await?.list_topics().await }
-            .await
-            .ok()
-            .flatten();
         reader.features().await?;
-        reader
-            .partitions(names.as_deref(), moves.unwrap_or_default())
-            .await?;
+        reader.partitions(moves.unwrap_or_default()).await?;
         let topics_without_settings = reader.settings().await?;
         let leader = quorum.ok().and_then(|it| View::forwarded(it, address));
         Ok(Self {
@@ -194,8 +187,6 @@ fn failed(error: PeerError) -> Failure {
 struct Reader {
     connection: Connection,
     replayer: Replayer,
-    /// A request for the settings of these topics would be denied, and logged.
-    without_settings: BTreeSet<String>,
 }
 
 impl Reader {
@@ -217,25 +208,18 @@ impl Reader {
         Ok(())
     }
 
-    /// Without `names`, of all topics.
-    async fn partitions(
-        &mut self,
-        names: Option<&[String]>,
-        mut moves: Reassignments,
-    ) -> Result<(), Failure> {
+    async fn partitions(&mut self, mut moves: Reassignments) -> Result<(), Failure> {
         let cluster = self.connection.describe_cluster().await.map_err(failed)?;
         let cluster = cluster.map_err(|code| format!("DescribeCluster failed with {code}"))?;
         let is_listed = |id: i32| cluster.controllers.contains_key(&NodeId(id));
         let mut ids = BTreeSet::from_iter(cluster.controllers.keys().map(|it| it.0));
-        let mut batches = names.map_or_else(|| vec![&[][..]], |all| all.rchunks(BATCH).collect());
         let mut from = None;
-        while let Some(batch) = batches.last() {
+        loop {
             let page = self
                 .connection
-                .list_partitions(batch, from)
+                .list_partitions(from)
                 .await
                 .map_err(failed)?;
-            self.without_settings.extend(page.without_settings);
             for (name, mut it) in page.partitions {
                 if self.replayer.image().topic_by_id(it.topic_id).is_none() {
                     self.add(TopicRecord {
@@ -271,7 +255,7 @@ impl Reader {
             }
             from = page.next;
             if from.is_none() {
-                batches.pop();
+                break;
             }
         }
         ids.into_iter().try_for_each(|broker_id| {
@@ -287,10 +271,7 @@ impl Reader {
     /// Sets the values in effect on each topic. Returns the number of topics that hide them.
     async fn settings(&mut self) -> Result<usize, Failure> {
         let topics = self.replayer.image().topics();
-        let mut names = Vec::from_iter(topics.map(|topic| topic.name().to_owned()));
-        let mut hidden = names
-            .extract_if(.., |name| self.without_settings.contains(name))
-            .count();
+        let (names, mut hidden) = (Vec::from_iter(topics.map(|it| it.name().to_owned())), 0);
         for some in names.chunks(BATCH) {
             let found = self
                 .connection

@@ -109,8 +109,6 @@ pub enum NoteKind {
     Unidentified = 13,
     /// A quota of the controller's login has kept the broker's answer from an election.
     QueryThrottled = 14,
-    /// The controller has fenced the broker because its port refused.
-    Crashed = 15,
 }
 
 impl NoteKind {
@@ -132,7 +130,6 @@ impl NoteKind {
             Self::Sick,
             Self::Unidentified,
             Self::QueryThrottled,
-            Self::Crashed,
         ];
         all.into_iter().find(|it| *it as i8 == number)
     }

@@ -2,7 +2,6 @@
 
 mod broker;
 pub mod cleanup;
-pub mod directory;
 pub mod error_code;
 mod failure;
 pub mod features;

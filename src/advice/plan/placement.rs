@@ -23,16 +23,9 @@ pub(super) struct Node {
     pub(super) replicas: usize,
     /// Partitions of which it is the first replica.
     pub(super) leaders: usize,
-    /// The bytes that it can take, and those that it gets.
-    pub(super) spare: i64,
-    pub(super) gained: i64,
 }
 
 impl Node {
-    pub(super) const fn fits(&self, row: &Row) -> bool {
-        self.gained.saturating_add(row.bytes) <= self.spare
-    }
-
     fn add(&mut self, step: isize, leads: bool) {
         self.replicas = self.replicas.saturating_add_signed(step);
         self.leaders = self
@@ -48,8 +41,6 @@ impl Node {
 
 pub(super) struct Row {
     pub(super) replicas: SmallVec<[usize; 4]>,
-    /// The size of one replica; 0 if unknown.
-    pub(super) bytes: i64,
     /// The rows of a topic follow each other.
     pub(super) begins_topic: bool,
     /// It counts, but cannot change.
@@ -116,7 +107,6 @@ impl Placement {
             let node = &mut self.nodes[at];
             let is_listed = self.by_load.remove(&(node.replicas, at));
             node.add(step, leads);
-            node.gained = node.gained.saturating_add(row.bytes * step as i64).max(0);
             self.by_load
                 .extend(is_listed.then_some((node.replicas, at)));
         }
@@ -147,10 +137,7 @@ impl Placement {
                 while new.len() < factor
                     && let free =
                         (0..nodes.len()).filter(|it| nodes[*it].is_usable && !new.contains(it))
-                    && let Some(added) = free.min_by_key(|node| {
-                        let (beside, of_topic, replicas) = weight(&new, *node);
-                        (beside, !nodes[*node].fits(row), of_topic, replicas)
-                    })
+                    && let Some(added) = free.min_by_key(|it| weight(&new, *it))
                 {
                     new.push(added);
                 }
@@ -166,9 +153,6 @@ impl Placement {
                         nodes[it].add(step, slot == 0);
                     }
                 }
-                for &node in new.iter().filter(|node| !row.replicas.contains(node)) {
-                    nodes[node].gained = nodes[node].gained.saturating_add(row.bytes);
-                }
                 (row.replicas, row.is_changed) = (new, true);
             }
         }
@@ -182,7 +166,6 @@ impl Placement {
         let leaves = |row: &Row| row.replicas.iter().any(|at| self.nodes[*at].is_leaving);
         let mut rows = Vec::from_iter((0..self.rows.len()).filter(|at| leaves(&self.rows[*at])));
         SplitMix::new(1).shuffle(&mut rows);
-        rows.sort_by_key(|row| Reverse(self.rows[*row].bytes));
         for row in rows {
             let (mut steps, before) = (Vec::new(), self.rows[row].replicas.clone());
             // One move can free a rack for another.
@@ -228,9 +211,7 @@ impl Placement {
                 .iter()
                 .map(|it| it.1)
                 .filter(|it| !new.contains(it));
-            let to = free.min_by_key(|node| {
-                (beside(&new, node), !self.nodes[*node].fits(&self.rows[row]))
-            })?;
+            let to = free.min_by_key(|it| beside(&new, it))?;
             new.push(to);
             steps.push((*from, to));
         }
@@ -243,15 +224,8 @@ impl Placement {
         let replicas = &Some(&self.rows[row]).filter(|it| !it.is_fixed)?.replicas;
         let mut leaving = replicas.iter().filter(|at| self.nodes[**at].is_leaving);
         leaving.find_map(|&from| {
-            let targets = self.by_load.iter().map(|(_, node)| *node);
-            let targets =
-                targets.filter(|to| !replicas.contains(to) && self.keeps_spread(row, from, *to));
-            let to = targets
-                .clone()
-                .find(|to| self.nodes[*to].fits(&self.rows[row]));
-            let to = to.or_else(|| {
-                targets.max_by_key(|to| self.nodes[*to].spare - self.nodes[*to].gained)
-            });
+            let mut targets = self.by_load.iter().map(|it| it.1);
+            let to = targets.find(|to| !replicas.contains(to) && self.keeps_spread(row, from, *to));
             Some((from, to?))
         })
     }
@@ -315,9 +289,7 @@ impl Placement {
             let row = stock.rows[*at];
             let keeps_spread = self.keeps_spread(row, from, to);
             fits_rack |= keeps_spread;
-            keeps_spread
-                && !self.rows[row].replicas.contains(&to)
-                && self.nodes[to].fits(&self.rows[row])
+            keeps_spread && !self.rows[row].replicas.contains(&to)
         });
         let mut found = None;
         for at in possible.take(PASSED_MAX) {

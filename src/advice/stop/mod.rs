@@ -232,11 +232,6 @@ impl Answer {
         }
     }
 
-    /// Whether the answer depends on brokers that must return or catch up.
-    pub fn waits_for_nodes(&self) -> bool {
-        !self.forecast.wait_for.is_empty()
-    }
-
     pub fn json(&self) -> Json<'_> {
         let forecast = &self.forecast;
         let keys = OUTCOMES.map(|it| it.1).into_iter().chain(["unavoidable"]);

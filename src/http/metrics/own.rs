@@ -151,9 +151,7 @@ fn comparisons(out: &mut Text, status: &Status) {
 
 fn findings(out: &mut Text, facts: &Facts) {
     let mut counts = BTreeMap::new();
-    let findings = facts.verdict(&facts.subject()).findings;
-    super::outages::write(out, facts, &findings);
-    for finding in findings {
+    for finding in facts.verdict(&facts.subject()).findings {
         *counts
             .entry((finding.check.name(), finding.severity.key()))
             .or_insert(0) += 1;

@@ -4,7 +4,6 @@
 mod kept;
 pub mod listing;
 pub mod log_ends;
-mod pool;
 mod probe;
 mod queries;
 mod rounds;
@@ -19,7 +18,6 @@ use crate::controller::safeguards::{Probe, Sign};
 use crate::node::Event;
 use crate::types::log_end::{LogAnswer, LogQuery};
 
-pub use self::pool::Pool;
 pub use self::probe::closed_brokers;
 pub use self::queries::BROKER_TIMEOUT;
 pub use self::rounds::Rounds;

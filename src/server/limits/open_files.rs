@@ -40,10 +40,9 @@ impl OpenFiles {
         (self.sockets() / 8).clamp(12, SMALL_SHARE_MAX)
     }
 
-    /// How many idle connections to brokers may stay open; none under a tight limit. The meter has
-    /// half of them.
+    /// How many idle connections to brokers may stay open; none under a tight limit.
     pub(crate) fn kept_max(self) -> u32 {
-        (self.sockets().saturating_sub(512) / 8).min(2_048)
+        (self.sockets().saturating_sub(512) / 8).min(1_024)
     }
 
     /// What the disk leaves.
@@ -89,7 +88,7 @@ mod tests {
                 files.outgoing_max() + files.kept_max(),
             ]
         };
-        assert_eq!(shares(None), [u32::MAX - 2_304, 128, 2_176]);
+        assert_eq!(shares(None), [u32::MAX - 1_280, 128, 1_152]);
         assert_eq!(shares(Some(u64::MAX)), shares(None));
         assert_eq!(shares(Some(1_024)), [384, 64, 64]);
         assert_eq!(shares(Some(0)), [1, 4, 12]);

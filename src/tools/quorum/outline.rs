@@ -1,7 +1,5 @@
 //! A quorum in the terms of [`crate::advice`], for `kraftd status`.
 
-use std::collections::BTreeMap;
-
 use super::findings;
 use super::members::Quorum;
 use super::view::View;
@@ -11,7 +9,7 @@ use crate::config::HostPort;
 use crate::raft::OwnView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::report::Refusal;
-use crate::types::{MetadataVersion, NodeId, counted};
+use crate::types::{MetadataVersion, counted};
 
 #[derive(Debug, Default)]
 pub(crate) struct Outline {
@@ -24,8 +22,6 @@ pub(crate) struct Outline {
     pub(crate) leader: String,
     /// Where the leader has responded.
     pub(crate) leader_address: Option<HostPort>,
-    /// Where each controller has responded.
-    pub(crate) addresses: BTreeMap<NodeId, HostPort>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) facts: QuorumView,
 }
@@ -40,13 +36,6 @@ fn reported<'a>(views: impl Iterator<Item = &'a OwnView> + Clone, all: &[Refusal
             .map(|it| node::of_reported(view.key.id, it))
     });
     own.chain(refusals::findings(all, now)).collect()
-}
-
-fn addresses(quorum: &Quorum<'_>) -> BTreeMap<NodeId, HostPort> {
-    let views = quorum.views.iter();
-    views
-        .filter_map(|&(address, view)| Some((view.id?, address.clone())))
-        .collect()
 }
 
 impl Outline {
@@ -67,7 +56,6 @@ impl Outline {
         });
         let own = quorum.leader().and_then(|it| it.own.as_ref());
         let notes = own.map(|it| it.notes.clone()).unwrap_or_default();
-        let readings = own.and_then(|view| view.readings.clone().map(Into::into));
         let views = quorum.members.iter().filter_map(|it| it.view?.own.as_ref());
         let refusals = Vec::from_iter(views.clone().flat_map(|it| it.report.refusals.clone()));
         let reported = reported(views, &refusals)
@@ -80,9 +68,7 @@ impl Outline {
             let id = voter.key.id;
             let known = quorum.members.iter().find(|it| it.id == id);
             Member {
-                is_doubted: all
-                    .iter()
-                    .any(|found| found.controller == Some(id.0) && found.check != Check::SharedId),
+                is_doubted: all.iter().any(|it| it.controller == Some(id.0)),
                 ..known
                     .and_then(|it| it.progress)
                     .unwrap_or_else(|| Member::unknown(id))
@@ -101,7 +87,6 @@ impl Outline {
             }),
             leader: leader.unwrap_or_default(),
             leader_address: quorum.leader().map(|_| quorum.views[0].0.clone()),
-            addresses: addresses(quorum),
             findings: findings
                 .chain(notes.iter().filter_map(node::of_note))
                 .chain(reported)
@@ -109,7 +94,6 @@ impl Outline {
             facts: QuorumView {
                 is_whole: quorum.leader().is_some(),
                 notes,
-                readings: readings.unwrap_or_default(),
                 refused: refusals.iter().filter_map(Refusal::excluded_node).collect(),
                 java_voters: quorum.java_voters(),
                 ..QuorumView::new(id, voters.collect(), observers.copied())

@@ -109,7 +109,6 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         splits: split::encode(view),
         has_members: view.members.is_some(),
         members: split::encode_members(view),
-        readings: Vec::from_iter(view.readings.as_deref().cloned()),
         wall_ms: view.wall.0,
         voters: view.voters.iter().map(voter).collect(),
         holds: view.notes.iter().filter(is_hold).map(hold).collect(),
@@ -155,7 +154,6 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
     let split = message.splits.first();
     Some(OwnView {
         report,
-        readings: message.readings.into_iter().next().map(Box::new),
         split: split.map(split::decode),
         birth: split.and_then(split::decode_birth),
         members,

@@ -31,7 +31,7 @@ async fn list_offsets(
     ))
 }
 
-pub(in crate::server) async fn sample(
+pub(super) async fn sample(
     connection: &mut Connection,
     batch: &[QueriedPartition],
     edge: Edge,

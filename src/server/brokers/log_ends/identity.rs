@@ -26,7 +26,7 @@ pub struct Recipient {
 
 /// A connection on which the recipient has proven its id.
 pub struct Identified {
-    pub(in crate::server::brokers) connection: Connection,
+    pub(super) connection: Connection,
     broker: NodeId,
     /// The broker's settings, once they were requested.
     defaults: Option<Cleanup>,
