@@ -1,7 +1,8 @@
-//! Every rule with which kraftd overrides or delays Kafka's choice of a partition's leader. Kafka's
-//! own election is `partitions/election.rs`.
+//! The safeguards: kraftd's own rules for which broker leads a partition, when it leads, and which
+//! replicas are in sync. Kafka's election is `partitions/election.rs`. The last list below has the
+//! departures from Kafka that are outside of this folder.
 //!
-//! | rule | key | default | events | law |
+//! | rule | key | by default | events | law |
 //! |---|---|---|---|---|
 //! | `crash_detection` | `kraftd.broker.crash.detection` | on | sign, step | `crashes_fenced` |
 //! | `shutdown_guard` | `kraftd.shutdown.guard.ms` | off | heartbeat | `shutdowns_guarded` |
@@ -9,34 +10,53 @@
 //! | `log_comparison` | `kraftd.election.compare.ms` | on | election, answer | `logs_compared` |
 //! | `sick_brokers` | `kraftd.sick.broker.action` | report | ISR, answer | `sick_brokers_moved` |
 //! | `demotion` | `kraftd.demoted.brokers` | none | election, step | `partitions_changed` |
-//! | `wait_for_sync` | Kafka's, of KIP-1358 | off | heartbeat, step | none; unit tests |
+//! | `wait_for_sync` | `leader.imbalance.election.algorithm` | off | heartbeat, step | unit tests |
 //!
-//! `events.rs` has all events of each rule. The laws are files in `protocol-tests/sim/laws/`.
+//! [`AS_JAVA`] has the values that turn the rules off. `events.rs` has all events of each rule. The
+//! laws are files in `protocol-tests/sim/laws/`.
 //!
 //! * `crash_detection` fences a crashed broker at once, where Kafka waits for its session to end.
 //! * `shutdown_guard` holds a controlled shutdown back while waiting can prevent an outage.
-//! * `replaced_disks` keeps a replica on a new disk offline, where Kafka elects it. The rule
-//!   refuses the report of the new directory. At a registration, it pins the replicas without a
-//!   directory id to the old disk. When the hold ends, it elects at once.
-//! * `log_comparison` delays a doubtful election, and elects another replica than Kafka's choice if
-//!   that replica has a proof. This also applies to topics that forbid unclean elections.
+//! * `replaced_disks` keeps a new disk from leading a partition while another replica has kept its
+//!   disk, unless the topic allows unclean elections. The rule refuses the report of the new
+//!   directory, also while the reporting broker or the leader seems dead. At a registration, it
+//!   pins the replicas without a directory id to the old disk. When the hold ends, it elects.
+//! * `log_comparison` delays a doubtful election, in which Kafka's choice may lack committed
+//!   messages. It elects another replica if that replica has a proof, also one outside of the ISR
+//!   and the ELR, and also in a topic that forbids unclean elections.
 //! * `sick_brokers` acts only with `failover`. It moves the leaders of a broker that sends
-//!   heartbeats but does not work, takes such a broker out of ISRs, and keeps a hung one fenced.
-//!   For up to one session, it refuses a leader's request to drop all followers. A listed broker
-//!   comes last in each election, also for a new partition, until it has passed a trial as the
-//!   leader of one partition. A preferred election does not end that trial.
+//!   heartbeats but does not work: to the ELR if that broker is alone in the ISR. It takes such a
+//!   broker out of ISRs, and keeps a hung one fenced. To test links and disks, it reorders an ISR
+//!   or removes a follower. For up to one session, it can refuse a leader's request to drop all
+//!   followers, if these apply metadata. A listed broker comes last in each election, also for a
+//!   new partition, until it has passed a trial as the leader of one partition. A preferred
+//!   election does not end that trial.
 //! * `demotion` puts brokers after the others in each election, but before the sick ones. It moves
-//!   their leaders to any other replica in sync.
-//! * `wait_for_sync` delays the periodic return of leadership until the broker has caught up.
+//!   their leaders to a replica in sync that is neither demoted nor sick. A new partition can start
+//!   on a demoted broker.
+//! * `wait_for_sync` (KIP-1358) delays the periodic return of leadership until the broker has
+//!   caught up, or a timeout ends.
 //!
-//! The end of a sickness, a demotion or such a wait starts a round of preferred elections at once.
+//! The end of a sickness, a demotion or such a wait starts a round of preferred elections at once,
+//! unless `auto.leader.rebalance.enable` is off.
 //!
 //! `policy` resolves the keys, `election` applies the order and the wait to Kafka's choice, and
 //! `broker_access` has the logins that `log_comparison` and `sick_brokers` share.
 //!
-//! Three departures stay outside, because they choose no other leader for an existing partition:
-//! the handover in steps (`brokers/handover.rs`), the placement of added partitions
-//! (`topics/growth.rs`), and protected topics and limits (`topics/protection.rs`).
+//! These departures are outside of this folder. [`AS_JAVA`] does not turn them off.
+//!
+//! * `brokers/handover.rs` moves a broker's leaders in steps. A new active controller finishes
+//!   those steps: it tries at once to elect leaders for the partitions without one.
+//! * `brokers/heartbeat.rs` unfences a broker that reports a failed directory one heartbeat later,
+//!   and `partitions/assign_dirs.rs` elects no replica that is assigned to such a directory.
+//! * `brokers/register_broker.rs` lets a cleanly stopped broker register again at once below
+//!   `metadata.version` 4.0, as Kafka 3.9 does.
+//! * `periodic.rs` postpones the fencing by an eighth of a session after the controller stalls.
+//! * `partitions/alter_partition.rs` refuses a second change of one partition in a request.
+//! * `partitions/elections.rs` limits a round of preferred elections if
+//!   `leader.imbalance.election.max.per.run` (KIP-1358) is set.
+//! * `topics/growth.rs` places added partitions, and `topics/protection.rs` has the protected
+//!   topics and the limits.
 
 mod broker_access;
 mod crash_detection;
