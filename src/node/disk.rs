@@ -17,6 +17,9 @@ use crate::types::{ErrorCode, Offset, Ticket, Token};
 /// disconnect before their reads complete.
 pub(super) const READINGS_MAX: usize = 1_000;
 
+/// So many open writes show a disk that falls behind, long before its queue is full.
+pub(super) const BACKLOG_WRITES: usize = 16;
+
 /// Limit of the durable batches in memory.
 const TAIL_BYTES_MAX: usize = 4 << 20;
 
@@ -82,6 +85,10 @@ impl DiskQueue {
 
     pub(super) fn is_writing(&self) -> bool {
         !self.writes.is_empty()
+    }
+
+    pub(super) fn has_backlog(&self) -> bool {
+        self.writes.len() >= BACKLOG_WRITES
     }
 
     pub(super) fn is_reading_for_replay(&self) -> bool {

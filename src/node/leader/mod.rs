@@ -30,6 +30,10 @@ use crate::types::{ApiError, BrokerNote, ErrorCode, Instant, NodeId, Now, PortSt
 impl Node {
     /// Whether the request is a broker's usual heartbeat or fetch. Its step takes microseconds.
     pub fn is_routine(&self, request: &super::Request) -> bool {
+        // Each step can add a write, which blocks once the disk's queue is full.
+        if self.disk.has_backlog() {
+            return false;
+        }
         let is_active = |id| self.leading.is_active() && self.published().image.is_active(id);
         match request {
             super::Request::Controller {

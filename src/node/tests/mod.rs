@@ -11,6 +11,7 @@ mod leading;
 mod limits;
 mod loading;
 mod replies;
+mod routine;
 mod snapshots;
 mod start_check;
 mod status;
