@@ -110,7 +110,9 @@ impl<'a> Operator<'a> {
             {
                 remedy
             }
-            _ if says("\"Lost majority\"") && self.wants(node) => Remedy::LostMajority,
+            _ if says("To keep it, follow \"Lost majority\"") && self.wants(node) => {
+                Remedy::LostMajority
+            }
             _ if says("move its __cluster_metadata-0 away") => match self.has_leader {
                 true => Remedy::MoveLogAway,
                 false if VOTERS.into_iter().all(|id| self.site.runs(id)) => {

@@ -122,7 +122,10 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     let members = quorum.members.iter();
     let responding = members.filter(|it| it.voter.is_some() && it.view.is_some());
     let recovering = responding.clone().filter_map(recovering).count();
-    let has_stopped = |member: &&Controller<'_>| other_history(member, true).is_some();
+    let has_stopped = |member: &&Controller<'_>| {
+        let split = member.view.and_then(|view| view.own.as_ref()?.split);
+        split.is_some_and(|split| split.kept.is_none())
+    };
     let stopped = responding.clone().filter(has_stopped).count();
     let is_replaced = |it: &&Controller<'_>| other_directory(quorum, it).is_some();
     let replaced = responding.clone().filter(is_replaced).count();

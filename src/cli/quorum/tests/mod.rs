@@ -7,6 +7,7 @@ use crate::raft::{
 };
 use crate::tools::quorum::survey::Answer;
 use crate::tools::quorum::view::{View, address_of};
+use crate::types::split::{Reach, Split};
 use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
 
 const NOW: i64 = 1_000_000;
@@ -225,10 +226,8 @@ fn contradicting_views_are_named() {
     survey.shows(&checks, "Voter 2 has had no response from voter 1 for 6 s");
 }
 
-#[test]
-fn voter_that_recovers_or_waits_for_its_disk_is_named() {
-    let mut survey = Survey::healthy();
-    survey.view(1).own = Some(OwnView {
+fn recovering_view() -> OwnView {
+    OwnView {
         mark: crate::raft::Mark::Lost,
         is_unproven: false,
         stamp: 0,
@@ -249,7 +248,13 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
         high_watermark: -1,
         log_end: 0,
         voters: Vec::new(),
-    });
+    }
+}
+
+#[test]
+fn voter_that_recovers_or_waits_for_its_disk_is_named() {
+    let mut survey = Survey::healthy();
+    survey.view(1).own = Some(recovering_view());
     survey.shows(&["recovering"], "Node 1 recovers");
     for (ms, check, text) in [
         (
@@ -281,6 +286,33 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
     }
     let kinds = ["no-leader", "unreachable", "other-directory"];
     survey.shows(&kinds, "use `kraftd recover`");
+}
+
+#[test]
+fn voter_with_another_history_counts_as_stopped_until_the_choice() {
+    let mut survey = Survey::healthy();
+    survey.stop(0);
+    survey.view(2).own = Some(OwnView {
+        key: key(2, 7),
+        is_recovering: false,
+        ..recovering_view()
+    });
+    let view = |kept, reach| OwnView {
+        split: Some(Split {
+            kept,
+            reach,
+            epoch: Epoch(5),
+            found: crate::types::Timestamp(0),
+            sides: [NodeId(1), NodeId(2)],
+        }),
+        ..recovering_view()
+    };
+    survey.view(1).own = Some(view(None, Reach::Voter));
+    let kinds = ["no-leader", "unreachable", "two-histories"];
+    survey.shows(&kinds, "another history does not vote");
+    survey.view(1).own = Some(view(Some(NodeId(2)), Reach::Quorum));
+    let kinds = ["no-leader", "unreachable", "recovering"];
+    survey.shows(&kinds, "Too few voters are intact");
 }
 
 #[test]
