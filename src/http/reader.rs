@@ -27,9 +27,9 @@ use crate::types::Offset;
 const PERIOD: Duration = Duration::from_secs(10);
 /// Lets requests in between two parts of a long log.
 const PAUSE: Duration = Duration::from_millis(10);
-/// After so many records the counts release their image, which shares less and less memory with the
-/// node's. Counting again is then about as fast as comparing.
-const RECOUNT_RECORDS: i64 = 20_000;
+/// After so many records the counts are updated early. Their image shares less and less memory with
+/// the node's, and a request just after a failure would have to compare all changes.
+const UPDATE_RECORDS: i64 = 20_000;
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
 /// How long a request, or a step in the background, reads the log for the series.
@@ -160,6 +160,8 @@ impl Reader {
         if published.is_current && !gap::is_unfinished(&published.image) {
             *counted = published.end;
             self.counted(published.image.clone(), Provenance::of(&published), counts);
+        } else if published.end.0 - counted.0 > UPDATE_RECORDS {
+            (*counts, *counted) = (Arc::default(), published.end);
         }
         follower.catch_up(self.live.dir(), &published)
     }
@@ -216,12 +218,12 @@ impl Reader {
             let has_more = worker.run(work).await.unwrap_or(false);
             let next = Instant::now() + if has_more { PAUSE } else { PERIOD };
             while Instant::now() < next && timeout_at(next, commits.changed()).await.is_ok() {
-                if let Ok(mut current) = self.current.try_lock()
-                    && commits.borrow().0 - current.1.0 > RECOUNT_RECORDS
-                {
-                    current.0 = Arc::default();
-                }
                 sleep(PAUSE).await;
+                if let Ok(current) = self.current.try_lock()
+                    && commits.borrow().0 - current.1.0 > UPDATE_RECORDS
+                {
+                    break;
+                }
             }
         }
     }

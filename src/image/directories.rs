@@ -28,7 +28,7 @@ pub(super) type Places = SmallVec<[Place; 3]>;
 pub type Directories = SmallVec<[Uuid; 4]>;
 
 /// The directories that replicas on each broker have had, in the order of their first use.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct KnownDirectories(Arc<IndexMap<i32, SmallVec<[Uuid; 2]>, FixedState>>);
 
 impl KnownDirectories {

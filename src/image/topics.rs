@@ -90,6 +90,15 @@ impl Default for Pools {
 }
 
 impl Pools {
+    /// Whether a row that is valid with these pools means the same with `other`.
+    pub(super) fn is_prefix_of(&self, other: &Self) -> bool {
+        self.replicas.is_prefix_of(&other.replicas)
+            && self.lists.is_prefix_of(&other.lists)
+            && self.directories.is_prefix_of(&other.directories)
+            && self.rest.is_prefix_of(&other.rest)
+            && self.known_directories == other.known_directories
+    }
+
     /// The id of the directories of these replicas.
     pub(super) fn intern_directories(&mut self, replicas: &[i32], directories: &[Uuid]) -> u32 {
         let mut places = Places::new();

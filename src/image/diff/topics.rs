@@ -51,6 +51,7 @@ impl TopicChange<'_> {
 /// so a topic with the same name in the other image cannot be in a shared slot.
 pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
     let mut changes = Vec::new();
+    let has_same_ids = old.topics.pools.is_prefix_of(&new.topics.pools);
     for (before, after) in old.topics.differing(&new.topics) {
         if let Some(before) = before {
             let namesake = match after {
@@ -58,7 +59,7 @@ pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
                 Some(topic) if topic.name == before.name => Some(topic),
                 _ => new.topics.by_name(&before.name),
             };
-            changes.extend(compare(old, new, before, namesake));
+            changes.extend(compare(old, new, before, namesake, has_same_ids));
         }
         if let Some(after) = after
             && before.is_none_or(|before| before.name != after.name)
@@ -81,10 +82,11 @@ fn compare<'a>(
     new: &'a Image,
     before: &'a Topic,
     after: Option<&'a Topic>,
+    has_same_ids: bool,
 ) -> Option<TopicChange<'a>> {
     let partitions = match after {
         Some(after) if after.id == before.id => {
-            let partitions = compare_partitions(old, new, before, after);
+            let partitions = compare_partitions(old, new, before, after, has_same_ids);
             if partitions.is_empty() {
                 return None;
             }
@@ -100,11 +102,14 @@ fn compare<'a>(
     })
 }
 
+/// Most rows of a copied chunk are unchanged. If the images have the same ids, those rows are equal
+/// without a look at their lists.
 fn compare_partitions<'a>(
     old: &'a Image,
     new: &'a Image,
     before: &'a Topic,
     after: &'a Topic,
+    has_same_ids: bool,
 ) -> Vec<Change<PartitionId, Partition<'a>>> {
     let (old, new) = (old.view(before), new.view(after));
     let mut indexes: SmallVec<[i32; 32]> = before.differing(after).collect();
@@ -115,7 +120,10 @@ fn compare_partitions<'a>(
         before: old.partition(key),
         after: new.partition(key),
     });
-    pairs
-        .filter(|change| change.before != change.after)
-        .collect()
+    let differs = |change: &Change<PartitionId, Partition<'_>>| match (change.before, change.after)
+    {
+        (Some(before), Some(after)) if has_same_ids && before.row == after.row => false,
+        (before, after) => before != after,
+    };
+    pairs.filter(differs).collect()
 }

@@ -102,6 +102,19 @@ impl<T> Pool<T> {
         u32::try_from(at).expect("a pool holds fewer than 2^32 values")
     }
 
+    /// Whether each id of this pool has the same value in `other`. Reads only unshared memory.
+    pub(in crate::image) fn is_prefix_of(&self, other: &Self) -> bool
+    where
+        T: PartialEq,
+    {
+        let (own, others) = (&self.values, &other.values);
+        let is_kept = |at| {
+            own.get(at)
+                .is_none_or(|value| others.get(at) == Some(value))
+        };
+        own.is_same(others) || own.differing(others).all(is_kept)
+    }
+
     /// All values by id, with the empty value for unused ids.
     pub(in crate::image) fn values(&self) -> impl Iterator<Item = &T> {
         self.values.iter()

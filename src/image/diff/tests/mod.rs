@@ -298,6 +298,21 @@ fn nan_quota_equals_itself() {
 }
 
 #[test]
+fn forks_with_equal_rows_and_other_lists_differ() {
+    let parent = one_topic();
+    let [first, second] = [vec![1, 2], vec![1, 3]].map(|isr| {
+        let mut shrunk = change();
+        shrunk.isr = Some(isr);
+        replayed(&parent, [shrunk.into()])
+    });
+    assert_eq!(
+        tests::the_partition(&first).row,
+        tests::the_partition(&second).row
+    );
+    assert_eq!(first.diff(&second).topics.len(), 1);
+}
+
+#[test]
 fn moved_leader_is_a_change_of_fields() {
     let before = one_topic();
     let mut moved = change();
