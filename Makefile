@@ -276,7 +276,8 @@ release: cargo ## the optimised binary and its size
 
 .PHONY: package
 package: cargo python ## static binary, Debian package and container image in target/dist (KRAFTD=binary skips the build)
-	RUSTC_WORKSPACE_WRAPPER= CARGO_PROFILE_RELEASE_LTO=thin python3 packaging/build.py
+	RUSTC_WORKSPACE_WRAPPER= CARGO_PROFILE_RELEASE_LTO=thin CARGO_PROFILE_RELEASE_OPT_LEVEL=3 \
+	  CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 python3 packaging/build.py
 
 .PHONY: bench
 bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins http pages answers", "crash", "outages" or "elections", SCALE=partitions)
