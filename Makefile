@@ -161,7 +161,8 @@ planted: cargo planted-programs ## the seeds of sim-fixed must find each bug in 
 	  [[ $$with != "$$without" ]] || missed+=" $$bug (by the rehearsal)"; \
 	done; \
 	for bug in $(BUGS); do \
-	  known=$$(sed -nE "/^. $$bug /{s/.* script ([0-9]+) .$$/--script \1 --seeds 30/p; s/.* ([0-9]+) .$$/--from \1 --seeds 1/p}" \
+	  known=$$(sed -nE "/^. $$bug /{s/.* ([0-9]+) of script ([0-9]+) .$$/--script \2 --from \1 --seeds 1/p; \
+	    s/.* script ([0-9]+) .$$/--script \1 --seeds 30/p; s/.* ([0-9]+) .$$/--from \1 --seeds 1/p}" \
 	    protocol-tests/sim/BUGS.md); \
 	  (export PLANTED=$$bug; target/planted/sim --first $$known && target/planted/sim --first) &>target/planted/output || true; \
 	  grep -m1 -oE 'SEED=[0-9]+( SCRIPT=[0-9]+)? fails:( law broken: [a-z_:]+)?' target/planted/output \
