@@ -11,6 +11,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.kafka.common.message.ApiVersionsResponseData;
 import org.apache.kafka.common.message.DescribeConfigsResponseData;
+import org.apache.kafka.common.message.DescribeLogDirsResponseData;
 import org.apache.kafka.common.message.FetchRequestData;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.ListOffsetsRequestData;
@@ -24,11 +25,12 @@ import org.apache.kafka.common.requests.RequestHeader;
 import org.apache.kafka.common.requests.RequestUtils;
 
 /**
- * The CPU time that kraftd needs to look for sick brokers: {@code kraftd.sick.broker.action=report}
- * against {@code off}. 300 mock brokers send heartbeats at the default rate, and answer ListOffsets
- * at one port. All their logs grow.
+ * The CPU time and the memory that kraftd needs to watch the brokers for sickness, slowness and full
+ * disks: {@code kraftd.sick.broker.action=report} against {@code off}. 300 mock brokers send
+ * heartbeats at the default rate, and answer at one port. All their logs grow.
  *
- * <p>Expected: each second 100 queries for 18 partitions, at 0.1 ms each.
+ * <p>Expected: each second 100 queries for 18 partitions, 8 for 44 partitions, and 5 for disks, at
+ * 0.1 ms each.
  */
 final class Watch {
     private static final int SIZE = Integer.getInteger("http.scale", 1_000_000);
@@ -41,6 +43,9 @@ final class Watch {
     private final Servers.Paths paths;
     private final AtomicInteger queries = new AtomicInteger();
     private final AtomicInteger partitions = new AtomicInteger();
+    private final AtomicInteger disks = new AtomicInteger();
+
+    private record Cost(double percent, double megabytes) { }
 
     Watch(Servers.Paths paths) {
         this.paths = paths;
@@ -51,18 +56,18 @@ final class Watch {
                 Servers template = new Servers(paths, Servers.Kind.KRAFTD)) {
             new Thread(() -> accept(listener)).start();
             template.fill(SIZE, BROKERS, listener.getLocalPort());
-            double off = measure(rows, template, "off");
-            double cost = measure(rows, template, "report") - off;
+            Cost off = measure(rows, template, "off");
+            Cost on = measure(rows, template, "report");
             // A test of a broker has only one partition.
-            if (partitions.get() < 2 * queries.get() + BROKERS) {
-                throw new IllegalStateException("no sample has reached the brokers");
+            if (partitions.get() < 2 * queries.get() + BROKERS || disks.get() < BROKERS) {
+                throw new IllegalStateException("not all queries have reached the brokers");
             }
-            rows.add(new Row("watch.cost", "% of a core", "1", cost, Double.NaN, "< 3"));
+            rows.add(new Row("watch.cost", "% of a core", "1", on.percent - off.percent, Double.NaN, "< 2"));
+            rows.add(new Row("watch.memory", "MB", "1", on.megabytes - off.megabytes, Double.NaN, "< 30"));
         }
     }
 
-    /** Returns the share of a core, in percent. */
-    private double measure(List<Row> rows, Servers template, String action) throws Exception {
+    private Cost measure(List<Row> rows, Servers template, String action) throws Exception {
         var more = List.of("kraftd.sick.broker.action=" + action);
         try (Servers servers = new Servers(template, Servers.Kind.KRAFTD, "", more)) {
             Process controller = servers.startController();
@@ -80,7 +85,7 @@ final class Watch {
                 add(rows, action + ".partitions", "1/s", partitions.doubleValue() / SECONDS);
                 add(rows, action + ".heartbeat.p99", "ms",
                     Stats.quantile(heartbeats.between(start, System.nanoTime()), 0.99));
-                return share;
+                return new Cost(share, Usage.of(controller).residentMb());
             }
         }
     }
@@ -114,6 +119,7 @@ final class Watch {
                     case FETCH -> noRecords(new FetchRequestData(rest, version));
                     case DESCRIBE_CONFIGS -> new DescribeConfigsResponseData()
                         .setResults(List.of(new DescribeConfigsResponseData.DescribeConfigsResult()));
+                    case DESCRIBE_LOG_DIRS -> directories();
                     default -> versions();
                 };
                 var header = request.toResponseHeader();
@@ -130,10 +136,22 @@ final class Watch {
 
     private static ApiMessage versions() {
         var response = new ApiVersionsResponseData();
-        for (ApiKeys api : List.of(ApiKeys.FETCH, ApiKeys.LIST_OFFSETS, ApiKeys.DESCRIBE_CONFIGS)) {
+        for (ApiKeys api : List.of(ApiKeys.FETCH, ApiKeys.LIST_OFFSETS, ApiKeys.DESCRIBE_CONFIGS,
+                ApiKeys.DESCRIBE_LOG_DIRS)) {
             response.apiKeys().add(new ApiVersionsResponseData.ApiVersion()
                 .setApiKey(api.id).setMaxVersion(api.latestVersion()));
         }
+        return response;
+    }
+
+    /** Four volumes that are half full. */
+    private ApiMessage directories() {
+        var response = new DescribeLogDirsResponseData();
+        for (int i = 0; i < 4; i++) {
+            response.results().add(new DescribeLogDirsResponseData.DescribeLogDirsResult()
+                .setLogDir("/data/" + i).setTotalBytes((2L << 40) + i).setUsableBytes(1L << 40));
+        }
+        disks.incrementAndGet();
         return response;
     }
 

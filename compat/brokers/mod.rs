@@ -7,3 +7,4 @@ mod life;
 mod log_ends;
 mod outages;
 pub(crate) mod segments;
+mod watched;

@@ -17,6 +17,7 @@ use super::wait::until;
 
 /// Long enough for a local response on a busy machine. A paused process times out.
 const TIMEOUT: Duration = Duration::from_millis(800);
+const HTTP_TIMEOUT: Duration = Duration::from_secs(60);
 const VERSION: i16 = 1;
 /// The endpoint type in DescribeCluster.
 const CONTROLLERS: i8 = 2;
@@ -128,6 +129,18 @@ pub(crate) fn call<R: Request>(
     let response = R::Response::decode(&mut body, version).map_err(invalid)?;
     assert!(!body.has_remaining(), "a response of the right length");
     Ok(response)
+}
+
+/// The status and the body of a route; `None` if the node does not respond.
+pub(crate) fn http_get(port: u16, path: &str) -> Option<(u16, String)> {
+    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()?;
+    stream.set_read_timeout(Some(HTTP_TIMEOUT)).ok()?;
+    let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+    stream.write_all(request.as_bytes()).ok()?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
 }
 
 /// Reads a frame and returns it without its length.

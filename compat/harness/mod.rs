@@ -27,7 +27,7 @@ mod wait;
 
 pub(crate) use brokers::Brokers;
 pub(crate) use client::{
-    Login, View, call, connect, describe_quorum, describe_quorum_on, read_frame,
+    Login, View, call, connect, describe_quorum, describe_quorum_on, http_get, read_frame,
 };
 pub(crate) use cluster::{
     Broker, CLUSTER_ID, Controller, Kind, Release, SHUTDOWN_GRANTED, SMALL_LOG, Setup, kraftd,

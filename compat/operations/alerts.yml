@@ -139,3 +139,47 @@ tests:
         eval_time: 8m
         exp_samples:
           - {labels: '{alertname="KraftPartitionRescued",severity="info"}', value: 1}
+
+  - name: alerts name the broker and the topic once, whichever node reports them
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_partitions{job="kafka",instance="a",state="underMinIsr"}', values: '3x20'}
+      - {series: 'kraftd_culprits{job="kafka",instance="a",check="broker-down",broker="2",topic="orders",state="underMinIsr"}', values: '1x20'}
+      - {series: 'kraftd_culprits{job="kafka",instance="b",check="broker-down",broker="2",topic="orders",state="underMinIsr"}', values: '1x20'}
+      - {series: 'kraftd_culprits{job="other",instance="c",check="broker-down",broker="7",topic="x",state="underMinIsr"}', values: '1x20'}
+      - {series: 'kraftd_culprits{job="kafka",instance="a",check="disk-filling",broker="1",topic="clicks"}', values: '1x20'}
+      - {series: 'kraftd_broker_disk_full_seconds{job="kafka",instance="a",broker="1"}', values: '600x20'}
+    alert_rule_test:
+      - alertname: KraftPartitionsBelowMinIsr
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: kafka, severity: critical}
+            exp_annotations:
+              runbook: docs/guide/alerts.md#kraftpartitionsbelowminisr
+              summary: 3 partitions of kafka are below min.insync.replicas
+              description: 'Writes with acks=all fail. `kraftd status` lists the partitions.  Cause: broker 2 topic orders;'
+      - alertname: KraftDiskSoonFull
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: kafka, broker: "1", severity: critical}
+            exp_annotations:
+              runbook: docs/guide/alerts.md#kraftdisksoonfull
+              summary: A disk of broker 1 of kafka is full in 10m 0s
+              description: 'The broker then stops. `kraftd status` has the commands that free space.  Cause: broker 1 topic clicks;'
+
+  - name: each outage has its alert, and a broker that was slow for a moment has none
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_culprits{job="kafka",check="broker-slow",broker="1"}', values: '1x80'}
+      - {series: 'kraftd_culprits{job="kafka",check="broker-slow",broker="2"}', values: '_x66 1 1 stale'}
+      - {series: 'kraftd_culprits{job="kafka",check="disk-high",broker="1"}', values: '1x80'}
+      - {series: 'kraftd_culprits{job="kafka",check="producer-flood",broker="1"}', values: '1x80'}
+      - {series: 'kraftd_culprits{job="kafka",check="replica-stuck",broker="3"}', values: '1x80'}
+      - {series: 'kraftd_culprits{job="kafka",check="partition-emptied",topic="logs"}', values: '1x80'}
+      - {series: 'kraftd_findings{job="kafka",check="reassignment-stuck"}', values: '1x80'}
+      - {series: 'kraftd_findings{job="kafka",check="shared-id"}', values: '1x80'}
+      - {series: 'kraftd_unmeasured_brokers{job="kafka"}', values: '1x80'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples: [{value: 8}]

@@ -111,6 +111,8 @@ def check_healthy(cluster, kraftd_leads):
     cluster.expect(f'{len(queries)} panel queries have a value', *queries)
     [group] = json.loads(cluster.get('prometheus', '/api/v1/rules'))['data']['groups']
     queries = [re.sub(r' [<>=]+ [\d.]+$', '', rule['query']) for rule in group['rules']]
+    # These have a series only during their trouble.
+    queries = [query for query in queries if not re.search('culprits|findings|full_sec', query)]
     cluster.expect(f'{len(queries)} alert queries have a value', *queries)
     cluster.until('no alert is active', lambda: cluster.query('ALERTS'))
     for node in HTTP_NODES:
@@ -155,6 +157,8 @@ def monitoring():
 
     cluster.kill(BROKER)
     cluster.expect_alerts('KraftBrokersFenced', 'KraftPartitionsOffline')
+    cluster.until('the alert names its culprit', lambda: b'broker 4 topic orders' not in cluster.get(
+        'prometheus', '/api/v1/alerts'))
     cluster.kill(JAVA_VOTER)
     cluster.kill(2)
     cluster.expect_alerts('KraftNoLeader', 'KraftNodeDown', 'KraftNodeNotReady',

@@ -7,6 +7,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
+          runbook: docs/guide/alerts.md#kraftnoleader
           summary: 'The quorum of {{ $labels.job }} has no leader'
           description: Metadata cannot change. `kraftd quorum` names the missing voters.
 
@@ -16,6 +17,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guide/alerts.md#kraftallnodesdown
           summary: 'No kraftd node of {{ $labels.job }} responds'
           description: The quorum may be down, and no other alert can fire. Start the controllers.
 
@@ -24,6 +26,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guide/alerts.md#kraftcommitsstalled
           summary: 'The quorum of {{ $labels.job }} commits nothing'
           description: Metadata cannot change. Check the logins between the voters, and their disks.
 
@@ -32,6 +35,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftvoteroutofsync
           summary: 'Voter {{ $labels.voter }} of {{ $labels.job }} is silent or lags'
           description: Do not restart another voter. `kraftd quorum` shows the cause.
 
@@ -40,6 +44,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftfrequentelections
           summary: 'The epoch of {{ $labels.job }} changed {{ $value }} times in 15 minutes'
           description: Check the network and the disks of the voters. The logs give each reason.
 
@@ -48,6 +53,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftslowcommits
           summary: 'Commits on {{ $labels.instance }} take {{ $value | humanize }} ms'
           description: Check the fsync latency of the voters and the network between them.
 
@@ -56,6 +62,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftnodedown
           summary: 'Prometheus cannot scrape {{ $labels.instance }}'
           description: Check the process and its HTTP listener.
 
@@ -64,6 +71,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftnodenotready
           summary: '{{ $labels.instance }} is not ready'
           description: Its /readyz gives the reason.
 
@@ -71,6 +79,7 @@ groups:
         expr: increase(kafka_controller_kafkacontroller_metadataerrorcount[1h]) > 0
         labels: {severity: critical}
         annotations:
+          runbook: docs/guide/alerts.md#kraftmetadataerrors
           summary: '{{ $labels.instance }} found invalid metadata records'
           description: Its log names them.
 
@@ -78,6 +87,7 @@ groups:
         expr: kraftd_view_incomplete == 1
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftviewincomplete
           summary: 'Observer {{ $labels.instance }} cannot interpret all metadata'
           description: Upgrade kraftd to a version that supports the cluster's Kafka release.
 
@@ -86,68 +96,205 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftbrokersfenced
           summary: '{{ $value }} brokers of {{ $labels.job }} are fenced'
-          description: Start them, or unregister those that were removed for good.
+          description: >-
+            Run `kraftd status`, which says whether to start, repair or unregister them.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check=~"broker-down|broker-cut-off|ghost-broker"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
       - alert: KraftBrokerSick
         expr: max by (job, verdict) (kraftd_sick_brokers{verdict=~"hung|unreachable"}) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
+          runbook: docs/guide/alerts.md#kraftbrokersick
           summary: 'A broker of {{ $labels.job }} is {{ $labels.verdict }}'
-          description: Writes with acks=all may time out. The status page names the broker, the partitions and the cure.
+          description: >-
+            Writes with acks=all may time out. `kraftd status` has the cure.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="broker-sick"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
       - alert: KraftBrokerSuspect
         expr: max by (job) (kraftd_sick_brokers{verdict!~"hung|unreachable"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftbrokersuspect
           summary: 'A broker of {{ $labels.job }} runs, but may not work'
-          description: Check its disks and its network. The status page names the broker and the evidence.
+          description: >-
+            Check its disks and its network. `kraftd status` has the evidence.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="broker-sick"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
       - alert: KraftPartitionsOffline
         expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guide/alerts.md#kraftpartitionsoffline
           summary: '{{ $value }} partitions of {{ $labels.job }} have no leader'
-          description: Start their brokers. The status page lists the partitions, and kraftd elect compares their replicas.
+          description: >-
+            Start their brokers. `kraftd status` lists the partitions.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, state="offline"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
       - alert: KraftPartitionsBelowMinIsr
         expr: max by (job) (kraftd_partitions{state="underMinIsr"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guide/alerts.md#kraftpartitionsbelowminisr
           summary: '{{ $value }} partitions of {{ $labels.job }} are below min.insync.replicas'
-          description: Writes with acks=all fail. The status page lists the partitions.
+          description: >-
+            Writes with acks=all fail. `kraftd status` lists the partitions.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, state="underMinIsr"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
       - alert: KraftPartitionsUnderReplicated
         expr: max by (job) (kraftd_partitions{state="underReplicated"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftpartitionsunderreplicated
           summary: '{{ $value }} partitions of {{ $labels.job }} are under-replicated'
-          description: Check the brokers that are missing from their ISRs.
+          description: >-
+            Check the brokers that are missing from their ISRs.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, state!=""})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
       - alert: KraftUncleanElection
         expr: max by (job) (increase(kafka_controller_controllerstats_uncleanleaderelections_total[1h])) > 0
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftuncleanelection
           summary: 'A partition of {{ $labels.job }} elected a leader that was not in sync'
-          description: Acknowledged messages may be lost. The log and the status page name the partition, and show whether it was rescued.
+          description: >-
+            Acknowledged messages may be lost. `kraftd status` shows whether they were rescued.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check=~"recent-unclean-election|recent-rescue"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
       - alert: KraftPartitionRescued
         expr: max by (job) (increase(kraftd_rescued_partitions_total[1h])) > 0
         labels: {severity: info}
         annotations:
+          runbook: docs/guide/alerts.md#kraftpartitionrescued
           summary: 'kraftd kept messages of {{ $labels.job }} that an election of Kafka would have erased'
-          description: A broker had a shorter or outdated log. The status page shows both log ends.
+          description: >-
+            A broker had a shorter or outdated log. `kraftd status` shows both log ends.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="recent-rescue"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
+
+      - alert: KraftDiskFilling
+        expr: max by (job, broker) (kraftd_culprits{check=~"disk-filling|disk-high"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftdiskfilling
+          summary: 'A disk of broker {{ $labels.broker }} of {{ $labels.job }} is filling'
+          description: >-
+            Enlarge the volume, or move or shorten a topic. `kraftd status` has the commands.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check=~"disk-filling|disk-high"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
+
+      - alert: KraftDiskSoonFull
+        expr: min by (job, broker) (kraftd_broker_disk_full_seconds) < 1800
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftdisksoonfull
+          summary: 'A disk of broker {{ $labels.broker }} of {{ $labels.job }} is full in {{ $value | humanizeDuration }}'
+          description: >-
+            The broker then stops. `kraftd status` has the commands that free space.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="disk-filling"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
+
+      - alert: KraftBrokerSlow
+        expr: max by (job, broker) (max_over_time(kraftd_culprits{check="broker-slow"}[1m])) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftbrokerslow
+          summary: 'Writes wait for broker {{ $labels.broker }} of {{ $labels.job }}'
+          description: Check its disk, CPU and network. Stop the broker if `kraftd can-stop` allows it.
+
+      - alert: KraftProducerFlood
+        expr: max by (job) (kraftd_culprits{check="producer-flood"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftproducerflood
+          summary: 'An application of {{ $labels.job }} keeps creating new producers'
+          description: >-
+            Their state can fill the heaps of the brokers. Stop the application.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="producer-flood"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
+
+      - alert: KraftReplicaStuck
+        expr: max by (job, broker) (kraftd_culprits{check="replica-stuck"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftreplicastuck
+          summary: 'Broker {{ $labels.broker }} of {{ $labels.job }} copies nothing from its leaders'
+          description: Waiting does not help. Read the errors of ReplicaFetcher in its log.
+
+      - alert: KraftReassignmentStuck
+        expr: max by (job) (kraftd_findings{check="reassignment-stuck"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftreassignmentstuck
+          summary: 'A reassignment of {{ $labels.job }} does not advance'
+          description: >-
+            Check the leader and the new replica.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="reassignment-stuck"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
+
+      - alert: KraftReassignmentSlow
+        expr: max by (job) (kraftd_findings{check="reassigning"}) > 0
+        for: 12h
+        labels: {severity: info}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftreassignmentslow
+          summary: 'Reassignments of {{ $labels.job }} have run for 12 hours'
+          description: >-
+            `kraftd status` estimates the time left. The throttle may be too low.
+            {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="reassigning"})` $labels.job | query }}
+            Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
+
+      - alert: KraftPartitionEmptied
+        expr: max by (job, topic) (kraftd_culprits{check="partition-emptied"}) > 0
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftpartitionemptied
+          summary: 'A partition of {{ $labels.topic }} in {{ $labels.job }} may have lost all messages'
+          description: Its only replica started in another log directory. Keep the old volume.
+
+      - alert: KraftNodesDisagree
+        expr: max by (job, check) (kraftd_findings{check=~"authorizer-missing|shared-id"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftnodesdisagree
+          summary: 'The files of the nodes of {{ $labels.job }} conflict: {{ $labels.check }}'
+          description: Run `kraftd status`, which names the nodes and the lines to change.
+
+      - alert: KraftBrokersUnmeasured
+        expr: min by (job) (kraftd_unmeasured_brokers) > 0
+        for: 30m
+        labels: {severity: info}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftbrokersunmeasured
+          summary: 'No kraftd node of {{ $labels.job }} can measure all brokers'
+          description: Full disks and slow brokers go unnoticed. The status page gives the reason.
 
       - alert: KraftCertificateExpires
         # Less than 14 days and less than a fifth of its lifetime are left.
         expr: kraftd_certificate_expiry_seconds / clamp_max(kraftd_certificate_lifetime_seconds / 5, 14 * 86400) < 1
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftcertificateexpires
           summary: 'A certificate of {{ $labels.instance }} expires soon or has expired'
           description: Replace the key store of listener {{ $labels.listener }}. kraftd reloads it.
 
@@ -156,6 +303,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftfailedlogins
           summary: 'Logins or TLS handshakes keep failing on {{ $labels.instance }}'
           description: Its log names the peers and the reasons.
 
@@ -164,5 +312,6 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guide/alerts.md#kraftconnectionsrejected
           summary: '{{ $labels.instance }} keeps rejecting connections'
           description: Its log names the limit. Stop the client that leaks connections, or raise it.

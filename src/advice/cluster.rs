@@ -47,6 +47,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         migration(subject),
         elections::unclean(subject),
         elections::rescued(subject),
+        elections::emptied(subject),
     ];
     let found = found.into_iter().flatten().chain(flapping(subject));
     let found = found

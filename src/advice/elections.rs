@@ -1,5 +1,5 @@
-//! Recent elections of leaders that were not in sync. The partitions work again, so nothing else
-//! shows them.
+//! Recent elections of leaders that were not in sync, or empty. The partitions work again, so
+//! nothing else shows them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use super::timeline::Since;
 use crate::image::TopicRef;
 use crate::types::format::{age_ms, clock, count};
 use crate::types::proof::Proof;
-use crate::types::{Timestamp, Uuid};
+use crate::types::{PartitionId, Timestamp, Uuid};
 
 /// For how long a past loss of messages is reported.
 pub(super) const LOSS_MS: u64 = 24 * 3_600_000;
@@ -68,6 +68,33 @@ pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
     );
     let finding = Finding::advice(Check::RecentUncleanElection, text, &advice);
     Some(with_topics(subject, &found, finding))
+}
+
+pub(super) fn emptied(subject: &Subject<'_>) -> Option<Finding> {
+    let mut found = recent(subject, &subject.timeline.emptied);
+    found.retain(|last| {
+        let state = last.topic.partition(PartitionId(*last.election));
+        let has_lost = |id: &i32| subject.timeline.has_lost_directory_near(*id, last.time);
+        state.is_some_and(|state| state.replicas().iter().any(has_lost))
+    });
+    let last = found.first()?;
+    let (topic, index) = (last.topic.name(), last.election);
+    let text = format!(
+        "{} had a partition whose only replica started in another log directory; the last was \
+         {topic}-{index} at {}. Unless its files are there, such a partition has lost all \
+         messages.",
+        count(found.len(), "topic"),
+        clock(last.time, subject.now)
+    );
+    let advice = format!(
+        "`kraftd history --topic {topic}` lists them. Keep the old volume, which has the only \
+         copy, and tell the owners of the topics: offsets begin at 0 again."
+    );
+    Some(with_topics(
+        subject,
+        &found,
+        Finding::advice(Check::PartitionEmptied, text, &advice),
+    ))
 }
 
 pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {

@@ -154,7 +154,7 @@ fn nearest_event(subject: &Subject<'_>, partition: Partition<'_>, since: Since) 
         .filter(|(distance, ..)| *distance <= NEIGHBOUR_MS)
         // Of brokers that left together, the last one in sync is the cause of an outage.
         .min_by_key(|(distance, id, _)| (*distance, partition.leader() < 0 && !was_last(id)))?;
-    Some(format!("broker {id} {}", event.words()))
+    Some(format!("broker {id} {}", subject.words(*id, *event)))
 }
 
 /// Whether a broker starts without the directory of an offline partition that it may lead. It would
@@ -217,13 +217,21 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
 }
 
 fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
-    let (topic, index, partition) = (found.topic, found.index, found.state);
-    let rules = subject.rules();
+    let (rules, partition) = (subject.rules(), found.state);
+    let is_stuck = |id| {
+        subject
+            .quorum
+            .is_stuck(rules.image, id, partition.adding().contains(&id))
+    };
     let action = |id: i32| match ReplicaPhase::of(rules.image, partition, id) {
         _ if would_erase(subject, partition, id) => Action::StopBroker(id),
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),
+        ReplicaPhase::Down(_) if subject.quorum.cut_off(rules.image, id).is_some() => {
+            Action::Inspect(id)
+        }
         ReplicaPhase::Down(_) => Action::StartBroker(id),
         ReplicaPhase::DirectoryOffline => Action::RepairDirectory(id),
+        _ if is_stuck(id) => Action::Inspect(id),
         _ => Action::WaitFor(id),
     };
     let replicas = partition.replicas().iter().copied();
@@ -242,6 +250,17 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
         actions.dedup();
         return actions.into_iter().map(Remedy::from).collect();
     }
+    for_offline(subject, found, &action)
+}
+
+/// `action` brings the replica of a broker back.
+fn for_offline(
+    subject: &Subject<'_>,
+    found: FoundPartition<'_>,
+    action: &dyn Fn(i32) -> Action,
+) -> Vec<Remedy> {
+    let (topic, index, partition) = (found.topic, found.index, found.state);
+    let (rules, replicas) = (subject.rules(), partition.replicas().iter().copied());
     let runs = |id: i32| rules.image.may_lead(partition, id);
     let running = replicas.clone().filter(|id| runs(*id));
     let has_old = running.clone().any(|id| !is_new(rules.image, found, id));

@@ -77,6 +77,7 @@ pub fn document<'a>(
         "truncated": lists.any(Listed::is_cut),
         "explanations": null,
         "sharedRemedies": shared(verdict, at),
+        "unchecked": verdict.unchecked,
     });
     let findings = Json::array(verdict.findings.iter().map(move |it| finding(it, at)));
     let explanations = ("explanations", Json::array(explanations));

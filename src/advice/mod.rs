@@ -5,11 +5,13 @@
 //! with the same sentences.
 
 pub mod access;
+pub mod agreement;
 mod candidates;
 mod check;
 mod cluster;
 mod condition;
 mod counts;
+mod cut_off;
 pub mod elect;
 mod elections;
 pub mod explain;
@@ -18,9 +20,13 @@ pub mod health;
 pub mod histories;
 pub mod json;
 mod layout;
+pub mod meter;
 mod moves;
 pub mod node;
+mod outages;
 pub mod plan;
+mod producer_ids;
+mod progress;
 pub mod quorum;
 pub mod refusals;
 pub mod remedy;

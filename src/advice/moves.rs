@@ -1,5 +1,6 @@
 //! Advice on reassignments and on the throttles of brokers.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::check::Check;
@@ -7,6 +8,7 @@ use super::condition::Condition;
 use super::explain::earliest;
 use super::finding::Finding;
 use super::layout::{THROTTLE_RATES, THROTTLED};
+use super::progress;
 use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use super::survey::{Listed, Lists, Survey};
@@ -82,14 +84,8 @@ fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
     let rates = brokers.flat_map(|(_, map)| RATES.map(|key| map.get(key)));
     let lowest = rates.filter_map(|it| it?.trim().parse::<u64>().ok()).min();
     let what = lowest.map(|it| format!(", with a throttle of {} bytes/s", number(it)));
-    let advice = "The metadata does not show the progress. If it takes too long, check the \
-                  leaders and the new replicas, and raise the throttle with \
-                  kafka-reassign-partitions.sh --execute --additional --throttle.";
-    let words = (
-        Check::Reassigning,
-        what.as_deref().unwrap_or_default(),
-        advice,
-    );
+    let (check, advice) = outlook(subject, moving, lowest.is_some());
+    let words = (check, what.as_deref().unwrap_or_default(), &*advice);
     let ends = subject
         .partitions(moving)
         .flat_map(|found| [found.state.adding(), &[found.state.leader()]].concat());
@@ -100,6 +96,46 @@ fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
         remedies: suspects.map(|id| Action::Inspect(id).into()).collect(),
         ..about(subject, moving, words)?
     })
+}
+
+/// The progress of the slowest targets, and what to do.
+fn outlook(subject: &Subject<'_>, moving: &Listed, is_throttled: bool) -> (Check, String) {
+    let targets = BTreeSet::from_iter(
+        subject
+            .partitions(moving)
+            .flat_map(|found| found.state.adding()),
+    );
+    let mut known = Vec::from_iter(
+        targets
+            .into_iter()
+            .filter_map(|id| subject.quorum.progress(subject.image(), *id, true)),
+    );
+    known.sort_by_key(|progress| (!progress.is_stuck, progress.left_ms().map(Reverse)));
+    let sentences = String::from_iter(
+        known
+            .iter()
+            .take(3)
+            .map(|known| progress::sentence(known) + " "),
+    );
+    let (check, start) = match known.first() {
+        None => (
+            Check::Reassigning,
+            "The metadata does not show the progress. If it takes too long, check",
+        ),
+        Some(worst) if worst.is_stuck => (Check::ReassignmentStuck, "Check"),
+        Some(_) => (Check::Reassigning, "If it takes too long, check"),
+    };
+    let throttle = match is_throttled || known.is_empty() {
+        true => {
+            ", and raise the throttle with kafka-reassign-partitions.sh --execute --additional \
+             --throttle"
+        }
+        false => "",
+    };
+    (
+        check,
+        format!("{sentences}{start} the leaders and the new replicas{throttle}."),
+    )
 }
 
 fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {

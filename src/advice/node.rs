@@ -1,5 +1,6 @@
 //! What a running node finds in its own status: about the quorum, and about its view.
 
+use super::agreement::shared_id;
 use super::check::Check;
 use super::finding::{Finding, Severity};
 use super::health::{self, Applied};
@@ -33,6 +34,7 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     let is_java = |id: &NodeId| status.is_kraftd.get(id) == Some(&false);
     QuorumView {
         notes: status.notes.clone(),
+        readings: status.readings.clone(),
         refused: status
             .refusals
             .iter()
@@ -48,12 +50,18 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     }
 }
 
-/// `2 brokers, 30 partitions online`
+/// `2 of 3 brokers, 30 partitions online`
 pub fn online(image: &Image) -> String {
     let brokers = image.brokers().values().filter(|it| !it.fenced).count();
     let partitions = image.partition_count() - image.leaderless_count();
-    let (brokers, partitions) = (count(brokers, "broker"), count(partitions, "partition"));
-    format!("{brokers}, {partitions} online")
+    let all = image.brokers().len();
+    let share = (brokers < all).then(|| format!("{} of ", number(brokers)));
+    format!(
+        "{}{}, {} online",
+        share.unwrap_or_default(),
+        count(all, "broker"),
+        count(partitions, "partition")
+    )
 }
 
 /// The leader and what works, or since when there is no leader.
@@ -136,6 +144,14 @@ pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Findin
         });
     }
     found.extend(of_voters(status));
+    let member = |replica| health::member(status, replica);
+    let observers = Vec::from_iter(status.observers.iter().map(member));
+    found.extend(
+        status
+            .voters
+            .iter()
+            .filter_map(|voter| shared_id(&member(voter), &observers)),
+    );
     found.extend(status.notes.iter().filter_map(of_note));
     found.extend(of_node(status, applied, now));
     found.extend(super::refusals::findings(&status.refusals, now));

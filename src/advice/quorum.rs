@@ -1,11 +1,13 @@
 //! What the leader of the quorum knows of its replicas, from a node's status or from a response.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::{Action, FileValues, Policy};
 use crate::image::{Broker, Image};
 use crate::node::Replica;
+use crate::records::readings::Readings;
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{
@@ -98,6 +100,8 @@ pub struct QuorumView {
     pub log_ends: BTreeMap<NodeId, i64>,
     /// Those of a kraftd leader, and the diagnoses of this process.
     pub notes: Vec<BrokerNote>,
+    /// What the leader or this process has measured at the brokers.
+    pub readings: Arc<Readings>,
     /// The nodes that a kraftd controller keeps refusing.
     pub refused: BTreeSet<NodeId>,
     /// Voters that run Java, as far as that is known.
@@ -190,6 +194,10 @@ impl QuorumView {
             || self.notes.iter().any(|it| obstacles.contains(&it.kind())))
             && policy.sick_action() != Action::Off
             && image.brokers().len() > 1
+    }
+
+    pub fn disk_warn_percent(&self, image: &Image) -> i64 {
+        Policy::resolve(image, self).disk_warn_percent()
     }
 
     /// The rules by which the leader elects.

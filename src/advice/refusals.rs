@@ -29,7 +29,13 @@ pub fn findings(all: &[Refusal], now: Timestamp) -> Vec<Finding> {
             None => merged.push((it.clone(), [it.controller].into())),
         }
     }
-    merged.sort_by_key(|(it, _)| (Reverse(it.attempt.stage), it.is_rest));
+    merged.sort_by_key(|(series, _)| {
+        (
+            series.attempt.stage == Stage::Request,
+            Reverse(series.attempt.stage),
+            series.is_rest,
+        )
+    });
     merged
         .iter()
         .map(|(it, controllers)| finding(it, controllers, now))
@@ -131,6 +137,12 @@ fn words(attempt: &Attempt) -> (&'static str, &'static str) {
              the node is new and has no data, empty its directories and format them with this \
              cluster's id. If the node has data of this cluster, delete nothing: the controllers \
              may have been formatted anew.",
+        ),
+        Stage::Request => (
+            "request",
+            "Correct the request, or what it needs. For a topic that brokers create by \
+             themselves, the values are in their files, such as offsets.topic.replication.factor \
+             or default.replication.factor.",
         ),
         Stage::Registration => (
             "registration",

@@ -8,7 +8,7 @@ use super::survey::{LISTED_MAX, Listed, Scope, Survey};
 use super::timeline::{BrokerEvent, Timeline};
 use crate::image::{FoundPartition, Image};
 use crate::types::format::{EXAMPLES_MAX, age_ms, examples};
-use crate::types::{NodeId, PartitionId, Timestamp};
+use crate::types::{NodeId, NoteKind, PartitionId, Timestamp};
 
 /// A broker that is fenced for this long was probably retired.
 const RETIRED_MS: u64 = 3_600_000;
@@ -84,6 +84,15 @@ impl<'a> Subject<'a> {
             self.timeline.broker_state(id),
             Some((_, BrokerEvent::Registered))
         )
+    }
+
+    /// For the last event of a broker. Only the active controller knows of a crash.
+    pub fn words(&self, id: i32, event: BrokerEvent) -> &'static str {
+        let has_crashed = self.quorum.has_note(NodeId(id), NoteKind::Crashed);
+        match event {
+            BrokerEvent::FellSilent | BrokerEvent::Fenced if has_crashed => "crashed",
+            _ => event.words(),
+        }
     }
 
     /// Whether the broker is not registered, or has been fenced for an hour.

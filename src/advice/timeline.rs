@@ -8,6 +8,7 @@ use indexmap::IndexMap;
 use smallvec::SmallVec;
 
 use super::layout::INTERNAL;
+use super::producer_ids::Blocks;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
 use crate::image::configs;
@@ -15,8 +16,11 @@ use crate::records::batch::Batch;
 use crate::records::rescue::Rescue;
 use crate::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
 use crate::types::format::clock;
+use crate::types::ids::is_reserved;
 use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
+/// The longest start of a broker.
+const START_MS: u64 = 3_600_000;
 /// A map keeps at least this many entries, and at most twice as many.
 const ENTRIES_MIN: usize = 100_000;
 /// The ids of new topics.
@@ -95,6 +99,10 @@ pub struct BrokerPast {
     pub events: VecDeque<(Timestamp, BrokerEvent)>,
     /// Each time that it fell out of sync since its registration, with the first partition.
     pub exits: VecDeque<(Timestamp, PartitionKey)>,
+    /// Those of its last registration.
+    directories: Vec<Uuid>,
+    /// The last registration that lacked one of the previous directories, or may have.
+    lost_directory_at: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -229,6 +237,9 @@ pub struct Timeline {
     pub(super) unclean: BTreeMap<Uuid, (Timestamp, i32)>,
     /// The last rescue of each topic. Its election is not in `unclean`.
     pub(super) rescues: BTreeMap<Uuid, (Timestamp, Rescue)>,
+    /// The last partition of each topic whose only replica has begun in another directory.
+    pub(super) emptied: BTreeMap<Uuid, (Timestamp, i32)>,
+    pub producers: Blocks,
     /// The rescue that the previous record has announced.
     announced: Option<Rescue>,
     pub(super) internal: InternalPast,
@@ -283,6 +294,8 @@ impl Timeline {
             Record::PartitionChange(it) => {
                 let has_moved = moved.is_some() || it.leader != NO_LEADER_CHANGE;
                 self.leader_moved = has_moved.then_some(time);
+                // The same record can end the outage.
+                self.check_emptied(it, time);
                 self.change_partition(it, time, announced);
             }
             Record::Partition(it) if it.isr.len() < it.replicas.len() => {
@@ -291,7 +304,17 @@ impl Timeline {
             }
             Record::Topic(it) => self.internal.create(&it.name, it.topic_id, time),
             Record::RemoveTopic(it) => self.internal.delete(it.topic_id, time, self.is_whole()),
-            Record::RegisterBroker(it) => self.note(it.broker_id, time, BrokerEvent::Registered),
+            Record::RegisterBroker(new) => {
+                let is_whole = self.is_whole();
+                let past = self.broker_mut(new.broker_id);
+                let is_unknown = !is_whole && past.directories.is_empty();
+                if is_unknown || past.directories.iter().any(|id| !new.log_dirs.contains(id)) {
+                    past.lost_directory_at = Some(time);
+                }
+                past.directories.clone_from(&new.log_dirs);
+                self.note(new.broker_id, time, BrokerEvent::Registered);
+            }
+            Record::ProducerIds(block) => self.producers.add(time, block.broker_id),
             Record::UnregisterBroker(it) => {
                 self.note(it.broker_id, time, BrokerEvent::Unregistered);
             }
@@ -408,6 +431,30 @@ impl Timeline {
                 push(exits, (time, key));
             }
         }
+    }
+
+    /// A broker creates the replicas of a missing directory anew, and reports their new place.
+    fn check_emptied(&mut self, change: &PartitionChangeRecord, time: Timestamp) {
+        let (Some(&[new]), None) = (change.directories.as_deref(), &change.replicas) else {
+            return;
+        };
+        let offline = self.offline_since((change.topic_id, change.partition_id));
+        if offline.is_some_and(|since| since.is_exact)
+            && !is_reserved(new)
+            && self.emptied.len() < ENTRIES_MIN
+        {
+            self.emptied
+                .insert(change.topic_id, (time, change.partition_id));
+        }
+    }
+
+    /// A broker can report the new place of a replica before it registers, or after a long start.
+    pub(super) fn has_lost_directory_near(&self, broker: i32, time: Timestamp) -> bool {
+        let lost = self
+            .brokers
+            .get(&broker)
+            .and_then(|past| past.lost_directory_at);
+        lost.is_some_and(|lost| lost.0.abs_diff(time.0) < START_MS)
     }
 
     /// The offset and time from which the history has no gap.

@@ -8,13 +8,13 @@ use super::condition::Condition;
 use super::explain::{earliest, shortage, would_erase};
 use super::finding::{Effect, Finding, Severity};
 use super::layout::THROTTLED;
-use super::moves;
 use super::plan::check_drain;
 use super::remedy::{Action, Remedy};
 use super::sick;
 use super::subject::Subject;
 use super::survey::{Cause, Listed, Lists, Scope, Survey};
 use super::timeline::{BrokerEvent, Since};
+use super::{cut_off, moves, outages, progress};
 use crate::image::{BrokerPhase, Partition};
 use crate::node::Replica;
 use crate::types::NoteKind;
@@ -45,8 +45,19 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
         if sick::explains(subject, &diagnoses, cause, lists) {
             continue;
         }
-        let mut finding = of_cause(subject, cause, lists);
-        warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
+        let running = match cause {
+            Cause::Down(id) => cut_off::finding(subject, id),
+            _ => None,
+        };
+        let mut finding = running.unwrap_or_else(|| {
+            let mut finding = of_cause(subject, cause, lists);
+            add_progress(subject, &mut finding, cause, lists);
+            if let Cause::Down(id) | Cause::Directory(id) = cause {
+                outages::blame_full_disk(subject, id, &mut finding);
+            }
+            warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
+            finding
+        });
         add_effects(subject, &mut finding, lists);
         let offline = &lists[Condition::Offline as usize];
         mention_election(subject, &mut finding, offline, &mut has_command);
@@ -153,7 +164,7 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     };
     let since = earliest(subject, lists);
     let text = format!("{what}{}.", Since::clause(since, subject.now));
-    let mut finding = Finding {
+    Finding {
         since,
         brokers: Vec::from_iter(broker),
         remedies: actions(subject, cause, lists)
@@ -161,11 +172,47 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
             .map(Remedy::from)
             .collect(),
         ..Finding::new(check, Severity::Degraded, text, advice)
-    };
-    if matches!(cause, Cause::Lagging(_) | Cause::Unfollowed(_)) {
-        blame_throttle(subject, &mut finding, lists);
     }
-    finding
+}
+
+/// Adds what is measured of the missing followers. One that does not advance gets no advice to
+/// wait.
+fn add_progress(subject: &Subject<'_>, finding: &mut Finding, cause: Cause, lists: &Lists) {
+    let followers = match cause {
+        Cause::Lagging(id) => vec![id],
+        Cause::Unfollowed(id) => others(subject, lists, id, |state| state.replicas().to_vec()),
+        Cause::Reassignment => others(subject, lists, -1, |state| state.adding().to_vec()),
+        Cause::Down(_) | Cause::Directory(_) | Cause::NoCandidate => return,
+    };
+    let is_move = cause == Cause::Reassignment;
+    let known = Vec::from_iter(
+        followers
+            .iter()
+            .filter_map(|id| subject.quorum.progress(subject.image(), *id, is_move)),
+    );
+    if !known.is_empty() && known.iter().all(|progress| progress.is_stuck) {
+        let leaders = list(others(subject, lists, -1, |state| vec![state.leader()]));
+        finding.advice = format!(
+            "Read the errors of ReplicaFetcher in the follower's log. Check its disk, and its way \
+             to the leaders ({leaders}): their advertised.listeners, the certificates and the \
+             login."
+        );
+        finding
+            .remedies
+            .retain(|remedy| !matches!(remedy.action, Action::WaitFor(_)));
+        if matches!(cause, Cause::Lagging(_)) {
+            finding.check = Check::ReplicaStuck;
+        }
+    }
+    let sentences = String::from_iter(
+        known
+            .into_iter()
+            .map(|known| progress::sentence(known) + " "),
+    );
+    finding.advice.insert_str(0, &sentences);
+    if !is_move {
+        blame_throttle(subject, finding, lists);
+    }
 }
 
 /// In the order of their likelihood: the metadata does not show which end of a connection fails.
@@ -290,7 +337,7 @@ fn broker_down(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
                 at(time)
             )
         }
-        Some((time, event)) => format!("Broker {id} {} at {}.", event.words(), at(time)),
+        Some((time, event)) => format!("Broker {id} {} at {}.", subject.words(id, event), at(time)),
         None => format!("Broker {id} {state}{}.", Since::clause(since, subject.now)),
     };
     let is_long = subject.may_be_retired(id);

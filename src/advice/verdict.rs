@@ -9,7 +9,7 @@ use super::finding::{Finding, Severity};
 use super::remedy::Shared;
 use super::subject::Subject;
 use super::survey::{Listed, Scope};
-use super::{cluster, moves, topics, trouble};
+use super::{agreement, cluster, moves, outages, topics, trouble};
 use crate::image::FoundPartition;
 
 pub struct Verdict {
@@ -27,6 +27,8 @@ pub struct Verdict {
     pub affected: Option<[Listed; Condition::ALL.len()]>,
     /// For the scope of a topic: its partitions that need attention, the worst first.
     pub explanations: Vec<Explanation>,
+    /// The checks that lack their facts, each with the reason.
+    pub unchecked: Vec<String>,
 }
 
 impl Verdict {
@@ -42,7 +44,20 @@ impl Verdict {
             findings.extend(trouble::findings(subject, &survey));
             findings.extend(topics::findings(subject, &survey));
             let others = moves::findings(subject, &survey).into_iter();
-            let others = others.chain(cluster::findings(subject));
+            let others = others
+                .chain(cluster::findings(subject))
+                .chain(outages::findings(subject));
+            let readings = &subject.quorum.readings;
+            if !readings.authorizing.is_empty()
+                && findings
+                    .iter()
+                    .all(|known| known.check != Check::AuthorizerMissing)
+            {
+                findings.extend(agreement::missing_authorizer(
+                    &[],
+                    &readings.open_controller,
+                ));
+            }
             findings.extend(others.filter(|it| match subject.scope {
                 Scope::Cluster => true,
                 Scope::Topic(name) => it.topics.iter().any(|topic| **topic == *name),
@@ -73,6 +88,7 @@ impl Verdict {
             findings,
             affected,
             explanations,
+            unchecked: subject.map(outages::unchecked).unwrap_or_default(),
         }
     }
 
@@ -108,7 +124,7 @@ fn rank(finding: &Finding) -> impl Ord + use<> {
         is_of_metadata,
         matches!(
             finding.check,
-            Check::ReplicaLagging | Check::FollowersLagging
+            Check::ReplicaLagging | Check::ReplicaStuck | Check::FollowersLagging
         ),
         effect,
     )

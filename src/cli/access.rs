@@ -8,7 +8,7 @@ use clap::Args;
 use clap::error::ErrorKind;
 
 use super::remote::SourceArgs;
-use super::report;
+use super::{files, quorum, report};
 use crate::advice::access::{self, Evidence, Intent, Operation, Question, Resource};
 use crate::net::wall_clock;
 use crate::types::{Failure, Principal};
@@ -135,6 +135,11 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
         now: wall_clock(),
         doubt: past.lacks_records.then_some("the source lacks records"),
     });
+    let remote = &args.source.fetch.remote;
+    if answer.allowed == Some(false) && remote.is_given() {
+        let (shared, _) = files::compare(remote, &quorum::outline(remote)?)?;
+        answer.doubt_denial(operation, &shared.without_authorizer());
+    }
     let staleness = args.source.staleness(&past);
     (answer.notes).extend(staleness.map(|it| format!("Assumed: the ACLs are current. {it}")));
     let (assumed, notes): (Vec<_>, Vec<_>) = answer

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::past::Past;
 use super::remote::SourceArgs;
-use super::{progress, quorum, report, sickness, status};
+use super::{progress, quorum, report, status, watch};
 use crate::advice::stop::{Answer, Evidence, Nodes, Proof, Question, Reply, waves};
 use crate::advice::{Check, Finding, QuorumView, Severity};
 use crate::observe::text::one_line;
@@ -31,6 +31,8 @@ kraftd can-stop --json: the document of /api/v1/can-stop
 ";
 
 /// The shortest pause between two attempts of `--wait`.
+/// `--wait` ends once all awaited followers have been stuck for so long.
+const STUCK_WAIT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_secs(1);
 /// The pause between two reports for a proof, and its limit while leaders change.
 const POLL: Duration = Duration::from_millis(80);
@@ -170,13 +172,24 @@ fn never_known(why: String) -> Answer {
     answer
 }
 
-/// A look with the sick brokers that the leader does not report.
-fn look_and_watch(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
+/// A look with the sick brokers and the progress that the leader does not report.
+fn look_and_watch(
+    source: &SourceArgs,
+    question: &Question<'_>,
+) -> Result<Result<Look, Box<Answer>>, Failure> {
     let mut seen = look(source)?;
     let Ok(first) = &seen else {
         return Ok(seen);
     };
-    let watched = sickness::watch(&source.fetch.remote, &first.quorum, &first.past.image)?;
+    let waits = question
+        .answer(first.evidence())
+        .is_ok_and(|answer| answer.waits_for_nodes());
+    let extent = match waits && !watch::is_measured(&first.quorum.readings) {
+        true => watch::Extent::Followers,
+        false => watch::Extent::SickBrokers,
+    };
+    let (remote, image) = (&source.fetch.remote, &first.past.image);
+    let watched = watch::watch(remote, &first.quorum, image, extent)?;
     if watched.took_long {
         drop(seen);
         seen = look(source)?;
@@ -195,7 +208,7 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
         min_isr: args.source.min_isr(args.min_isr),
         lists_all: args.all,
     };
-    let mut look = match look_and_watch(&args.source)? {
+    let mut look = match look_and_watch(&args.source, &question)? {
         Ok(look) => look,
         Err(answer) => return Ok(*answer),
     };
@@ -244,9 +257,12 @@ fn print_answer(mut args: CanStopArgs) -> Result<ExitCode, Failure> {
     let limit = args
         .wait
         .map_or(Duration::ZERO, |it| it.unwrap_or(Duration::MAX));
+    let mut stuck_since = None;
     let answer = loop {
         let attempt = now();
         let answer = answer(&args)?;
+        stuck_since = answer.is_stuck.then(|| stuck_since.unwrap_or(attempt));
+        let is_in_vain = stuck_since.is_some_and(|since| since.elapsed() > STUCK_WAIT);
         // The broker of --bootstrap-server may be the one that the command has waited for.
         let has_waited = !printed.is_empty();
         if answer.is_final && has_waited && args.source.fetch.remote.forget_broker_failure() {
@@ -254,7 +270,7 @@ fn print_answer(mut args: CanStopArgs) -> Result<ExitCode, Failure> {
             continue;
         }
         let left = limit.saturating_sub(start.elapsed());
-        if answer.reply == Reply::Yes || answer.is_final || left.is_zero() {
+        if answer.reply == Reply::Yes || answer.is_final || is_in_vain || left.is_zero() {
             break answer;
         }
         if answer.lines != printed {

@@ -10,12 +10,13 @@ use clap::{ArgGroup, Args};
 use regex::Regex;
 
 use super::remote::SourceArgs;
-use super::{path, quorum, report};
+use super::{network, path, quorum, report};
 use crate::advice::QuorumView;
-use crate::advice::plan::{Goal, Move, Plan, Request};
+use crate::advice::plan::{Goal, Move, Plan, Request, Space};
 use crate::advice::stop::absent;
 use crate::image::{FoundPartition, Image};
-use crate::types::format::{count, number};
+use crate::runtime::Client;
+use crate::types::format::{bytes, count, number};
 use crate::types::{Failure, FailureKind};
 
 /// The partitions in a file of `--batches`. One request may cause at most 10,000 records.
@@ -110,6 +111,18 @@ fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
     })
 }
 
+/// Also returns a warning if a broker does not tell.
+fn space(args: &PlanArgs, basis: &Basis) -> Result<(Space, Option<String>), Failure> {
+    let remote = &args.source.fetch.remote;
+    let Some(brokers) = remote.brokers()? else {
+        return Ok(Default::default());
+    };
+    let level = basis.quorum.disk_warn_percent(&basis.image);
+    network::with_client(remote.broker_client()?, None, async |client: &Client| {
+        brokers.space(&client.settings, &basis.image, level).await
+    })
+}
+
 pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
     let basis = basis(args)?;
     let selects = |name: &str| args.topic.as_ref().is_none_or(|it| it.is_match(name));
@@ -129,18 +142,20 @@ pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
         ignores_racks: args.disable_rack_aware,
         min_isr: basis.min_isr,
     };
-    let mut plan = Plan::new(&basis.image, request)?;
+    let (space, unknown) = space(args, &basis)?;
+    let mut plan = Plan::within(&basis.image, request, &space)?;
+    plan.warnings.extend(unknown);
     if basis.hides_reassignments {
         plan.moves
             .iter()
             .try_for_each(|it| it.check_at_rest(&basis.image))?;
     }
     plan.warnings.extend(basis.warnings);
-    publish(args, &plan)
+    publish(args, &plan, space.is_known())
 }
 
 /// The files come first: a plan without its rollback must not be executed.
-fn publish(args: &PlanArgs, plan: &Plan<'_>) -> Result<ExitCode, Failure> {
+fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> Result<ExitCode, Failure> {
     let failed = |path: &Path, error| format!("cannot create {}: {error}", path.display());
     let save = |path: &Path, moves: &[Move<'_>], is_inverse| {
         let written = File::create_new(path)
@@ -161,7 +176,7 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>) -> Result<ExitCode, Failure> {
             save(&dir.join(format!("batch-{number:05}.json")), batch, false)?;
         }
     }
-    report::complain(&summary(args, plan));
+    report::complain(&summary(args, plan, has_sizes));
     let printed = report::print(|out| write(out, &plan.moves, false));
     Ok(
         match printed == ExitCode::SUCCESS && !plan.failures.is_empty() {
@@ -193,16 +208,25 @@ fn write(out: &mut dyn Write, moves: &[Move<'_>], is_inverse: bool) -> io::Resul
     writeln!(out, "\n]}}")
 }
 
-fn summary(args: &PlanArgs, plan: &Plan<'_>) -> String {
+fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
     let copies: usize = plan.moves.iter().map(Move::copies).sum();
     let without_copy = plan.moves.iter().filter(|it| it.copies() == 0);
     let (shrinks, reorders): (Vec<_>, Vec<_>) =
         without_copy.partition(|it| it.replicas.len() < it.partition.state.replicas().len());
+    let total = plan
+        .loads
+        .iter()
+        .map(|load| load.bytes)
+        .fold(0, i64::saturating_add);
+    let size = match has_sizes {
+        true => format!("The copies have {}.", bytes(total)),
+        false => "It counts replicas, not bytes: sizes and free space need --bootstrap-server."
+            .to_owned(),
+    };
     let mut lines = vec![match plan.moves.is_empty() {
         true => "The plan is empty.".to_owned(),
         false => format!(
-            "The plan copies {} (the result below needs at least {}) and only reorders {}. It \
-             counts replicas, not bytes.",
+            "The plan copies {} (the result below needs at least {}) and only reorders {}. {size}",
             count(copies, "replica"),
             number(plan.lower_bound()),
             count(reorders.len(), "partition")
@@ -220,10 +244,17 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>) -> String {
     }
     let change = |[old, new]: [usize; 2]| format!("{} -> {}", number(old), number(new));
     let row = |a: &str, b: &str, c: &str| format!("{a:>8}  {b:>18}  {c:>18}");
-    lines.push(row("BROKER", "REPLICAS", "PREFERRED LEADERS"));
+    let last = |text: &str| {
+        if has_sizes {
+            format!("  {text:>10}")
+        } else {
+            String::new()
+        }
+    };
+    lines.push(row("BROKER", "REPLICAS", "PREFERRED LEADERS") + &last("RECEIVES"));
     for it in &plan.loads {
         let (replicas, leaders) = (change(it.replicas), change(it.leaders));
-        lines.push(row(&it.broker.to_string(), &replicas, &leaders));
+        lines.push(row(&it.broker.to_string(), &replicas, &leaders) + &last(&bytes(it.bytes)));
     }
     lines.join("\n")
 }

@@ -7,15 +7,14 @@ use clap::builder::PossibleValuesParser;
 use serde_json::json;
 
 use super::past::Past;
-use super::remote::{RemoteArgs, SourceArgs};
-use super::sickness::{self, Watched};
-use super::{network, quorum, report, status_text};
-use crate::advice::settings::{self, FileValue};
+use super::remote::SourceArgs;
+use super::watch::{self, Extent, Watched};
+use super::{files, quorum, report, status_text};
+use crate::advice::settings;
 use crate::advice::{self, Check, Counts, Finding, Scope, Severity, Subject, Verdict, node};
 use crate::advice::{Defaults, Timeline};
 use crate::net::wall_clock;
 use crate::observe::Leaf;
-use crate::runtime::{Client, ClientOptions};
 use crate::tools::client_view::ClientView;
 use crate::tools::quorum::outline::Outline;
 use crate::types::{Failure, FailureKind, Timestamp};
@@ -39,6 +38,7 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
   sharedRemedies         one command for several of them: the keys of remedies, and partitions
   reasons                the findings without advice, and their effects: {severity, text, command}
   brokers, topics, partitions   counts of the whole cluster: total, fenced, and as in affected
+  unchecked              the checks that lack their facts, each with the reason
   assumedMinIsr          used where the metadata has no min.insync.replicas
   complete, provenance   whether all metadata was read, and up to where
   clusterId, version     of the cluster, and of kraftd
@@ -108,8 +108,10 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
         Err(failure) => return without_log(args, outline, Some(failure)),
     };
     let is_first = watched.is_none();
-    let watched =
-        watched.map_or_else(|| sickness::watch(remote, &outline.facts, &past.image), Ok)?;
+    let watched = watched.map_or_else(
+        || watch::watch(remote, &outline.facts, &past.image, Extent::Everything),
+        Ok,
+    )?;
     if is_first && watched.took_long {
         drop(past);
         super::progress::restart();
@@ -132,8 +134,9 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
     if let Some(sentence) = subject.why_invalid() {
         return Err(FailureKind::NotFound.with(sentence));
     }
-    let files = file_values(remote, &outline)?;
+    let (shared, files) = files::compare(remote, &outline)?;
     let mut findings = outline.findings;
+    findings.extend(shared.findings(subject.image()));
     findings.extend(settings::in_vain(&subject, &files, true));
     findings.extend(remote.broker_failure().map(|failure| {
         let text = "The brokers' files are unknown, and a sick broker may go unnoticed.";
@@ -142,7 +145,9 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
     }));
     findings.extend(of_source(&past, is_live, now));
     let overview = format!("{}{}.", outline.leader, node::online(&past.image));
-    let verdict = Verdict::new(Some(&subject), findings, overview);
+    let mut verdict = Verdict::new(Some(&subject), findings, overview);
+    // A finding already says that files show nothing of the present.
+    verdict.unchecked.retain(|_| is_live);
     let cluster_id = outline.cluster_id.or_else(|| past.cluster.clone());
     Ok(print(
         args,
@@ -151,24 +156,6 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
         Some(&past),
         cluster_id,
     ))
-}
-
-/// The lines of the brokers' files for which another value counts.
-fn file_values(remote: &RemoteArgs, outline: &Outline) -> Result<Vec<FileValue>, Failure> {
-    let Some(brokers) = remote.brokers()? else {
-        return Ok(Vec::new());
-    };
-    let mut values = Vec::from_iter(brokers.overridden());
-    if let Some(leader) = outline.facts.leader.zip(outline.leader_address.as_ref()) {
-        let work = async |it: &Client| brokers.misplaced(&it.settings, leader).await;
-        match network::with_client(remote.client_with(ClientOptions::default())?, None, work)? {
-            Ok(more) => values.extend(more),
-            Err(why) => report::note(&format!(
-                "the file of the active controller is unknown: {why}"
-            )),
-        }
-    }
-    Ok(values)
 }
 
 /// Answers with the quorum and with what the brokers tell. Without `failure`, no leader responds.
@@ -233,6 +220,8 @@ fn of_brokers(
         .filter(|_| outline.leader_address.is_none());
     let direct = forwarded.map(|it| std::mem::replace(&mut outline, it));
     advice.extend(obstacle.or_else(|| Some(direct?.findings.pop()?.text)));
+    watch::watch(remote, &outline.facts, &view.image, Extent::Readings)?
+        .add_to(&mut outline.facts, &view.image);
     let mut counts = Counts::default();
     counts.update(
         &view.image,
@@ -254,8 +243,9 @@ fn of_brokers(
             FailureKind::NotFound.with(format!("No such {what} is visible. {}", view.source()))
         );
     }
-    let files = file_values(remote, &outline)?;
+    let (shared, files) = files::compare(remote, &outline)?;
     let mut findings = outline.findings;
+    findings.extend(shared.findings(subject.image()));
     findings.extend(settings::in_vain(&subject, &files, false));
     findings.push(Finding::new(
         Check::PartialView,

@@ -54,6 +54,12 @@ pub(super) fn text(
         _ => {}
     }
     lines.extend(fine.map(|it| format!("  {it}")));
+    lines.extend(
+        verdict
+            .unchecked
+            .iter()
+            .map(|what| format!("Not checked: {what}.")),
+    );
     let shown = subject.map_or(0, Subject::examples_max);
     let shared = verdict.shared_remedies();
     for explanation in verdict.explanations.iter().take(shown) {

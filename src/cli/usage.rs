@@ -86,7 +86,10 @@ pub(super) fn unknown_command(word: &str, all: &clap::Command) -> Option<String>
         return None;
     }
     let near = names.into_iter().filter_map(|name| {
-        let is_other = !name.starts_with(word);
+        // Swapped letters are a likelier mistake than two wrong ones.
+        let is_swapped =
+            name.len() == word.len() && word.chars().all(|letter| name.contains(letter));
+        let is_other = !name.starts_with(word) && !is_swapped;
         Some((distance(&name, word, 2)?, is_other, name))
     });
     let word = crate::types::OneLine(word);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::reader::Metadata;
 use crate::advice::access::{Answer, Evidence, Question};
+use crate::advice::agreement::Open;
 use crate::advice::health::{self, Applied};
 use crate::advice::{QuorumView, Scope, Severity, Subject, Verdict, node, stop};
 use crate::controller::Settings;
@@ -57,6 +58,11 @@ impl Facts {
             now: self.now,
             doubt: doubt.as_deref(),
         });
+        let open = Open {
+            controllers: self.quorum.readings.open_controller.clone(),
+            ..Open::default()
+        };
+        answer.doubt_denial(question.operation, &open);
         let note = "Assumed: the brokers have this node's super.users and \
                     allow.everyone.if.no.acl.found (super-users, allow-if-no-acl).";
         answer.notes.extend(own.map(|_| note.to_owned()));

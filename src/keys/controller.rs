@@ -19,6 +19,8 @@ pub const COMPARE_MS: &str = "kraftd.election.compare.ms";
 pub const BROKER_CLIENT_CONFIG: &str = "kraftd.broker.client.config";
 pub const BROKER_CLIENT_LISTENER: &str = "kraftd.broker.client.listener";
 pub const SICK_ACTION: &str = "kraftd.sick.broker.action";
+pub const DISK_WARN: &str = "kraftd.disk.warn.percent";
+pub const PRODUCERS_WARN: &str = "kraftd.new.producers.warn.rate";
 pub const SICK_BROKERS: &str = "kraftd.sick.brokers";
 pub const DEMOTED: &str = "kraftd.demoted.brokers";
 pub const PROTECTED_TOPICS: &str = "kraftd.protected.topics";
@@ -204,6 +206,10 @@ pub(super) const KEYS: &[Key] = &[
         .about("`failover`: move the leaders away from a broker that is hung or unreachable"),
     key(SICK_BROKERS, List, "").rule(Rule::BrokerIds).cluster_wide()
         .about("The brokers that `failover` keeps from leading; the controller sets this key"),
+    key(DISK_WARN, Int, "90").range(1, 100).cluster_wide()
+        .about("The level of a broker's disk from which `status` warns, and which `plan` keeps"),
+    key(PRODUCERS_WARN, Int, "100").min(1).cluster_wide()
+        .about("So many new producers each second are a flood, if that lasts"),
     key(DEMOTED, List, "").rule(Rule::BrokerIds).cluster_wide()
         .about("Brokers that lead only where no other replica can"),
     key(PROTECTED_TOPICS, List, "").rule(Rule::Patterns).cluster_wide()

@@ -15,7 +15,7 @@ use crate::image::PartitionValue;
 use crate::image::diff::{BrokerField, PartitionField};
 use crate::records::audit::Audit;
 use crate::types::features::METADATA_VERSION;
-use crate::types::format::{count, list};
+use crate::types::format::{count, examples, list};
 use crate::types::{Offset, OneLine, Timestamp, quote};
 
 /// Changes of partitions without a cause are one line if they happen within this time.
@@ -114,7 +114,7 @@ pub fn is_noise(change: &Change) -> bool {
         }),
         Change::Partition(it) => {
             let is_minor = |it: &_| matches!(it, LeaderEpoch | PartitionEpoch | Directories);
-            it.values.both().is_some() && it.fields.iter().all(is_minor)
+            it.values.both().is_some() && it.fields.iter().all(is_minor) && !it.is_emptied()
         }
         _ => false,
     }
@@ -189,6 +189,8 @@ struct Draft {
     /// The topics whose replicas have changed.
     moved: BTreeSet<String>,
     throttles: Option<Throttles>,
+    /// The partitions whose only replica is in another directory.
+    emptied: Vec<String>,
     /// The number of rescues, and the log ends of the first one.
     rescues: Option<(usize, String)>,
 }
@@ -216,6 +218,7 @@ impl Draft {
             moved: BTreeSet::new(),
             throttles: Throttles::of(&event.change),
             rescues: None,
+            emptied: Vec::new(),
         }
     }
 
@@ -254,6 +257,11 @@ impl Draft {
             let (total, _) = self.rescues.get_or_insert_with(first);
             *total += 1;
         }
+        self.emptied.extend(
+            change
+                .is_emptied()
+                .then(|| format!("{}-{}", change.topic, change.index)),
+        );
         let effect = effect(change);
         self.effects[effect] += 1;
         if effect >= BEGAN || change.fields.contains(&PartitionField::Replicas) {
@@ -273,7 +281,13 @@ impl Draft {
             1 => format!("1 rescue ({first})"),
             _ => format!("{} (such as {first})", count(total, "rescue")),
         });
-        let effects = list(counted.chain(unclean).chain(rescues));
+        let emptied = (!self.emptied.is_empty()).then(|| {
+            format!(
+                "{} started empty, unless the files were copied",
+                examples(&self.emptied, self.emptied.len())
+            )
+        });
+        let effects = list(counted.chain(unclean).chain(rescues).chain(emptied));
         let sentence = &mut line.sentence;
         if let Some(throttles) = self.throttles.filter(|it| it.changes > 1) {
             (sentence.subject, sentence.rest) = (Subject::None, throttles.words());

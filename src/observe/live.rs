@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::recent::Recent;
 use crate::controller::rehearsal::Counts;
 use crate::node::{Published, Status};
+use crate::records::readings::Readings;
 use crate::types::{Diagnosis, Offset, Timestamp};
 
 /// The image, the status and the recent changes of a running node.
@@ -23,6 +24,7 @@ pub struct Live {
     dir: PathBuf,
     rehearsed: ArcSwapOption<Counts>,
     diagnoses: ArcSwap<Vec<Diagnosis>>,
+    readings: ArcSwap<Readings>,
 }
 
 impl Live {
@@ -37,6 +39,7 @@ impl Live {
             dir,
             rehearsed: ArcSwapOption::empty(),
             diagnoses: ArcSwap::default(),
+            readings: ArcSwap::default(),
         }
     }
 
@@ -89,10 +92,15 @@ impl Live {
         self.diagnoses.store(Arc::new(all));
     }
 
+    pub fn set_readings(&self, readings: Readings) {
+        self.readings.store(Arc::new(readings));
+    }
+
     pub fn set_status(&self, mut status: Status) {
         status
             .notes
             .extend(self.diagnoses.load().iter().map(Diagnosis::note));
+        status.readings = self.readings.load_full();
         status.rehearsed = self.rehearsed.load().as_deref().copied();
         self.status
             .store(Arc::new((Arc::new(status), Instant::now())));

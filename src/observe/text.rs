@@ -24,6 +24,10 @@ const BLOCK_ROWS: usize = 1000;
 pub fn write(view: View<'_>, node: Node<'_>, out: &mut dyn Write) -> io::Result<()> {
     match node {
         Node::Leaf(leaf) => write_leaf(&leaf.json(view.show_secrets), out),
+        // Its two folders have the same topics.
+        Node::Directory(Directory::Topics) => {
+            write(view, Node::Directory(Directory::TopicsByName), out)
+        }
         Node::Directory(directory) => {
             let mut table = Table::new(header(directory));
             for child in view.children(directory) {

@@ -407,6 +407,8 @@ pub struct OwnView {
     pub members: Option<Vec<Member>>,
     /// The shell adds it.
     pub report: NodeReport,
+    /// What the shell has measured at the brokers, encoded; empty if it does not measure.
+    pub readings: Bytes,
 }
 
 /// A voter as another node sees it.

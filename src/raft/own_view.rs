@@ -88,6 +88,7 @@ impl Raft {
             topics: None,
             members: None,
             report: Default::default(),
+            readings: Default::default(),
             notes: Vec::new(),
             disk_overdue_ms: self.disk_overdue_ms(step.now.instant),
         }

@@ -10,6 +10,7 @@ pub mod control;
 pub mod fault;
 pub mod frame;
 pub mod metadata;
+pub mod readings;
 pub mod rescue;
 pub mod rpc;
 pub mod schema;

@@ -2,6 +2,7 @@
 //! (KIP-1066), AddRaftVoter 1 (KIP-1186), UnregisterController (KIP-1312), and ApiVersions 5 (with
 //! the expected cluster id and node id).
 
+use bytes::Bytes;
 use uuid::Uuid;
 
 use super::fault::RecordFault;
@@ -182,6 +183,8 @@ message! {
         has_members: bool, 0+, tag 11;
         /// Its registered brokers.
         members: Vec<ViewedMember>, 0+, tag 12;
+        /// Its [`super::readings::Readings`], if it measures.
+        readings: Bytes, 0+, tag 13;
     }
 
     /// A registered broker in [`OwnView`].

@@ -15,6 +15,7 @@ mod implementations;
 mod leaderless;
 mod logins;
 mod message;
+mod meter;
 mod monitor;
 pub mod observer;
 mod parts;
@@ -64,6 +65,7 @@ use crate::types::Offset;
 
 pub use self::client::{Client, ClientConfig, ClientOptions, HTTP_KEY};
 pub use self::logins::{Logins, secure};
+pub use self::meter::Measurement;
 pub use self::parts::settings_in;
 pub use self::signals::exit_on_stop;
 pub use self::snapshot::load_whole as load_snapshot;
@@ -84,7 +86,7 @@ pub fn run(
     recovery: RecoveryOptions,
     levels: LogLevels,
 ) -> Result<(), String> {
-    let files = raise_file_limit();
+    let files = OpenFiles::raise();
     let repair = RepairOptions {
         has_peers: config.has_peers(),
         has_certain_peers: config.has_certain_peers(),
@@ -194,6 +196,7 @@ impl Start<'_> {
             client.secured.keep_current(&client.config);
             client.settings
         });
+        meter::Duty::of_controller(&settings, brokers.clone(), secured.http.is_some()).spawn(&live);
         let peers = peers::connect(
             peer_settings.clone(),
             brokers,
@@ -318,19 +321,4 @@ async fn forward_snapshot_signals(mut signals: Signal, core: Sender<Message>) {
             return;
         }
     }
-}
-
-/// Raises the limit of open files to the maximum.
-fn raise_file_limit() -> OpenFiles {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    if limit.current != limit.maximum {
-        let before = limit.current;
-        limit.current = limit.maximum;
-        if let Err(error) = setrlimit(Resource::Nofile, limit) {
-            tracing::warn!("Cannot raise the limit of open files: {error}");
-            limit.current = before;
-        }
-    }
-    OpenFiles(limit.current)
 }

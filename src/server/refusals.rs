@@ -53,7 +53,9 @@ impl Series {
     }
 
     fn is_kept(&self, now: Instant) -> bool {
-        now - self.last <= if self.is_past_grace() { KEPT } else { PAUSE }
+        // An application can pause for minutes between two requests.
+        let lasts = self.is_past_grace() || self.attempt.stage == Stage::Request;
+        now - self.last <= if lasts { KEPT } else { PAUSE }
     }
 
     fn is_notable(&self) -> bool {

@@ -1,16 +1,20 @@
-//! What only the brokers know: the settings in their files.
+//! What only the brokers know: the settings in their files, and their disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::task::JoinSet;
 
+use crate::advice::agreement::{SHARED, Values};
+use crate::advice::plan::Space;
 use crate::advice::settings::{FileValue, OF_CONTROLLER, Winner};
 use crate::config::HostPort;
-use crate::image::configs;
+use crate::image::{Image, configs};
 use crate::server::PeerSettings;
 use crate::server::brokers::listing::{Layers, Place};
 use crate::server::peer::{Connection, PeerError, explain_broker};
-use crate::types::{Failure, FailureKind, NodeId};
+use crate::types::directory::Directory;
+use crate::types::format::{examples, form};
+use crate::types::{Failure, FailureKind, NodeId, Uuid};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 const CONTROLLERS: [&str; 2] = [
@@ -28,7 +32,7 @@ pub(crate) struct Brokers {
     /// The bootstrap address that has responded.
     pub(super) entrance: HostPort,
     /// Of the brokers that show them.
-    settings: BTreeMap<NodeId, Layers>,
+    pub(crate) settings: BTreeMap<NodeId, Layers>,
     /// As for `--bootstrap-controller`; empty if the brokers do not tell.
     pub(crate) controllers: String,
     /// The highest value; `None` unless all active brokers have told theirs.
@@ -72,14 +76,7 @@ async fn query_at(
         Ok(cluster) => cluster,
         Err(code) => return Ok(Err(format!("does not list the brokers: {code}"))),
     };
-    let mut answers = Vec::new();
-    for some in Vec::from_iter(cluster.controllers.clone()).chunks(PARALLEL) {
-        let queries = some
-            .iter()
-            .cloned()
-            .map(|it| settings_of(settings.clone(), it));
-        answers.extend(JoinSet::from_iter(queries).join_all().await);
-    }
+    let answers = read_all(settings, &cluster.controllers).await;
     let silent = answers
         .iter()
         .filter_map(|it| Some((it.0, it.1.clone().err()?)))
@@ -109,6 +106,56 @@ async fn query_at(
         min_isr: values.last().copied().filter(|_| silent.is_none()),
         notes: Vec::from_iter(note),
     }))
+}
+
+/// The settings of brokers or controllers.
+pub(crate) async fn read_all(
+    settings: &PeerSettings,
+    nodes: &BTreeMap<NodeId, HostPort>,
+) -> Vec<(NodeId, Result<Layers, String>)> {
+    let mut answers = Vec::new();
+    for some in Vec::from_iter(nodes.clone()).chunks(PARALLEL) {
+        let queries = some
+            .iter()
+            .cloned()
+            .map(|node| settings_of(settings.clone(), node));
+        answers.extend(JoinSet::from_iter(queries).join_all().await);
+    }
+    answers
+}
+
+pub(crate) fn shared_values(nodes: &BTreeMap<NodeId, Layers>) -> BTreeMap<i32, Values> {
+    let values = |layers: &Layers| {
+        SHARED.map(|(key, _)| {
+            layers
+                .contains_key(key)
+                .then(|| value(layers, key).unwrap_or_default().to_owned())
+        })
+    };
+    nodes
+        .iter()
+        .map(|(id, layers)| (id.0, values(layers)))
+        .collect()
+}
+
+async fn directories_of(
+    settings: PeerSettings,
+    id: NodeId,
+    address: HostPort,
+) -> (NodeId, Result<Vec<Directory>, String>) {
+    let found = async {
+        Connection::open(&settings, &address)
+            .await?
+            .allowing_slow_responses()
+            .list_directories(true)
+            .await
+    };
+    let found = found.await.map_err(|error| error.text);
+    (
+        id,
+        found
+            .and_then(|all| all.ok_or_else(|| "the user lacks DESCRIBE on the cluster".to_owned())),
+    )
 }
 
 async fn settings_of(
@@ -170,12 +217,67 @@ impl Brokers {
         })
     }
 
-    /// The lines of the files for which the file of the controller `leader` counts.
-    pub(crate) async fn misplaced(
+    /// Also returns a warning if a broker does not tell.
+    pub(crate) async fn space(
         &self,
         settings: &PeerSettings,
-        (leader, address): (NodeId, &HostPort),
-    ) -> Result<Vec<FileValue>, Failure> {
+        image: &Image,
+        warn_percent: i64,
+    ) -> (Space, Option<String>) {
+        let (mut space, mut failures) = (Space::default(), BTreeMap::new());
+        for some in Vec::from_iter(self.addresses.clone()).chunks(PARALLEL) {
+            let queries = some
+                .iter()
+                .cloned()
+                .map(|(id, address)| directories_of(settings.clone(), id, address));
+            for (id, result) in JoinSet::from_iter(queries).join_all().await {
+                match result {
+                    Ok(directories) => space.add(image, id.0, &directories, warn_percent),
+                    Err(why) => failures.extend([(id, why)]),
+                }
+            }
+        }
+        let (total, ids) = (failures.len(), Vec::from_iter(failures.keys()));
+        let warning = failures.values().next().map(|why| {
+            format!(
+                "The free space of {} {} is unknown: {why}.",
+                form(total, "broker", "brokers"),
+                examples(&ids, total)
+            )
+        });
+        (space, warning)
+    }
+
+    /// The topics on which the user lacks DESCRIBE. A broker would log each query of them.
+    pub(crate) async fn hidden_topics(
+        &self,
+        settings: &PeerSettings,
+        image: &Image,
+    ) -> BTreeSet<Uuid> {
+        if image.acls().by_id().is_empty() {
+            return BTreeSet::new();
+        }
+        let listed = async {
+            Connection::open(settings, &self.entrance)
+                .await?
+                .list_topics()
+                .await
+        };
+        let visible = listed.await.ok().flatten();
+        let is_hidden = |name: &str| {
+            visible
+                .as_ref()
+                .is_some_and(|names| names.binary_search_by_key(&name, String::as_str).is_err())
+        };
+        image
+            .topics_unordered()
+            .filter(|topic| is_hidden(topic.name()))
+            .map(|topic| topic.id())
+            .collect()
+    }
+
+    /// The lines of the files for which `theirs`, the file of the active controller, counts.
+    pub(crate) fn misplaced(&self, theirs: &Layers) -> Vec<FileValue> {
         let lines = Vec::from_iter(self.settings.iter().flat_map(|(id, settings)| {
             let first = OF_CONTROLLER
                 .iter()
@@ -184,20 +286,16 @@ impl Brokers {
                 .filter(|it| it.place == Place::File)
                 .map(|it| (id.0, it))
         }));
-        if lines.is_empty() {
-            return Ok(Vec::new());
-        }
-        let theirs = read_settings(settings, leader, address).await?;
         let found = lines.into_iter().map(|(broker, it)| FileValue {
             broker,
             winner: Winner::Controller,
             written: (it.key.clone(), it.value.clone()),
             effective: (
                 it.key.clone(),
-                value(&theirs, &it.key).unwrap_or_default().to_owned(),
+                value(theirs, &it.key).unwrap_or_default().to_owned(),
             ),
         });
-        Ok(found.collect())
+        found.collect()
     }
 }
 

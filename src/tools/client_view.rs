@@ -11,13 +11,15 @@ use crate::advice::{Check, Finding, Severity};
 use crate::config::HostPort;
 use crate::image::replayer::{OnFault, Replayer};
 use crate::image::{Image, configs};
-use crate::records::{ConfigRecord, FeatureLevelRecord, Record, RegisterBrokerRecord, TopicRecord};
+use crate::records::{
+    ConfigRecord, Endpoint, FeatureLevelRecord, Record, RegisterBrokerRecord, TopicRecord,
+};
 use crate::server::PeerSettings;
 use crate::server::brokers::listing::{Place, Reassignments};
 use crate::server::peer::{Connection, PeerError};
 use crate::types::format::count;
 use crate::types::ids::DIR_UNASSIGNED;
-use crate::types::{ErrorCode, Failure, FailureKind, NodeId, Offset};
+use crate::types::{ErrorCode, Failure, FailureKind, NodeId, Offset, SecurityProtocol};
 
 const CLEANUP: &str = "cleanup.policy";
 /// The keys of a topic that checks read.
@@ -28,7 +30,7 @@ const KEYS: [&str; 5] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
 ];
-/// The topics in one DescribeConfigs.
+/// The topics in one request.
 const BATCH: usize = 500;
 
 pub(crate) struct ClientView {
@@ -64,10 +66,18 @@ impl ClientView {
         let refusal = moves.as_ref().err().copied();
         let mut reader = Reader {
             connection: open().await.map_err(failed)?,
+            protocol: settings.protocol(),
             replayer: Replayer::empty(OnFault::Stop),
+            without_settings: BTreeSet::new(),
         };
+        let names = async { open().await?.list_topics().await }
+            .await
+            .ok()
+            .flatten();
         reader.features().await?;
-        reader.partitions(moves.unwrap_or_default()).await?;
+        reader
+            .partitions(names.as_deref(), moves.unwrap_or_default())
+            .await?;
         let topics_without_settings = reader.settings().await?;
         let leader = quorum.ok().and_then(|it| View::forwarded(it, address));
         Ok(Self {
@@ -150,6 +160,8 @@ impl ClientView {
             | Check::UncleanElection
             | Check::Reassigning
             | Check::ReassignmentStuck
+            | Check::DiskHigh
+            | Check::RackDistant
             | Check::FewVoters => true,
             // These checks skip partitions that are being reassigned.
             Check::NoRestart
@@ -186,7 +198,10 @@ fn failed(error: PeerError) -> Failure {
 /// Turns the responses of a broker into records.
 struct Reader {
     connection: Connection,
+    protocol: SecurityProtocol,
     replayer: Replayer,
+    /// A request for the settings of these topics would be denied, and logged.
+    without_settings: BTreeSet<String>,
 }
 
 impl Reader {
@@ -208,18 +223,25 @@ impl Reader {
         Ok(())
     }
 
-    async fn partitions(&mut self, mut moves: Reassignments) -> Result<(), Failure> {
+    /// Without `names`, of all topics.
+    async fn partitions(
+        &mut self,
+        names: Option<&[String]>,
+        mut moves: Reassignments,
+    ) -> Result<(), Failure> {
         let cluster = self.connection.describe_cluster().await.map_err(failed)?;
         let cluster = cluster.map_err(|code| format!("DescribeCluster failed with {code}"))?;
         let is_listed = |id: i32| cluster.controllers.contains_key(&NodeId(id));
         let mut ids = BTreeSet::from_iter(cluster.controllers.keys().map(|it| it.0));
+        let mut batches = names.map_or_else(|| vec![&[][..]], |all| all.rchunks(BATCH).collect());
         let mut from = None;
-        loop {
+        while let Some(batch) = batches.last() {
             let page = self
                 .connection
-                .list_partitions(from)
+                .list_partitions(batch, from)
                 .await
                 .map_err(failed)?;
+            self.without_settings.extend(page.without_settings);
             for (name, mut it) in page.partitions {
                 if self.replayer.image().topic_by_id(it.topic_id).is_none() {
                     self.add(TopicRecord {
@@ -255,13 +277,21 @@ impl Reader {
             }
             from = page.next;
             if from.is_none() {
-                break;
+                batches.pop();
             }
         }
         ids.into_iter().try_for_each(|broker_id| {
             self.add(RegisterBrokerRecord {
                 broker_id,
                 fenced: !is_listed(broker_id),
+                end_points: Vec::from_iter(cluster.controllers.get(&NodeId(broker_id)).map(|at| {
+                    Endpoint {
+                        host: at.host.clone(),
+                        port: at.port,
+                        security_protocol: self.protocol.id(),
+                        ..Endpoint::default()
+                    }
+                })),
                 rack: cluster.racks.get(&NodeId(broker_id)).cloned(),
                 ..Default::default()
             })
@@ -271,7 +301,10 @@ impl Reader {
     /// Sets the values in effect on each topic. Returns the number of topics that hide them.
     async fn settings(&mut self) -> Result<usize, Failure> {
         let topics = self.replayer.image().topics();
-        let (names, mut hidden) = (Vec::from_iter(topics.map(|it| it.name().to_owned())), 0);
+        let mut names = Vec::from_iter(topics.map(|topic| topic.name().to_owned()));
+        let mut hidden = names
+            .extract_if(.., |name| self.without_settings.contains(name))
+            .count();
         for some in names.chunks(BATCH) {
             let found = self
                 .connection

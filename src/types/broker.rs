@@ -109,6 +109,8 @@ pub enum NoteKind {
     Unidentified = 13,
     /// A quota of the controller's login has kept the broker's answer from an election.
     QueryThrottled = 14,
+    /// The controller has fenced the broker because its port refused.
+    Crashed = 15,
 }
 
 impl NoteKind {
@@ -130,6 +132,7 @@ impl NoteKind {
             Self::Sick,
             Self::Unidentified,
             Self::QueryThrottled,
+            Self::Crashed,
         ];
         all.into_iter().find(|it| *it as i8 == number)
     }

@@ -29,6 +29,18 @@ pub fn count(value: impl ToString, noun: &str) -> String {
     counted(number(value), noun)
 }
 
+/// A size with about three digits.
+pub fn bytes(value: i64) -> String {
+    let units = [(1e12, "TB"), (1e9, "GB"), (1e6, "MB"), (1e3, "kB")];
+    match units.into_iter().find(|(size, _)| value as f64 >= *size) {
+        Some((size, unit)) => {
+            let scaled = value as f64 / size;
+            format!("{scaled:.*} {unit}", usize::from(scaled < 100.0))
+        }
+        None => count(value, "byte"),
+    }
+}
+
 /// A duration in its two largest units.
 pub fn duration(ms: u64) -> String {
     let Some(at) = UNITS.iter().position(|(size, _)| ms >= *size) else {

@@ -2,6 +2,7 @@
 
 mod broker;
 pub mod cleanup;
+pub mod directory;
 pub mod error_code;
 mod failure;
 pub mod features;

@@ -30,15 +30,18 @@ pub enum Stage {
     Fetch = 3,
     /// Also the heartbeats that follow.
     Registration = 4,
+    /// An administrative request that a rule keeps refusing.
+    Request = 5,
 }
 
 impl Stage {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Connection,
         Self::Login,
         Self::Authorization,
         Self::Fetch,
         Self::Registration,
+        Self::Request,
     ];
 }
 

@@ -1,10 +1,7 @@
 //! The metrics for which the benchmarks wait.
 
-use std::io::{Read as _, Write as _};
-
 use super::client::TIMEOUT;
-use super::mock::connect_patiently;
-use crate::harness::until;
+use crate::harness::{http_get, until};
 
 pub(super) const ACTIVE: &str = "kafka_controller_kafkacontroller_activebrokercount";
 pub(super) const OFFLINE: &str = "kafka_controller_kafkacontroller_offlinepartitionscount";
@@ -17,10 +14,7 @@ pub(super) fn number(text: &str, name: &str) -> i32 {
 }
 
 pub(super) fn metric(http: u16, name: &str) -> i32 {
-    let (mut stream, mut text) = (connect_patiently(http), String::new());
-    let sent = stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n");
-    sent.and_then(|()| stream.read_to_string(&mut text))
-        .expect("a response");
+    let (_, text) = http_get(http, "/metrics").expect("a response");
     number(&text, name)
 }
 

@@ -1,15 +1,14 @@
 //! Scenes that resemble a sick broker, in which `failover` must fence and demote no broker.
 
-use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
 use rustix::process::Signal;
 
 use super::load::{Load, ONE};
-use super::scene::{Scene, last, play};
+use super::scene::{Scene, burners, last, play};
 use super::site::{Access, BROKERS, Fault, Site, TIMEOUT, VICTIM, WITNESS};
-use crate::harness::{Server, hold, until};
+use crate::harness::{hold, until};
 
 /// About 9 MB. A follower fetches 1 MB at a time.
 const BACKLOG: &str = "300000";
@@ -149,17 +148,8 @@ fn new_partitions(site: &mut Site) {
     last(5, 30);
 }
 
-/// `BURNERS` processes compete for the processors: by default, four for each.
 fn starve(_: &mut Site) {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let count = std::env::var("BURNERS").map_or(4 * cores, |it| it.parse().expect("a number"));
-    let burn = |_| {
-        Server::start(
-            "burner",
-            Command::new("sh").args(["-c", "while :; do :; done"]),
-        )
-    };
-    let _burners = Vec::from_iter((0..count).map(burn));
+    let _burners = burners();
     last(15, 900);
 }
 

@@ -7,3 +7,5 @@ mod false_alarms;
 mod load;
 mod scene;
 mod site;
+
+pub(super) use self::scene::{burners, is_selected, last, load_average};

@@ -1,10 +1,11 @@
 //! Plays scenes in turn on one cluster, because the start of a broker costs most.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::Command;
 use std::time::Duration;
 
 use super::site::{Access, Site};
-use crate::harness::{Kind, hold, is_full, now};
+use crate::harness::{Kind, Server, hold, is_full, now};
 
 pub(super) struct Scene {
     pub(super) name: String,
@@ -30,19 +31,27 @@ impl Scene {
 }
 
 /// Whether the name contains a word of `SCENES`; `None` without that variable.
-pub(super) fn is_selected(name: &str) -> Option<bool> {
+pub(crate) fn is_selected(name: &str) -> Option<bool> {
     let words = std::env::var("SCENES").ok().filter(|it| !it.is_empty())?;
     Some(words.split_whitespace().any(|it| name.contains(it)))
 }
 
 /// Lets a fault last for the seconds of the short or of the long form.
-pub(super) fn last(short: u64, long: u64) {
+pub(crate) fn last(short: u64, long: u64) {
     hold(Duration::from_secs(if is_full() { long } else { short }));
 }
 
-pub(super) fn load_average() -> String {
+pub(crate) fn load_average() -> String {
     let text = std::fs::read_to_string("/proc/loadavg").expect("Linux");
     Vec::from_iter(text.split(' ').take(3)).join(" ")
+}
+
+/// `BURNERS` processes compete for the processors: by default, four for each.
+pub(crate) fn burners() -> Vec<Server> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let count = std::env::var("BURNERS").map_or(4 * cores, |text| text.parse().expect("a number"));
+    let script = ["-c", "while :; do :; done"];
+    Vec::from_iter((0..count).map(|_| Server::start("burner", Command::new("sh").args(script))))
 }
 
 /// After a failure, the next scene gets a new cluster.

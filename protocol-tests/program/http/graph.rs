@@ -171,7 +171,7 @@ fn copied_directory_shows_an_incident_that_has_ended() {
     let parts = [
         "<i>shop",
         "offline peak 4",
-        "broker 7 down ",
+        "broker 7 was down ",
         "Nothing is known before ",
         "14 more rows not shown",
         "HostUp for",

@@ -66,6 +66,27 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// ACLs deny nothing at these brokers and controllers, which have no authorizer.
+    pub fn doubt_denial(&mut self, operation: Operation, open: &super::agreement::Open) {
+        use Operation::{Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete};
+        // Brokers forward such requests without a check.
+        let is_forwarded = matches!(
+            operation,
+            Alter | AlterConfigs | ClusterAction | Create | CreateTokens | Delete
+        );
+        let node = match (open.brokers.first(), open.controllers.first()) {
+            _ if self.allowed != Some(false) => return,
+            (_, Some(id)) if is_forwarded => format!("controller {id}"),
+            (Some(id), _) => format!("broker {id}"),
+            _ => return,
+        };
+        let reason =
+            format!("Unknown: {node} has no authorizer, and allows each request that it handles.");
+        let by_acls = std::mem::replace(&mut self.reason, reason);
+        self.notes.insert(0, format!("Otherwise: {by_acls}"));
+        self.allowed = None;
+    }
+
     /// Denied, unknown, allowed.
     fn rank(allowed: Option<bool>) -> u8 {
         allowed.map_or(1, |it| 2 * u8::from(it))

@@ -4,6 +4,7 @@
 //! second plan after the first is empty.
 
 mod placement;
+mod space;
 mod spread;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,14 +14,15 @@ use indexmap::IndexSet;
 use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};
+pub use self::space::Space;
 use super::subject::brokers_have;
 use super::survey::{LISTED_MAX, Listed, PartitionName};
 use crate::advice::quorum::QuorumView;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, Image};
-use crate::keys::BROKER_PARTITIONS_MAX;
-use crate::types::format::count;
+use crate::keys::{BROKER_PARTITIONS_MAX, DISK_WARN};
+use crate::types::format::{bytes, count};
 use crate::types::{Failure, NodeId};
 
 #[derive(Clone, Copy, Debug)]
@@ -91,6 +93,8 @@ pub struct Load {
     pub broker: i32,
     pub replicas: [usize; 2],
     pub leaders: [usize; 2],
+    /// The known sizes of its new replicas.
+    pub bytes: i64,
 }
 
 pub struct Plan<'a> {
@@ -106,6 +110,14 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// A sentence if a broker does not exist, or lacks a rack.
     pub fn new(image: &'a Image, request: Request<'_>) -> Result<Self, Failure> {
+        Self::within(image, request, &Space::default())
+    }
+
+    /// Prefers the brokers that have space.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn within(image: &'a Image, request: Request<'_>, space: &Space) -> Result<Self, Failure> {
         let topics = image.topics().filter(|it| (request.selects)(it.name()));
         let of_topics = topics.flat_map(|topic| {
             let partitions = topic.partitions();
@@ -121,10 +133,17 @@ impl<'a> Plan<'a> {
             Goal::Balance | Goal::Factor(_) => &[],
         };
         let ids = broker_ids(image, image.partitions());
-        let nodes = nodes(image, &ids, leaving, request)?;
-        let rows = partitions
-            .iter()
-            .map(|it| row(*it, &ids, &nodes, request.goal));
+        let mut nodes = nodes(image, &ids, leaving, request)?;
+        for node in &mut nodes {
+            node.spare = space.spare(node.id).unwrap_or(i64::MAX);
+        }
+        let rows = partitions.iter().map(|found| {
+            let mut row = row(*found, &ids, &nodes, request.goal);
+            if let Some(bytes) = space.size(*found) {
+                (row.bytes, row.sources) = (bytes, row.replicas.clone());
+            }
+            row
+        });
         let mut placement = Placement::new(rows.collect(), nodes);
         let before = placement.nodes.clone();
         match request.goal {
@@ -151,19 +170,16 @@ impl<'a> Plan<'a> {
         });
         let moves =
             Vec::from_iter(moves.filter(|it| *it.replicas != *it.partition.state.replicas()));
-        let loads = before.iter().zip(&placement.nodes).map(|(old, new)| Load {
-            broker: old.id,
-            replicas: [old.replicas, new.replicas],
-            leaders: [old.leaders, new.leaders],
-        });
+        let loads = loads(&before, &placement.nodes, &moves, space);
         Ok(Self {
-            loads: loads.collect(),
             failures: failures(&partitions, &placement, request.goal),
             warnings: [
                 warnings(image, request, &moves, &placement),
                 cautions(Policy::resolve(image, request.quorum), &moves),
+                lack_of_space(space, &loads, &moves),
             ]
             .concat(),
+            loads,
             moves,
         })
     }
@@ -175,6 +191,54 @@ impl<'a> Plan<'a> {
             .map(|it| it.replicas[1].saturating_sub(it.replicas[0]))
             .sum()
     }
+}
+
+fn loads(before: &[Node], after: &[Node], moves: &[Move<'_>], space: &Space) -> Vec<Load> {
+    let mut gains = BTreeMap::<i32, i64>::new();
+    for step in moves {
+        for id in step
+            .replicas
+            .iter()
+            .filter(|id| !step.partition.state.has_replica(**id))
+        {
+            let sum = gains.entry(*id).or_default();
+            *sum = sum.saturating_add(space.size(step.partition).unwrap_or(0));
+        }
+    }
+    Vec::from_iter(before.iter().zip(after).map(|(old, new)| Load {
+        broker: old.id,
+        replicas: [old.replicas, new.replicas],
+        leaders: [old.leaders, new.leaders],
+        bytes: gains.get(&old.id).copied().unwrap_or(0),
+    }))
+}
+
+/// Old replicas stay until their copies are complete, so they free no space here.
+fn lack_of_space(space: &Space, loads: &[Load], moves: &[Move<'_>]) -> Vec<String> {
+    let mut unknown = Listed::default();
+    let copies = moves
+        .iter()
+        .filter(|step| space.is_known() && step.copies() > 0);
+    copies
+        .filter(|step| space.size(step.partition).is_none())
+        .for_each(|step| unknown.add(LISTED_MAX, step.partition));
+    let overfilled = loads.iter().filter_map(|load| {
+        let (id, spare) = (load.broker, space.spare(load.broker)?);
+        match load.bytes > spare {
+            true => Some(format!(
+                "The plan must fill broker {id} beyond {DISK_WARN}: the broker gets {}, and has \
+                 {} below that level. Free or add space first.",
+                bytes(load.bytes),
+                bytes(spare)
+            )),
+            false => (spare == 0 && load.replicas[0] <= load.replicas[1]).then(|| {
+                format!("Broker {id} is above {DISK_WARN}, so the plan copies no messages there.")
+            }),
+        }
+    });
+    overfilled
+        .chain(sentence(&unknown, "will move with an unknown size"))
+        .collect()
 }
 
 /// Whether a drain of the broker moves any of these partitions.
@@ -228,6 +292,8 @@ fn row(found: FoundPartition<'_>, ids: &Ids, nodes: &[Node], goal: Goal<'_>) -> 
         begins_topic: index.0 == 0,
         is_fixed: partition.reassigning() || partition.leader() < 0 || has_idle,
         is_changed: false,
+        bytes: 0,
+        sources: SmallVec::new(),
     }
 }
 
@@ -273,6 +339,8 @@ fn nodes(
             is_usable: is_accepted && !is_leaving,
             replicas: 0,
             leaders: 0,
+            spare: i64::MAX,
+            gained: 0,
         }
     });
     let nodes = Vec::from_iter(nodes);

@@ -23,9 +23,16 @@ pub(super) struct Node {
     pub(super) replicas: usize,
     /// Partitions of which it is the first replica.
     pub(super) leaders: usize,
+    /// The bytes that it can take, and those that it gets.
+    pub(super) spare: i64,
+    pub(super) gained: i64,
 }
 
 impl Node {
+    pub(super) const fn fits(&self, row: &Row) -> bool {
+        self.gained.saturating_add(row.bytes) <= self.spare
+    }
+
     fn add(&mut self, step: isize, leads: bool) {
         self.replicas = self.replicas.saturating_add_signed(step);
         self.leaders = self
@@ -41,6 +48,10 @@ impl Node {
 
 pub(super) struct Row {
     pub(super) replicas: SmallVec<[usize; 4]>,
+    /// The size of one replica; 0 if unknown.
+    pub(super) bytes: i64,
+    /// The brokers that have the messages now.
+    pub(super) sources: SmallVec<[usize; 4]>,
     /// The rows of a topic follow each other.
     pub(super) begins_topic: bool,
     /// It counts, but cannot change.
@@ -107,6 +118,10 @@ impl Placement {
             let node = &mut self.nodes[at];
             let is_listed = self.by_load.remove(&(node.replicas, at));
             node.add(step, leads);
+            // An old replica stays until its copy is complete.
+            if !row.sources.contains(&at) {
+                node.gained = node.gained.saturating_add(row.bytes * step as i64);
+            }
             self.by_load
                 .extend(is_listed.then_some((node.replicas, at)));
         }
@@ -137,7 +152,10 @@ impl Placement {
                 while new.len() < factor
                     && let free =
                         (0..nodes.len()).filter(|it| nodes[*it].is_usable && !new.contains(it))
-                    && let Some(added) = free.min_by_key(|it| weight(&new, *it))
+                    && let Some(added) = free.min_by_key(|node| {
+                        let (beside, of_topic, replicas) = weight(&new, *node);
+                        (beside, !nodes[*node].fits(row), of_topic, replicas)
+                    })
                 {
                     new.push(added);
                 }
@@ -153,6 +171,9 @@ impl Placement {
                         nodes[it].add(step, slot == 0);
                     }
                 }
+                for &node in new.iter().filter(|node| !row.replicas.contains(node)) {
+                    nodes[node].gained = nodes[node].gained.saturating_add(row.bytes);
+                }
                 (row.replicas, row.is_changed) = (new, true);
             }
         }
@@ -166,6 +187,7 @@ impl Placement {
         let leaves = |row: &Row| row.replicas.iter().any(|at| self.nodes[*at].is_leaving);
         let mut rows = Vec::from_iter((0..self.rows.len()).filter(|at| leaves(&self.rows[*at])));
         SplitMix::new(1).shuffle(&mut rows);
+        rows.sort_by_key(|row| Reverse(self.rows[*row].bytes));
         for row in rows {
             let (mut steps, before) = (Vec::new(), self.rows[row].replicas.clone());
             // One move can free a rack for another.
@@ -211,7 +233,9 @@ impl Placement {
                 .iter()
                 .map(|it| it.1)
                 .filter(|it| !new.contains(it));
-            let to = free.min_by_key(|it| beside(&new, it))?;
+            let to = free.min_by_key(|node| {
+                (beside(&new, node), !self.nodes[*node].fits(&self.rows[row]))
+            })?;
             new.push(to);
             steps.push((*from, to));
         }
@@ -224,8 +248,15 @@ impl Placement {
         let replicas = &Some(&self.rows[row]).filter(|it| !it.is_fixed)?.replicas;
         let mut leaving = replicas.iter().filter(|at| self.nodes[**at].is_leaving);
         leaving.find_map(|&from| {
-            let mut targets = self.by_load.iter().map(|it| it.1);
-            let to = targets.find(|to| !replicas.contains(to) && self.keeps_spread(row, from, *to));
+            let targets = self.by_load.iter().map(|(_, node)| *node);
+            let targets =
+                targets.filter(|to| !replicas.contains(to) && self.keeps_spread(row, from, *to));
+            let to = targets
+                .clone()
+                .find(|to| self.nodes[*to].fits(&self.rows[row]));
+            let to = to.or_else(|| {
+                targets.max_by_key(|to| self.nodes[*to].spare - self.nodes[*to].gained)
+            });
             Some((from, to?))
         })
     }
@@ -289,7 +320,9 @@ impl Placement {
             let row = stock.rows[*at];
             let keeps_spread = self.keeps_spread(row, from, to);
             fits_rack |= keeps_spread;
-            keeps_spread && !self.rows[row].replicas.contains(&to)
+            keeps_spread
+                && !self.rows[row].replicas.contains(&to)
+                && self.nodes[to].fits(&self.rows[row])
         });
         let mut found = None;
         for at in possible.take(PASSED_MAX) {

@@ -151,7 +151,9 @@ impl<'a> Search<'a> {
 
     fn can_move(&self, row: usize, from: usize, to: usize) -> bool {
         let replicas = &self.placement.rows[row].replicas;
-        let is_free = self.placement.nodes[to].is_usable && !replicas.contains(&to);
+        let target = &self.placement.nodes[to];
+        let is_free =
+            target.is_usable && target.fits(&self.placement.rows[row]) && !replicas.contains(&to);
         is_free && replicas.contains(&from) && self.placement.keeps_spread(row, from, to)
     }
 

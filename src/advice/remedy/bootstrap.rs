@@ -5,8 +5,11 @@ use crate::image::Image;
 use crate::node::Replica;
 use crate::records::Endpoint;
 use crate::types::SecurityProtocol;
+use crate::types::features::METADATA_VERSION;
 use crate::types::shell::CommandLine;
 
+/// metadata.version 4.2-IV0.
+const KAFKA_4_2: i16 = 28;
 const PLAINTEXT: i16 = SecurityProtocol::Plaintext.id();
 
 /// A file with which kraftd has connected.
@@ -64,7 +67,13 @@ impl Connection {
         let endpoints = brokers
             .filter(|it| it.is_active() && !sick.contains(it.id.0))
             .flat_map(|it| &it.endpoints);
-        let best = endpoints.min_by_key(|it| (it.security_protocol != own, is_secure(it)));
+        let best = endpoints.min_by_key(|one| {
+            (
+                one.security_protocol != own,
+                is_for_brokers(one),
+                is_secure(one),
+            )
+        });
         let Some(best) = best else {
             return ("HOST:PORT".to_owned(), own_file);
         };
@@ -74,6 +83,14 @@ impl Connection {
         };
         (Replica::address(&best.host, best.port), file)
     }
+}
+
+/// The metadata does not say which listener the followers use, but its name often does.
+fn is_for_brokers(endpoint: &Endpoint) -> bool {
+    let name = endpoint.name.to_uppercase();
+    ["REPL", "INTER", "BROKER", "PEER"]
+        .iter()
+        .any(|part| name.contains(part))
 }
 
 const fn is_secure(endpoint: &Endpoint) -> bool {
@@ -120,7 +137,7 @@ impl<'a> Bootstrap<'a> {
     /// The start of a command that connects to a broker.
     pub(super) fn at_brokers(self, start: &'static str) -> CommandLine {
         const OPTION: &str = "--bootstrap-server";
-        let (tool, config) = (CommandLine::new(start), config_option(start));
+        let (tool, config) = (CommandLine::new(start), self.config_option(start));
         match self {
             Self::Variable => tool.variable(OPTION, "BOOTSTRAP"),
             Self::VariableWithLogin => Self::Variable
@@ -141,7 +158,7 @@ impl<'a> Bootstrap<'a> {
             _ => self.controller_file(),
         };
         let tool = CommandLine::new(start).option("--bootstrap-controller", address);
-        tool.option_if(config_option(start), file)
+        tool.option_if(self.config_option(start), file)
     }
 
     /// The start of a command that connects to the active controller.
@@ -149,7 +166,7 @@ impl<'a> Bootstrap<'a> {
         const OPTION: &str = "--bootstrap-controller";
         let Self::In(image, connection) = self else {
             let tool = CommandLine::new(start).variable(OPTION, "CONTROLLERS");
-            return tool.variable_if_set(config_option(start), "CONTROLLER_CONFIG");
+            return tool.variable_if_set(self.config_option(start), "CONTROLLER_CONFIG");
         };
         let given = connection
             .options
@@ -166,6 +183,19 @@ impl<'a> Bootstrap<'a> {
         }
     }
 
+    /// Two tools have `--command-config` only from Kafka 4.2 on, which deprecates their old option.
+    fn config_option(self, start: &str) -> &'static str {
+        let level = match self {
+            Self::In(Some(image), _) => image.features().level(METADATA_VERSION),
+            _ => 0,
+        };
+        match start {
+            "kafka-leader-election.sh" if level < KAFKA_4_2 => "--admin.config",
+            "kafka-cluster.sh unregister" => "-c",
+            _ => "--command-config",
+        }
+    }
+
     /// The file that Kafka's tools need at a controller.
     pub(super) fn controller_file(self) -> Option<&'a str> {
         self.connection()
@@ -177,13 +207,4 @@ impl<'a> Bootstrap<'a> {
 
 fn is_own(start: &str) -> bool {
     start.starts_with("kraftd ")
-}
-
-/// The name that all releases from 3.9 to 4.4 accept; two tools got `--command-config` later.
-fn config_option(start: &str) -> &'static str {
-    match start {
-        "kafka-leader-election.sh" => "--admin.config",
-        "kafka-cluster.sh unregister" => "-c",
-        _ => "--command-config",
-    }
 }

@@ -30,6 +30,8 @@ pub struct Answer {
     pub reply: Reply,
     /// Waiting cannot turn it into a yes.
     pub is_final: bool,
+    /// It waits only for followers that do not advance.
+    pub is_stuck: bool,
     /// The reason first. Names from the cluster are not escaped.
     pub lines: Vec<String>,
     offset: Option<Offset>,
@@ -112,9 +114,11 @@ impl Question<'_> {
                 wait_for.extend(worst.wait_for.intersection(&unseen));
             }
         }
+        let is_stuck = |id: &i32| evidence.quorum.is_stuck(image, *id, false);
         let mut answer = Answer {
             reply: objections.first().map_or(Reply::Yes, |it| it.reply),
             is_final: objections.iter().any(|it| it.is_final),
+            is_stuck: !wait_for.is_empty() && wait_for.iter().all(is_stuck),
             lines: Vec::from_iter(objections.into_iter().flat_map(|it| it.lines)),
             offset: Some(evidence.offset),
             nodes,
@@ -223,6 +227,7 @@ impl Answer {
         Self {
             reply: Reply::Unknown,
             is_final: false,
+            is_stuck: false,
             lines,
             offset: None,
             nodes: BTreeSet::new(),
@@ -230,6 +235,11 @@ impl Answer {
             wait_for: BTreeSet::new(),
             forecast: Forecast::default(),
         }
+    }
+
+    /// Whether the answer depends on brokers that must return or catch up.
+    pub fn waits_for_nodes(&self) -> bool {
+        !self.forecast.wait_for.is_empty()
     }
 
     pub fn json(&self) -> Json<'_> {

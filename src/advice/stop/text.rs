@@ -6,6 +6,7 @@ use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
 use crate::advice::condition::Condition;
 use crate::advice::layout::Weakness;
+use crate::advice::progress;
 use crate::advice::quorum::QuorumView;
 use crate::advice::subject::{Subject, brokers_have};
 use crate::advice::survey::Listed;
@@ -108,6 +109,9 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
             return format!("Wait until broker {id}, whose shutdown is held back, has restarted.");
         }
         BrokerPhase::Active => {}
+        _ if evidence.quorum.cut_off(evidence.image, id).is_some() => {
+            return format!("Check broker {id}, which runs, but is fenced; see `kraftd status`.");
+        }
         _ => return format!("Wait for broker {id}, which is stopped or still starting."),
     }
     let all = || evidence.image.partitions().map(|it| it.state);
@@ -118,13 +122,24 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
     let (in_sync, all) = own().fold((0, 0), |(in_sync, all), it| {
         (in_sync + usize::from(it.isr().contains(&id)), all + 1)
     });
-    match in_sync == all {
-        true => format!("Check broker {id}: it has stopped fetching metadata, and counts as gone."),
-        false => format!(
-            "Wait for broker {id}, which is in sync on {} of {}.",
-            number(in_sync),
-            count(all, "partition")
+    let state = format!(
+        "broker {id}, which is in sync on {} of {}.",
+        number(in_sync),
+        count(all, "partition")
+    );
+    match [false, true]
+        .into_iter()
+        .find_map(|is_move| evidence.quorum.progress(evidence.image, id, is_move))
+    {
+        _ if in_sync == all => {
+            format!("Check broker {id}: it has stopped fetching metadata, and counts as gone.")
+        }
+        Some(known) if known.is_stuck => format!(
+            "Check {state} {} See `kraftd status`.",
+            progress::sentence(known)
         ),
+        Some(known) => format!("Wait for {state} {}", progress::sentence(known)),
+        None => format!("Wait for {state}"),
     }
 }
 

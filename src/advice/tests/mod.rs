@@ -3,6 +3,7 @@
 mod advice;
 mod elect;
 mod logins;
+mod meter;
 mod plan;
 mod sick;
 mod stop;

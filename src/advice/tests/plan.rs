@@ -4,22 +4,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use super::*;
-use crate::advice::plan::{Goal, Move, Plan, Request};
+use crate::advice::plan::{Goal, Move, Plan, Request, Space};
 use crate::image::FoundPartition;
 use crate::types::SplitMix;
+use crate::types::directory::Directory;
 
 static NO_QUORUM: LazyLock<QuorumView> = LazyLock::new(QuorumView::default);
 
 fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
-    let request = Request {
+    Plan::new(image, request(goal)).unwrap()
+}
+
+fn request(goal: Goal<'_>) -> Request<'_> {
+    Request {
         goal,
         selects: &|_| true,
         ignores_racks: false,
         min_isr: Some(1),
         silent: &[],
         quorum: &NO_QUORUM,
-    };
-    Plan::new(image, request).unwrap()
+    }
 }
 
 /// Topics of 100 partitions on the first `used` brokers, in different racks if `spreads`.
@@ -497,4 +501,33 @@ fn demotion_in_the_leaders_file_gives_a_warning() {
         warnings,
         ["Broker 2 has been demoted, but the plan adds replicas there."]
     );
+}
+
+#[test]
+fn plan_avoids_a_full_broker_or_says_that_it_must_fill_it() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1], &[1], &[1], &[1]]);
+    let outcome = |free: [i64; 3]| {
+        let mut space = Space::default();
+        for (id, free) in (1..).zip(free) {
+            let sizes =
+                (id == 1).then(|| ("t".to_owned(), vec![(0, 50), (1, 50), (2, 50), (3, 50)]));
+            let directory = Directory {
+                total: 1_000,
+                free,
+                topics: Vec::from_iter(sizes),
+                ..Directory::default()
+            };
+            space.add(&cluster.image, id, &[directory], 90);
+        }
+        let plan = Plan::within(&cluster.image, request(Goal::Drain(&[1])), &space).unwrap();
+        let must_fill = plan.warnings.iter().any(|text| text.contains("must fill"));
+        (
+            Vec::from_iter(plan.loads.iter().map(|load| load.bytes)),
+            must_fill,
+        )
+    };
+    assert_eq!(outcome([800, 900, 900]), (vec![0, 100, 100], false));
+    assert_eq!(outcome([800, 160, 900]), (vec![0, 50, 150], false));
+    assert_eq!(outcome([800, 160, 160]), (vec![0, 100, 100], true));
 }

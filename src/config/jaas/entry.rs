@@ -32,6 +32,22 @@ impl fmt::Debug for Entry {
 ///
 /// The rule that the text breaks. It contains no part of the text, which may be a password.
 pub fn parse(text: &str) -> Result<Entry, String> {
+    parse_one(text).map_err(|rule| {
+        // Java takes such a space for a letter.
+        let is_odd = |letter: char| letter.is_whitespace() && !letter.is_ascii();
+        match text.chars().position(is_odd) {
+            Some(at) if parse_one(&text.replace(is_odd, " ")).is_ok() => {
+                format!(
+                    "has a no-break or other special space at character {}",
+                    at + 1
+                )
+            }
+            _ => rule,
+        }
+    })
+}
+
+fn parse_one(text: &str) -> Result<Entry, String> {
     let mut tokens = Tokens::new(text, false);
     let Some(first) = tokens.next() else {
         return Err("names no login module".to_owned());
@@ -157,6 +173,7 @@ mod tests {
     fn invalid_text_rejected_like_java() {
         const VALUE: &str = "without a valid value at character";
         for (text, rule) in [
+            ("M required\u{a0}a=b;", "special space at character 11"),
             ("M required a=1;", VALUE),
             ("M required a=b@c;", VALUE),
             ("M required a=-b;", VALUE),

@@ -6,7 +6,7 @@ use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
 use crate::image::Broker;
-use crate::keys::COMPARE_MS;
+use crate::keys::{COMPARE_MS, DISK_WARN, PRODUCERS_WARN};
 use crate::types::{BrokerNote, NodeId, Note, NoteKind};
 
 /// So many notes of one kind fit into a node's own view: with a sentence, and without.
@@ -41,9 +41,14 @@ impl Safeguards {
             .iter()
             .filter(|it| view.now.instant.since(*it.1) < RETRY_MS);
         let disks = disks.take(IDS_MAX).map(|it| (*it.0, String::new()));
+        let crashed = self
+            .crashes
+            .fenced()
+            .take(SENTENCES_MAX)
+            .map(|id| (id, String::new()));
         let settings = own::RULES
             .into_iter()
-            .chain([COMPARE_MS])
+            .chain([COMPARE_MS, DISK_WARN, PRODUCERS_WARN])
             .filter_map(|key| {
                 let value = view.settings.static_configs.get(key)?.trim();
                 Some(BrokerNote::setting(key, &cut(value, CHARS_MAX)))
@@ -62,6 +67,7 @@ impl Safeguards {
             .chain(settings)
             .chain(unreachable.map(note(NoteKind::Unwatched)))
             .chain(disks.map(note(NoteKind::NewDisk)))
+            .chain(crashed.map(note(NoteKind::Crashed)))
             .chain(absent.map(note(NoteKind::Absent)))
             .chain(sick.iter().take(SENTENCES_MAX).map(|it| it.note()))
             .chain(comparisons)

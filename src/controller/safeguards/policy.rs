@@ -7,7 +7,8 @@ use crate::controller::settings::DEFAULT_COMPARE_MS;
 use crate::controller::{Settings, View};
 use crate::image::Image;
 use crate::keys::{
-    COMPARE_MS, CRASH_DETECTION, DEMOTED, SHUTDOWN_GUARD, SICK_ACTION, SICK_BROKERS, TRUSTED_DISKS,
+    COMPARE_MS, CRASH_DETECTION, DEMOTED, DISK_WARN, PRODUCERS_WARN, SHUTDOWN_GUARD, SICK_ACTION,
+    SICK_BROKERS, TRUSTED_DISKS,
 };
 use crate::types::NodeId;
 
@@ -106,6 +107,18 @@ impl<'a> Policy<'a> {
             .value(SHUTDOWN_GUARD)
             .and_then(|text| number(SHUTDOWN_GUARD, text));
         value.map_or(0, i64::unsigned_abs)
+    }
+
+    pub fn disk_warn_percent(self) -> i64 {
+        self.value(DISK_WARN)
+            .and_then(|text| number(DISK_WARN, text))
+            .unwrap_or(90)
+    }
+
+    pub fn producers_warn_rate(self) -> u64 {
+        self.value(PRODUCERS_WARN)
+            .and_then(|text| number(PRODUCERS_WARN, text))
+            .map_or(100, i64::unsigned_abs)
     }
 
     pub fn detects_crashes(self) -> bool {

@@ -1,6 +1,7 @@
 //! `/metrics`: Kafka's metrics under the names of existing dashboards, and kraftd's own.
 
 mod kafka;
+mod outages;
 mod own;
 mod text;
 

@@ -151,7 +151,9 @@ fn comparisons(out: &mut Text, status: &Status) {
 
 fn findings(out: &mut Text, facts: &Facts) {
     let mut counts = BTreeMap::new();
-    for finding in facts.verdict(&facts.subject()).findings {
+    let findings = facts.verdict(&facts.subject()).findings;
+    super::outages::write(out, facts, &findings);
+    for finding in findings {
         *counts
             .entry((finding.check.name(), finding.severity.key()))
             .or_insert(0) += 1;

@@ -92,7 +92,12 @@ fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
             div.lane.band {
                 p {
                     a href=(page.to_broker(id.0)) { "broker " (id.0) } " "
-                    span.dim { "down " (duration(total(parts))) }
+                    @let is_back = page.image.broker(*id).is_some_and(|broker| !broker.fenced);
+                    span.dim {
+                        @if is_back { "was " }
+                        "down " (duration(total(parts)))
+                        @if parts.len() > 1 { " in " (count(parts.len(), "outage")) }
+                    }
                 }
                 (band(parts))
             }

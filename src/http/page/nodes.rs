@@ -17,7 +17,7 @@ use crate::types::format::{age_ms, clock, count, duration, list, number};
 use crate::types::ids::base64url;
 use crate::types::{MetadataVersion, NodeId, Timestamp};
 
-const BROKER_COLUMNS: [&str; 11] = [
+const BROKER_COLUMNS: [&str; 12] = [
     "Broker",
     "State|name",
     "Host|mono",
@@ -26,6 +26,7 @@ const BROKER_COLUMNS: [&str; 11] = [
     "Listeners|mono widest",
     "Leaders|n",
     "Replicas|n wide",
+    "Disk|n wide sparse",
     "Heartbeat|n wider sparse",
     "Directories|dim wider sparse",
     "Supports|dim widest",
@@ -185,6 +186,7 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
     let (severity, label) = match BrokerPhase::of(page.image.broker(id)) {
         BrokerPhase::Unregistered => (Degraded, "unregistered"),
         _ if problems().any(|it| it.check == Check::BrokerSick) => (Degraded, "sick"),
+        _ if problems().any(|found| found.check == Check::BrokerSlow) => (Degraded, "slow"),
         BrokerPhase::ShutDown => (Degraded, "shut down"),
         BrokerPhase::Fenced => (Degraded, "fenced"),
         BrokerPhase::ShuttingDown => (Degraded, "shutting down"),
@@ -289,7 +291,25 @@ fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
     ))
 }
 
-fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 11] {
+/// The level of the fullest volume.
+fn disk(page: &Page<'_>, id: NodeId) -> Option<Markup> {
+    let quorum = Some(&page.facts.quorum).filter(|_| !page.is_past())?;
+    let own = quorum
+        .readings
+        .disks
+        .iter()
+        .filter(|disk| disk.broker == id.0);
+    let fullest = own.max_by_key(|disk| disk.percent())?;
+    let level = format!("{} %", fullest.percent());
+    Some(
+        match fullest.is_urgent(quorum.disk_warn_percent(page.image)) {
+            true => state(Degraded, level),
+            false => text(level),
+        },
+    )
+}
+
+fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
     let (status, broker) = (&page.facts.status, page.image.broker(id));
     let load = page
         .facts
@@ -325,7 +345,8 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 11] {
         html! {
             (state(severity, label))
             @if let Some((time, event)) = event {
-                span.dim { ", " (event.words()) " at " (clock(time, page.facts.now)) }
+                @let words = page.facts.subject().words(id.0, event);
+                span.dim { ", " (words) " at " (clock(time, page.facts.now)) }
             }
         },
         optional(host.map(|it| html! { span.whole.host { (text(&it.host)) } })),
@@ -334,6 +355,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 11] {
         optional(broker.map(|it| listeners(&it.endpoints))),
         text(number(load.leaders)),
         text(number(load.replicas())),
+        optional(disk(page, id)),
         optional(heartbeat.map(|time| ago(time, status.at))),
         optional(directories),
         optional(broker.and_then(|it| supported(&it.features))),

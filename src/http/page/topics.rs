@@ -222,7 +222,7 @@ fn configuration(page: &Page<'_>, topic: &str) -> Markup {
                     "; on broker " (page.broker_link(id.0)) ": " (config_value(key, value))
                 }
             };
-            [text(key), value, source]
+            [html! { span.whole.key { (key) } }, value, source]
         }))
     });
     let table = |title, rows: &[_]| {

@@ -44,6 +44,9 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
         @if is_overview {
             (problems(page, verdict.problems().skip(1)))
             (advice(page, verdict))
+            @for what in &verdict.unchecked {
+                p.unchecked.dim { "Not checked: " (prose(what)) "." }
+            }
         }
     }
 }

@@ -8,11 +8,13 @@ mod report;
 pub(super) mod vitals;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use self::counters::Counters;
 use crate::disk::StoredSnapshot;
 use crate::image::replayer::Incomplete;
 use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState, RoleName};
+use crate::records::readings::Readings;
 use crate::types::report::Refusal;
 use crate::types::split::Split;
 use crate::types::{BrokerNote, Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
@@ -82,6 +84,8 @@ pub struct Status {
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
     /// Those of the leader, if it is kraftd.
     pub notes: Vec<BrokerNote>,
+    /// What this node has measured at the brokers.
+    pub readings: Arc<Readings>,
     /// Those of this node, and those of a kraftd leader.
     pub refusals: Vec<Refusal>,
     /// The listeners whose certificate is overdue for a renewal, each with its end.

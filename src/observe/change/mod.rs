@@ -19,6 +19,7 @@ use crate::image::{
 };
 use crate::raft::VoterNode;
 use crate::records::rescue::Rescue;
+use crate::types::ids::is_reserved;
 use crate::types::{Epoch, NodeId, Offset, PartitionId, Uuid};
 
 /// The type of an ACL's resource that is a topic.
@@ -96,6 +97,15 @@ impl PartitionChange {
     /// Whether the change is an unclean election, and no rescue.
     pub const fn is_plainly_unclean(&self) -> bool {
         self.is_unclean && self.rescue.is_none()
+    }
+
+    /// Whether the only replica got another directory while it was offline.
+    pub fn is_emptied(&self) -> bool {
+        self.values.both().is_some_and(|(before, after)| {
+            let is_replaced = matches!((&*before.directories, &*after.directories),
+                (&[old], &[new]) if old != new && !is_reserved(old) && !is_reserved(new));
+            is_replaced && before.replicas == after.replicas && before.leader.min(after.leader) < 0
+        })
     }
 
     /// Whether the ISR has lost members, and whether it has won some.

@@ -219,6 +219,11 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
             F::Removing => list("removing", &a.removing, &b.removing),
             F::Elr => list("ELR", &a.elr, &b.elr),
             F::LastKnownElr => list("last known ELR", &a.last_known_elr, &b.last_known_elr),
+            F::Directories if change.is_emptied() => {
+                "only replica started in another log directory, empty unless its files were copied"
+                    .to_owned()
+            }
+            F::Directories if !is_full && fields.contains(&F::Replicas) => return None,
             F::Directories => directories(&a.directories, &b.directories),
             F::Recovering if change.rescue.is_some() => return None,
             F::Recovering if b.recovering => "recovering from unclean election".to_owned(),

@@ -41,6 +41,7 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
         topics: None,
         members: None,
         report: Default::default(),
+        readings: Default::default(),
         cluster_id: "cluster".into(),
         key: key(id),
         role: RoleName::Unattached,

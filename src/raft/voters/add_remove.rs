@@ -407,7 +407,8 @@ impl AsLeader<'_> {
             tracing::warn!(
                 "Node {} fetches with directory id {}, but the voter has directory id {}, so the \
                  node does not vote. If its disk was replaced, run `{remove}`, then `{add}`; \
-                 controller.quorum.auto.join.enable=true on that node does both",
+                 controller.quorum.auto.join.enable=true on that node does both. If the voter \
+                 still runs, keep it: a broker or another controller has its id",
                 observer.id,
                 base64url(observer.directory),
                 base64url(voter.key.directory),

@@ -1,4 +1,4 @@
-//! Looks for sick brokers while the active controller does not.
+//! Starts the meter, and looks for sick brokers while the active controller does not.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use crate::controller::safeguards::{Action, Watch};
 use crate::observe::live::Live;
 use crate::runtime::client::Client;
 use crate::runtime::logins::broker_client;
+use crate::runtime::meter::Duty;
 use crate::server::PeerSettings;
 use crate::server::brokers::Rounds;
 
@@ -46,6 +47,13 @@ async fn run(client: Option<Client>, listener: Option<String>, live: Arc<Live>) 
     let settings = client
         .as_ref()
         .map_or_else(PeerSettings::for_brokers, |it| it.settings.clone());
+    let duty = Duty {
+        settings: settings.clone(),
+        listener: listener.clone(),
+        has_http: true,
+        checks_no_acl: false,
+    };
+    duty.spawn(&live);
     let (mut rounds, mut next_warning) = (None, Instant::now());
     loop {
         let (published, quorum) = (live.published(), quorum_view(&live.status()));

@@ -1,23 +1,31 @@
-//! Requests for what a broker tells any client: partitions, reassignments and settings.
+//! Requests for what a broker tells any client: partitions, reassignments, settings and disks.
 
 use std::collections::BTreeMap;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::describe_topic_partitions_request::Cursor;
+use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::describe_topic_partitions_response as described;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
 use crate::records::PartitionRecord;
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
+use crate::types::directory::Directory;
 use crate::types::ids::{DIR_LOST, DIR_UNASSIGNED};
 use crate::types::{ErrorCode, Uuid};
 use crate::wire::check::Shape;
 use crate::wire::raft::client_requests::{self as apis, Api};
 use crate::wire::raft::client_responses::Garbage;
 use crate::wire::shapes;
+
+/// The bit of DESCRIBE_CONFIGS among the authorized operations.
+const MAY_DESCRIBE_CONFIGS: i32 = 1 << 10;
+/// Beyond these limits, a broker's report of its directories is invalid.
+const DIRECTORIES_MAX: usize = 256;
+const VOLUME_BYTES_MAX: i64 = i64::MAX / 1_000;
+const NAME_BYTES_MAX: usize = 249;
 
 /// A topic and an index.
 pub type Position = (String, i32);
@@ -49,16 +57,71 @@ pub enum Place {
 pub struct Page {
     pub partitions: Vec<(String, PartitionRecord)>,
     pub next: Option<Position>,
+    /// The topics on which the user lacks DESCRIBE_CONFIGS.
+    pub without_settings: Vec<String>,
 }
 
 impl Connection {
-    /// Leaves out the topics on which the user lacks DESCRIBE.
-    pub async fn list_partitions(&mut self, from: Option<Position>) -> Result<Page, PeerError> {
+    /// The topics on which the user has DESCRIBE, by name. The broker logs no denial for the
+    /// others. `None` if the list is too long.
+    pub async fn list_topics(&mut self) -> Result<Option<Vec<String>>, PeerError> {
+        let request = m::MetadataRequest::default().with_topics(None);
+        let body = |version, out: &mut BytesMut| apis::put(&request, version, out);
+        let (version, body) = self.send(apis::METADATA, body).await?;
+        let response = decode::<m::MetadataResponse>(
+            std::slice::from_ref(&shapes::METADATA_RESPONSE),
+            version,
+            body,
+        );
+        Ok(response.ok().map(|response| {
+            let mut names = Vec::from_iter(
+                response
+                    .topics
+                    .iter()
+                    .filter_map(|topic| Some(topic.name.as_ref()?.to_string())),
+            );
+            names.sort_unstable();
+            names
+        }))
+    }
+
+    /// The log directories; `None` without DESCRIBE on the cluster.
+    pub async fn list_directories(
+        &mut self,
+        with_sizes: bool,
+    ) -> Result<Option<Vec<Directory>>, PeerError> {
+        let request =
+            m::DescribeLogDirsRequest::default().with_topics((!with_sizes).then(Vec::new));
+        let shape = std::slice::from_ref(&shapes::DIRECTORIES_RESPONSE);
+        let response: m::DescribeLogDirsResponse = self
+            .call_large(apis::DESCRIBE_DIRECTORIES, &request, shape)
+            .await?;
+        if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
+            return Ok(None);
+        }
+        let all: Option<Vec<_>> = response.results.iter().map(directory).collect();
+        match all.filter(|all| (1..=DIRECTORIES_MAX).contains(&all.len())) {
+            Some(all) => Ok(Some(all)),
+            None => Err(Garbage("the sizes of its log directories are invalid".to_owned()).into()),
+        }
+    }
+
+    /// Without `topics`, of all. The broker then logs each topic on which the user lacks DESCRIBE.
+    pub async fn list_partitions(
+        &mut self,
+        topics: &[String],
+        from: Option<Position>,
+    ) -> Result<Page, PeerError> {
+        let topics = topics
+            .iter()
+            .map(|name| TopicRequest::default().with_name(m::TopicName(name.clone().into())));
         let cursor = from.clone().map(|(topic, index)| {
             let cursor = Cursor::default().with_partition_index(index);
             cursor.with_topic_name(m::TopicName(topic.into()))
         });
-        let request = m::DescribeTopicPartitionsRequest::default().with_cursor(cursor);
+        let request = m::DescribeTopicPartitionsRequest::default()
+            .with_cursor(cursor)
+            .with_topics(topics.collect());
         let response: m::DescribeTopicPartitionsResponse = self
             .call_large(
                 apis::DESCRIBE_PARTITIONS,
@@ -78,7 +141,18 @@ impl Connection {
             })
         });
         let partitions = partitions.collect();
-        Ok(Page { partitions, next })
+        let closed = response
+            .topics
+            .iter()
+            .filter(|topic| topic.topic_authorized_operations & MAY_DESCRIBE_CONFIGS == 0);
+        let without_settings = closed
+            .filter_map(|topic| Some(topic.name.as_ref()?.to_string()))
+            .collect();
+        Ok(Page {
+            partitions,
+            next,
+            without_settings,
+        })
     }
 
     /// Needs DESCRIBE on the cluster, and an active controller.
@@ -148,12 +222,43 @@ impl Connection {
         shapes: &[Shape],
     ) -> Result<M, PeerError> {
         let body = |version, out: &mut BytesMut| apis::put(request, version, out);
-        let (version, mut body) = self.send(api, body).await?;
-        if !shapes.iter().any(|it| it.check(&body, version).is_ok()) {
-            return Err(Garbage("the response is invalid or too large".to_owned()).into());
-        }
-        Ok(M::decode(&mut body, version).map_err(|error| Garbage(error.to_string()))?)
+        let (version, body) = self.send(api, body).await?;
+        Ok(decode(shapes, version, body)?)
     }
+}
+
+fn decode<M: Decodable>(shapes: &[Shape], version: i16, mut body: Bytes) -> Result<M, Garbage> {
+    if !shapes
+        .iter()
+        .any(|shape| shape.check(&body, version).is_ok())
+    {
+        return Err(Garbage("the response is invalid or too large".to_owned()));
+    }
+    M::decode(&mut body, version).map_err(|error| Garbage(error.to_string()))
+}
+
+/// An elastic file system reports the highest number as its size.
+fn directory(result: &m::describe_log_dirs_response::DescribeLogDirsResult) -> Option<Directory> {
+    let cut = |text: &str| text[..text.floor_char_boundary(NAME_BYTES_MAX)].to_owned();
+    let topics = result.topics.iter().map(|topic| {
+        let sizes = topic.partitions.iter().map(|replica| {
+            (
+                replica.partition_index,
+                replica.partition_size.clamp(0, VOLUME_BYTES_MAX),
+            )
+        });
+        (cut(&topic.name), sizes.collect())
+    });
+    let is_offline = result.error_code != 0;
+    let is_valid =
+        result.total_bytes > 0 && (0..=result.total_bytes).contains(&result.usable_bytes);
+    (is_offline || is_valid).then(|| Directory {
+        is_offline,
+        path: cut(&result.log_dir),
+        total: result.total_bytes.min(VOLUME_BYTES_MAX),
+        free: result.usable_bytes.min(VOLUME_BYTES_MAX),
+        topics: topics.collect(),
+    })
 }
 
 fn layer((key, value, source): (&StrBytes, &Option<StrBytes>, i8)) -> Option<Layer> {

@@ -4,6 +4,7 @@
 mod kept;
 pub mod listing;
 pub mod log_ends;
+mod pool;
 mod probe;
 mod queries;
 mod rounds;
@@ -18,6 +19,7 @@ use crate::controller::safeguards::{Probe, Sign};
 use crate::node::Event;
 use crate::types::log_end::{LogAnswer, LogQuery};
 
+pub use self::pool::Pool;
 pub use self::probe::closed_brokers;
 pub use self::queries::BROKER_TIMEOUT;
 pub use self::rounds::Rounds;

@@ -79,7 +79,7 @@ impl Queries {
             slow: Semaphore::new(slots),
             slow_after: SLOW_AFTER,
             brokers: Mutex::default(),
-            kept: Arc::new(Kept::new(OpenFiles::current().kept_max() as usize)),
+            kept: Arc::new(Kept::new(OpenFiles::current().kept_max() as usize / 2)),
         }
     }
 

@@ -74,6 +74,11 @@ impl Rounds {
         }
     }
 
+    /// Queries of these topics would be denied.
+    pub fn leave_out(&mut self, topics: &BTreeSet<types::Uuid>) {
+        topics.iter().for_each(|id| self.watch.leave_out(*id));
+    }
+
     /// Whether more rounds can lead to a diagnosis.
     pub fn has_suspicion(&self, image: &Image) -> bool {
         let is_awaited = !self.busy.is_empty() && self.start.elapsed() < 2 * SILENCE;

@@ -1,5 +1,6 @@
 //! Finds the refusals among requests and responses, and adds them to the record.
 
+use std::iter::once;
 use std::time::Duration;
 
 use kafka_protocol::messages::DescribeConfigsResponse;
@@ -14,6 +15,21 @@ use crate::server::refusals::refusals;
 use crate::types::report::{Attempt, Stage};
 use crate::types::{ApiError, ErrorCode, NodeId, quote};
 use crate::wire::call::RequestMeta;
+
+/// A request that fails for a shorter time may have raced with the start of a broker.
+const REQUEST_GRACE: Duration = Duration::from_secs(5);
+/// Clients expect these errors. Denials have their own series.
+const USUAL: [ErrorCode; 9] = [
+    ErrorCode::None,
+    ErrorCode::TopicAlreadyExists,
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::UnknownTopicId,
+    ErrorCode::ThrottlingQuotaExceeded,
+    ErrorCode::NotController,
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::GroupAuthorizationFailed,
+    ErrorCode::ClusterAuthorizationFailed,
+];
 
 fn attempt(context: &Context, stage: Stage, node: Option<NodeId>, reason: String) -> Attempt {
     Attempt {
@@ -70,6 +86,67 @@ fn check_items<'a>(
     resource.inspect(|it| denied(context, operation, it));
 }
 
+/// Records the first item of a response that a rule has refused. Only messages about topics and
+/// features are kept: that of a setting or a user can repeat a secret.
+fn check_failures(context: &Context, reply: &Reply) {
+    macro_rules! first {
+        ($items:expr, $item:ident => $name:expr, $message:expr) => {
+            $items
+                .find(|item| !USUAL.contains(&ErrorCode::of(item.error_code)))
+                .map(|$item| ($item.error_code, $name, $message))
+        };
+    }
+    let failure: Option<(i16, &str, Option<&str>)> = match reply {
+        Reply::CreateTopics(all) => {
+            first!(all.topics.iter(), one => &**one.name, one.error_message.as_deref())
+        }
+        Reply::CreatePartitions(all) => {
+            first!(all.results.iter(), one => &**one.name, one.error_message.as_deref())
+        }
+        Reply::DeleteTopics(all) => {
+            first!(all.responses.iter(), one => "", one.error_message.as_deref())
+        }
+        Reply::AlterPartitionReassignments(all) => {
+            let mut items = all.responses.iter().flat_map(|topic| &topic.partitions);
+            first!(items, one => "", one.error_message.as_deref())
+        }
+        Reply::AlterConfigs(all) => first!(all.responses.iter(), one => &*one.resource_name, None),
+        Reply::IncrementalAlterConfigs(all) => {
+            first!(all.responses.iter(), one => &*one.resource_name, None)
+        }
+        Reply::AlterClientQuotas(all) => first!(all.entries.iter(), one => "", None),
+        Reply::AlterUserScramCredentials(all) => {
+            first!(all.results.iter(), one => &*one.user, None)
+        }
+        Reply::CreateAcls(all) => first!(all.results.iter(), one => "", None),
+        Reply::DeleteAcls(all) => first!(all.filter_results.iter(), one => "", None),
+        Reply::AllocateProducerIds(only) => first!(once(only), one => "", None),
+        Reply::ControllerRegistration(only) => first!(once(only), one => "", None),
+        Reply::CreateDelegationToken(only) => first!(once(only), one => "", None),
+        Reply::RenewDelegationToken(only) => first!(once(only), one => "", None),
+        Reply::ExpireDelegationToken(only) => first!(once(only), one => "", None),
+        Reply::UnregisterBroker(only) => first!(once(only), one => "", None),
+        Reply::UpdateFeatures(only) => {
+            first!(once(only), one => "", one.error_message.as_deref())
+        }
+        _ => None,
+    };
+    if let Some((code, name, message)) = failure {
+        let object = (!name.is_empty()).then(|| format!(" for '{}'", quote(name)));
+        let why = message.unwrap_or_else(|| ErrorCode::of(code).name());
+        let reason = format!(
+            "{}{} failed: {why}",
+            context.request,
+            object.unwrap_or_default()
+        );
+        refusals().add(
+            attempt(context, Stage::Request, None, reason),
+            REQUEST_GRACE,
+            Instant::now(),
+        );
+    }
+}
+
 pub(super) fn check_described(context: &Context, response: &DescribeConfigsResponse) {
     let items = response
         .results
@@ -121,8 +198,8 @@ impl Sender {
             Request::Controller { request, .. } => match request {
                 controller::Request::BrokerRegistration(it) => Some(NodeId(it.broker_id.0)),
                 controller::Request::BrokerHeartbeat(it) => Some(NodeId(it.broker_id)),
-                _ if meta.settings.authorizer.is_some() => None,
-                _ => return None,
+                controller::Request::AlterPartition(_) => return None,
+                _ => None,
             },
             Request::Raft { request, .. } => {
                 check_cluster_id(meta, request);
@@ -180,6 +257,7 @@ impl Sender {
     }
 
     fn check_reply(&self, reply: &Reply) {
+        check_failures(&self.context, reply);
         macro_rules! check {
             ($operation:ident, $items:expr, $name:ident) => {{
                 let items = $items.iter().map(|it| (it.error_code, it.$name.as_str()));

@@ -4,7 +4,7 @@
 use std::io;
 
 use rustix::io::Errno;
-use rustix::process::{Resource, getrlimit};
+use rustix::process::{Resource, getrlimit, setrlimit};
 
 /// Descriptors reserved for the disk: a log write that fails for lack of one stops the process.
 const RESERVED: u64 = 512;
@@ -21,6 +21,18 @@ impl OpenFiles {
     #[must_use]
     pub fn current() -> Self {
         Self(getrlimit(Resource::Nofile).current)
+    }
+
+    /// Raises the soft limit to the hard one, as the JVM does.
+    pub fn raise() -> Self {
+        let mut limit = getrlimit(Resource::Nofile);
+        if limit.current != limit.maximum {
+            limit.current = limit.maximum;
+            if let Err(error) = setrlimit(Resource::Nofile, limit) {
+                tracing::warn!("Cannot raise the limit of open files: {error}");
+            }
+        }
+        Self::current()
     }
 
     /// How many connections the listeners may have open.
@@ -40,9 +52,10 @@ impl OpenFiles {
         (self.sockets() / 8).clamp(12, SMALL_SHARE_MAX)
     }
 
-    /// How many idle connections to brokers may stay open; none under a tight limit.
+    /// How many idle connections to brokers may stay open; none under a tight limit. The meter has
+    /// half of them.
     pub(crate) fn kept_max(self) -> u32 {
-        (self.sockets().saturating_sub(512) / 8).min(1_024)
+        (self.sockets().saturating_sub(512) / 8).min(2_048)
     }
 
     /// What the disk leaves.
@@ -88,7 +101,7 @@ mod tests {
                 files.outgoing_max() + files.kept_max(),
             ]
         };
-        assert_eq!(shares(None), [u32::MAX - 1_280, 128, 1_152]);
+        assert_eq!(shares(None), [u32::MAX - 2_304, 128, 2_176]);
         assert_eq!(shares(Some(u64::MAX)), shares(None));
         assert_eq!(shares(Some(1_024)), [384, 64, 64]);
         assert_eq!(shares(Some(0)), [1, 4, 12]);

@@ -4,7 +4,7 @@ use super::members::{Controller, Quorum};
 use super::view::View;
 use crate::advice::histories::{self, Side};
 use crate::advice::remedy::Action;
-use crate::advice::{Check, Finding, Severity, health};
+use crate::advice::{Check, Finding, Severity, agreement, health};
 use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;
@@ -60,6 +60,7 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
             replication,
             stale_voters(quorum, member),
             broken_link(quorum, member),
+            shared_id(quorum, member),
         ];
         all.extend(found.into_iter().flatten().map(|it| Finding {
             controller: it.controller.or(Some(member.id.0)),
@@ -271,13 +272,27 @@ fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
     found
 }
 
+/// A voter that has just restarted with another directory is one process.
+fn shared_id(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+    let (voter, own) = (
+        member.voter?.key,
+        member.view.and_then(|view| view.own.as_ref()),
+    );
+    agreement::shared_id(&member.progress?, &quorum.observers)
+        .filter(|_| own.is_none_or(|own| voter.names(own.key)))
+}
+
 fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let voter = member.voter?.key;
+    let voter = member
+        .voter
+        .filter(|_| shared_id(quorum, member).is_none())?
+        .key;
     let own = member.view.and_then(|it| Some(it.own.as_ref()?.key));
     // The leader lists a replaced directory among the observers for five more minutes.
     let voter_ms = member.progress.and_then(|it| it.fetch_age_ms);
     let observers = quorum.observers.iter();
-    let newer = observers.filter(|it| voter_ms.is_none() || it.fetch_age_ms < voter_ms);
+    let newer = observers
+        .filter(|other| own.is_none() && (voter_ms.is_none() || other.fetch_age_ms < voter_ms));
     let mut keys = own.into_iter().chain(newer.map(|it| it.key));
     let other = keys.find(|key| key.id == voter.id && !voter.names(*key))?;
     let what = format!(

@@ -1,5 +1,7 @@
 //! A quorum in the terms of [`crate::advice`], for `kraftd status`.
 
+use std::collections::BTreeMap;
+
 use super::findings;
 use super::members::Quorum;
 use super::view::View;
@@ -7,9 +9,10 @@ use crate::advice::quorum::Member;
 use crate::advice::{Check, Finding, QuorumView, Severity, node, refusals};
 use crate::config::HostPort;
 use crate::raft::OwnView;
+use crate::records::readings::Readings;
 use crate::types::features::METADATA_VERSION;
 use crate::types::report::Refusal;
-use crate::types::{MetadataVersion, counted};
+use crate::types::{MetadataVersion, NodeId, counted};
 
 #[derive(Debug, Default)]
 pub(crate) struct Outline {
@@ -22,6 +25,8 @@ pub(crate) struct Outline {
     pub(crate) leader: String,
     /// Where the leader has responded.
     pub(crate) leader_address: Option<HostPort>,
+    /// Where each controller has responded.
+    pub(crate) addresses: BTreeMap<NodeId, HostPort>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) facts: QuorumView,
 }
@@ -36,6 +41,13 @@ fn reported<'a>(views: impl Iterator<Item = &'a OwnView> + Clone, all: &[Refusal
             .map(|it| node::of_reported(view.key.id, it))
     });
     own.chain(refusals::findings(all, now)).collect()
+}
+
+fn addresses(quorum: &Quorum<'_>) -> BTreeMap<NodeId, HostPort> {
+    let views = quorum.views.iter();
+    views
+        .filter_map(|&(address, view)| Some((view.id?, address.clone())))
+        .collect()
 }
 
 impl Outline {
@@ -56,6 +68,7 @@ impl Outline {
         });
         let own = quorum.leader().and_then(|it| it.own.as_ref());
         let notes = own.map(|it| it.notes.clone()).unwrap_or_default();
+        let readings = own.map(|view| Readings::of_bytes(&view.readings).into());
         let views = quorum.members.iter().filter_map(|it| it.view?.own.as_ref());
         let refusals = Vec::from_iter(views.clone().flat_map(|it| it.report.refusals.clone()));
         let reported = reported(views, &refusals)
@@ -68,7 +81,9 @@ impl Outline {
             let id = voter.key.id;
             let known = quorum.members.iter().find(|it| it.id == id);
             Member {
-                is_doubted: all.iter().any(|it| it.controller == Some(id.0)),
+                is_doubted: all
+                    .iter()
+                    .any(|found| found.controller == Some(id.0) && found.check != Check::SharedId),
                 ..known
                     .and_then(|it| it.progress)
                     .unwrap_or_else(|| Member::unknown(id))
@@ -87,6 +102,7 @@ impl Outline {
             }),
             leader: leader.unwrap_or_default(),
             leader_address: quorum.leader().map(|_| quorum.views[0].0.clone()),
+            addresses: addresses(quorum),
             findings: findings
                 .chain(notes.iter().filter_map(node::of_note))
                 .chain(reported)
@@ -94,6 +110,7 @@ impl Outline {
             facts: QuorumView {
                 is_whole: quorum.leader().is_some(),
                 notes,
+                readings: readings.unwrap_or_default(),
                 refused: refusals.iter().filter_map(Refusal::excluded_node).collect(),
                 java_voters: quorum.java_voters(),
                 ..QuorumView::new(id, voters.collect(), observers.copied())

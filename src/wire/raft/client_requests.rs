@@ -64,8 +64,10 @@ pub(crate) const ELECT_LEADERS: Api = api(ApiKey::ElectLeaders, (2, 2), 2);
 pub(crate) const REASSIGN: Api = api(ApiKey::AlterPartitionReassignments, (0, 0), 0);
 pub(crate) const LIST_REASSIGNMENTS: Api = api(ApiKey::ListPartitionReassignments, (0, 0), 0);
 pub(crate) const DESCRIBE_PARTITIONS: Api = api(ApiKey::DescribeTopicPartitions, (0, 0), 0);
+pub(crate) const METADATA: Api = api(ApiKey::Metadata, (12, 12), 9);
+pub(crate) const DESCRIBE_DIRECTORIES: Api = api(ApiKey::DescribeLogDirs, (4, 4), 2);
 
-pub(crate) const APIS: [Api; 19] = [
+pub(crate) const APIS: [Api; 21] = [
     FETCH,
     API_VERSIONS,
     IDENTIFY,
@@ -85,6 +87,8 @@ pub(crate) const APIS: [Api; 19] = [
     REASSIGN,
     LIST_REASSIGNMENTS,
     DESCRIBE_PARTITIONS,
+    METADATA,
+    DESCRIBE_DIRECTORIES,
 ];
 
 /// The API of a request.

@@ -93,7 +93,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         ..Default::default()
     };
     let leader = view.hint.leader.unwrap_or(NodeId::NONE);
-    let message = rpc::OwnView {
+    let mut message = rpc::OwnView {
         cluster_id: view.cluster_id.clone(),
         node: node(view.key.id, view.key.directory, &None, None),
         role: view.role.to_string(),
@@ -109,6 +109,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         splits: split::encode(view),
         has_members: view.members.is_some(),
         members: split::encode_members(view),
+        readings: view.readings.clone(),
         wall_ms: view.wall.0,
         voters: view.voters.iter().map(voter).collect(),
         holds: view.notes.iter().filter(is_hold).map(hold).collect(),
@@ -123,6 +124,11 @@ fn encode(view: &OwnView) -> Option<Bytes> {
     };
     let mut out = Vec::new();
     message.put(&mut out, FORMAT).ok()?;
+    // A reader would drop the whole view.
+    if out.len() > BYTES_MAX {
+        (out, message.readings) = Default::default();
+        message.put(&mut out, FORMAT).ok()?;
+    }
     Some(out.into())
 }
 
@@ -154,6 +160,7 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
     let split = message.splits.first();
     Some(OwnView {
         report,
+        readings: message.readings,
         split: split.map(split::decode),
         birth: split.and_then(split::decode_birth),
         members,

@@ -5,6 +5,7 @@
 mod acls;
 mod brokers;
 mod elections;
+mod listings;
 mod quotas;
 mod raft;
 mod responses;
@@ -14,6 +15,7 @@ mod topics;
 pub(crate) use acls::*;
 pub(crate) use brokers::*;
 pub(crate) use elections::*;
+pub(crate) use listings::*;
 pub(crate) use quotas::*;
 pub(crate) use raft::*;
 pub(crate) use responses::*;

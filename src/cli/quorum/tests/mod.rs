@@ -202,8 +202,10 @@ fn lag_counts_after_five_seconds() {
 #[test]
 fn other_directory_counts_only_if_it_fetched_last() {
     let mut survey = Survey::healthy();
-    survey.replication().observers = vec![replica(key(1, 9), 100, 300)];
+    survey.replication().observers = vec![replica(key(1, 9), 100, 3_000)];
     survey.shows(&[], "No problems");
+    survey.replication().observers = vec![replica(key(1, 9), 100, 300)];
+    survey.shows(&["shared-id"], "Keep the voter");
     survey.replication().voters[1] = replica(key(1, 7), 60, 9_000);
     survey.shows(
         &["other-directory"],
@@ -239,6 +241,7 @@ fn recovering_view() -> OwnView {
         topics: None,
         members: None,
         report: Default::default(),
+        readings: Default::default(),
         last_epoch: Epoch(0),
         cluster_id: "c".to_owned(),
         key: key(1, 7),

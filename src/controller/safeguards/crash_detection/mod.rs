@@ -120,6 +120,10 @@ impl Crashes {
         self.ports = ports;
     }
 
+    pub(super) fn fenced(&self) -> impl Iterator<Item = NodeId> {
+        self.down.keys().copied()
+    }
+
     /// A node has fetched the metadata log.
     pub(super) fn fetched(&mut self, id: NodeId) {
         if self.unseen.remove(&id) {

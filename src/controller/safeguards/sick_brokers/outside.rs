@@ -11,7 +11,7 @@ use super::watch::Watch;
 use crate::image::{Broker, FoundPartition, Image};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery};
-use crate::types::{Diagnosis, Illness, Instant, NodeId};
+use crate::types::{Diagnosis, Illness, Instant, NodeId, Uuid};
 
 /// How a broker has reacted to a request for the offset of its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +46,11 @@ impl OutsideWatch {
             newest: -1,
             next_scan: Instant(0),
         }
+    }
+
+    /// A query of this topic would be denied.
+    pub fn leave_out(&mut self, topic: Uuid) {
+        self.watch.sample.deny(topic, Instant(0));
     }
 
     #[must_use]

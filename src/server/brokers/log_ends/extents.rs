@@ -31,7 +31,7 @@ async fn list_offsets(
     ))
 }
 
-pub(super) async fn sample(
+pub(in crate::server) async fn sample(
     connection: &mut Connection,
     batch: &[QueriedPartition],
     edge: Edge,

@@ -26,7 +26,7 @@ pub struct Recipient {
 
 /// A connection on which the recipient has proven its id.
 pub struct Identified {
-    pub(super) connection: Connection,
+    pub(in crate::server::brokers) connection: Connection,
     broker: NodeId,
     /// The broker's settings, once they were requested.
     defaults: Option<Cleanup>,

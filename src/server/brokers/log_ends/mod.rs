@@ -6,6 +6,7 @@ mod search;
 
 use tokio::time::Instant;
 
+pub(super) use self::extents::sample;
 pub use self::identity::{Identified, Recipient};
 use crate::config::HostPort;
 use crate::raft::CallFault;
@@ -35,9 +36,13 @@ pub async fn query(
     query_over(&mut None, settings, to, Wanted::Extents, partitions).await
 }
 
-async fn open(settings: &PeerSettings, to: &Recipient) -> Result<Identified, QueryFailure> {
+pub(super) async fn open(
+    settings: &PeerSettings,
+    to: &Recipient,
+    response_bytes_max: usize,
+) -> Result<Identified, QueryFailure> {
     let (address, deadline) = (&to.address, Instant::now() + settings.request_timeout);
-    match Connection::open_limited(settings, address, RESPONSE_BYTES_MAX).await {
+    match Connection::open_limited(settings, address, response_bytes_max).await {
         Ok(connection) => match Identified::check(connection, to).await {
             Ok(checked) => checked,
             Err(error) => Err(explain(settings, address, error).await),
@@ -56,7 +61,7 @@ async fn kept_or_new(
 ) -> Result<Identified, QueryFailure> {
     match kept.take().filter(|old| old.connection.is_logged_in()) {
         Some(broker) => Ok(broker),
-        None => Box::pin(open(settings, to)).await,
+        None => Box::pin(open(settings, to, RESPONSE_BYTES_MAX)).await,
     }
 }
 
@@ -77,8 +82,8 @@ pub async fn query_over(
         let connection = &mut broker.connection;
         let result = match wanted {
             Wanted::Extents => Box::pin(extents::read(&mut broker, batch)).await,
-            Wanted::Ends(_) => extents::sample(connection, batch, Edge::End).await,
-            Wanted::Watermarks(_) => extents::sample(connection, batch, Edge::HighWatermark).await,
+            Wanted::Ends(_) => sample(connection, batch, Edge::End).await,
+            Wanted::Watermarks(_) => sample(connection, batch, Edge::HighWatermark).await,
         };
         match result {
             Ok(found) if found.contains(&Err(NoLogEnd::Throttled)) => {

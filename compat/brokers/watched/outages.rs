@@ -1,0 +1,206 @@
+//! A slow broker, a full disk and a flood of producers: each is named, and its remedy ends it.
+
+use std::sync::mpsc::{TryRecvError, channel};
+use std::thread;
+use std::time::Duration;
+
+use kafka_protocol::messages::{DescribeLogDirsRequest, InitProducerIdRequest};
+use serde_json::json;
+
+use super::site::{DISK_BYTES, Judge, Site, TIMEOUT, VICTIM, finding, says};
+use crate::harness::{call, connect, hold, now, until, within};
+
+/// kraftd does not judge a broker for so long after its start.
+const WARM_UP: Duration = Duration::from_secs(30);
+
+#[track_caller]
+fn expect_culprit(site: &Site, check: &str, topic: &str) {
+    let series =
+        format!("kraftd_culprits{{check=\"{check}\",broker=\"{VICTIM}\",topic=\"{topic}\"");
+    until(&series, TIMEOUT, || site.get("/metrics").contains(&series));
+}
+
+pub(super) fn slow_broker(site: &mut Site) -> String {
+    site.start_writes();
+    hold(WARM_UP);
+    let (before, start) = (site.median_wait_ms(), now());
+    site.delay_writes(VICTIM, 200);
+    let found = site.until_finding(Judge::Node, "broker-slow");
+    let named = start.elapsed();
+    assert_eq!(found["brokers"], json!([VICTIM]));
+    expect_culprit(site, "broker-slow", "");
+    let start = now();
+    let found = site.until_finding(Judge::Command, "broker-slow");
+    let answered = start.elapsed();
+    assert_eq!(found["brokers"], json!([VICTIM]));
+    assert_eq!(found["actions"], json!(["stop-broker"]));
+    let during = site.median_wait_ms();
+
+    let ended = site.command(&format!("can-stop --node {VICTIM} --wait 2m"));
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+    site.brokers[VICTIM].stop();
+    site.until_finding(Judge::Node, "broker-down");
+    let after = site.median_wait_ms();
+    assert!(after < during, "{during} ms, then {after} ms");
+    site.delay_writes(VICTIM, 0);
+    site.restart(VICTIM);
+    site.stop_writes();
+    format!(
+        "named by the node after {named:.1?}, by the command in {answered:.1?}; \
+         median wait {before} ms before, {during} ms then, {after} ms after the stop"
+    )
+}
+
+/// A delay counts as found if the node names the broker within a minute.
+pub(super) fn least_delay(site: &mut Site) -> String {
+    site.start_writes();
+    hold(WARM_UP);
+    let results = [10, 20, 30, 50, 100].map(|ms| {
+        let is_named = || finding(&site.status(Judge::Node), "broker-slow").is_some();
+        let start = now();
+        site.delay_writes(VICTIM, ms);
+        let named = within(Duration::from_secs(60), is_named).then(|| start.elapsed());
+        site.delay_writes(VICTIM, 0);
+        // The samples of this delay expire.
+        hold(Duration::from_secs(20));
+        format!("{ms} ms: {named:.0?}")
+    });
+    site.stop_writes();
+    results.join(", ")
+}
+
+pub(super) fn full_disk(site: &mut Site) -> String {
+    site.until_empty();
+    site.create("clicks", "101", &["segment.bytes=1048576"]);
+    let ballast = site.free_bytes(VICTIM) - DISK_BYTES / 4;
+    let mut writer = site.fill("clicks", ballast / 10_070, 2_000);
+    assert!(writer.until_ends().success());
+    let writer = site.fill("clicks", 1_000_000, 20);
+    site.until_finding(Judge::Node, "disk-filling");
+    let (free, start) = (site.free_bytes(VICTIM), now());
+    let series = format!("kraftd_broker_disk_full_seconds{{broker=\"{VICTIM}\"}} ");
+    let metrics = site.get("/metrics");
+    let forecast = metrics.lines().find_map(|line| line.strip_prefix(&series));
+    let forecast: f64 = forecast.expect(&metrics).parse().expect("a number");
+    let found = site.until_finding(Judge::Command, "disk-filling");
+    assert_eq!(found["brokers"], json!([VICTIM]));
+    assert_eq!(found["topics"][0], "clicks");
+    assert!(says(&found, &site.disk(VICTIM).display().to_string()));
+    assert!(says(&found, "At the present rate"), "{found}");
+    expect_culprit(site, "disk-filling", "clicks");
+
+    // A full disk would stop the broker, so the last bytes are extrapolated.
+    until("a nearly full disk", TIMEOUT, || {
+        site.free_bytes(VICTIM) < DISK_BYTES / 50
+    });
+    let written = free - site.free_bytes(VICTIM);
+    let truth = start.elapsed().as_secs_f64() * free as f64 / written as f64;
+    drop(writer);
+    assert!((forecast / truth - 1.0).abs() < 0.25, "{forecast} {truth}");
+
+    let ended = site.command("plan --replication-factor 3 --topic clicks");
+    assert!(ended.err.contains("The plan must fill broker"), "{ended:?}");
+    let ended = site.command(&format!("plan --drain {VICTIM} --topic clicks"));
+    assert!(ended.err.contains("The copies have 10"), "{ended:?}");
+    site.follow(found["commands"][0].as_str().expect("a command"));
+    site.until_healthy();
+    let left = 100 - 100 * site.free_bytes(VICTIM) / DISK_BYTES;
+    site.job("delete", &["clicks"]);
+    format!("forecast {forecast} s, truth {truth:.0} s; {left} % full after the remedy")
+}
+
+/// The other remedy for a full disk: a move to brokers that have space.
+pub(super) fn full_disk_and_plan(site: &mut Site) -> String {
+    site.until_empty();
+    site.create("views", &["101"; 8].join(";"), &[]);
+    let bytes = site.free_bytes(VICTIM) - DISK_BYTES * 8 / 100;
+    assert!(
+        site.fill("views", bytes / 10_070, 2_000)
+            .until_ends()
+            .success()
+    );
+    let found = site.until_finding(Judge::Command, "disk-filling");
+    let words = format!("plan --drain {VICTIM} --topic views");
+    assert!(says(&found, &words), "{found}");
+    let ended = site.command(&words);
+    assert!(!ended.err.contains("must fill"), "{ended:?}");
+    std::fs::write(site.path("plan.json"), ended.out).expect("a writable directory");
+    site.follow(&format!(
+        "kafka-reassign-partitions.sh --bootstrap-server {} --execute \
+         --reassignment-json-file plan.json",
+        site.address(VICTIM)
+    ));
+    site.until_healthy();
+    site.job("delete", &["views"]);
+    ended.err.lines().next().unwrap_or_default().to_owned()
+}
+
+/// Takes producer ids at a broker, as each new producer does, until `is_over` accepts their count.
+pub(super) fn start_producers(port: u16, pause: Duration, is_over: impl Fn(usize) -> bool) {
+    let mut stream = connect(port, None).expect("it listens");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
+    let request = InitProducerIdRequest::default().with_transactional_id(None);
+    let mut count = 0;
+    while !is_over(count) {
+        let response = call(&mut stream, 4, &request).expect("a response");
+        count += usize::from(response.error_code == 0);
+        hold(pause);
+    }
+}
+
+pub(super) fn flood(site: &mut Site) -> String {
+    let (start, port) = (now(), site.brokers.port(VICTIM));
+    let (alive, gone) = channel::<()>();
+    let application = thread::spawn(move || {
+        let is_over = |_| gone.try_recv() == Err(TryRecvError::Disconnected);
+        start_producers(port, Duration::from_millis(2), is_over);
+    });
+    site.until_finding(Judge::Node, "producer-flood");
+    let named = start.elapsed();
+    let found = site.until_finding(Judge::Command, "producer-flood");
+    assert_eq!(found["brokers"][0], VICTIM);
+    expect_culprit(site, "producer-flood", "");
+    drop(alive);
+    application.join().expect("no panic");
+    let start = now();
+    site.until_healthy();
+    format!(
+        "named after {named:.0?}; over {:.0?} after the stop",
+        start.elapsed()
+    )
+}
+
+/// What a query of the sizes costs a broker with 2,000 replicas.
+pub(super) fn cost_of_sizes(site: &mut Site) -> String {
+    const ROUNDS: u32 = 200;
+    site.create("many", &["101"; 2_000].join(";"), &[]);
+    let mut stream = connect(site.brokers.port(VICTIM), None).expect("it listens");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
+    let mut replicas = |with_sizes: bool| {
+        let request = DescribeLogDirsRequest::default().with_topics((!with_sizes).then(Vec::new));
+        let response = call(&mut stream, 4, &request).expect("a response");
+        let topics = response.results.iter().flat_map(|result| &result.topics);
+        topics.map(|topic| topic.partitions.len()).sum::<usize>()
+    };
+    until("all replicas", TIMEOUT, || {
+        hold(Duration::from_secs(1));
+        replicas(true) > 2_000
+    });
+    site.until_healthy();
+    let stat = format!("/proc/{}/stat", site.brokers[VICTIM].pid());
+    let cpu = || {
+        let text = std::fs::read_to_string(&stat).expect("Linux");
+        let ticks = text.split(' ').skip(13).take(2).flat_map(str::parse::<u64>);
+        Duration::from_millis(10 * ticks.sum::<u64>())
+    };
+    let costs = [("with sizes", true), ("without", false)].map(|(name, with_sizes)| {
+        let (start, before) = (now(), cpu());
+        for _ in 0..ROUNDS {
+            replicas(with_sizes);
+        }
+        let (wait, work) = (start.elapsed() / ROUNDS, (cpu() - before) / ROUNDS);
+        format!("{name}: answered in {wait:.1?}, with {work:.1?} of CPU time")
+    });
+    site.job("delete", &["many"]);
+    costs.join("; ")
+}

@@ -1,0 +1,198 @@
+//! How fast a volume fills. Retention deletes whole segments, so the level is a sawtooth, and only
+//! its lows show lasting growth.
+
+use std::collections::VecDeque;
+
+use crate::types::Instant;
+
+/// The present rate is the mean over this time.
+const PRESENT_MS: u64 = 60_000;
+const SPAN_MS_MIN: u64 = 900;
+/// Longer than the default pause between two runs of retention.
+const SLICE_MS: u64 = 360_000;
+const SLICES_MAX: usize = 16;
+/// Growth lasts if the lows of so many complete slices have risen.
+const RISING: usize = 3;
+const HOUR_MS: u64 = 3_600_000;
+/// The load of many clusters repeats each day.
+const HOURS_KEPT: u64 = 25;
+
+#[derive(Clone, Copy)]
+struct Level {
+    at: Instant,
+    used: i64,
+}
+
+impl Level {
+    /// Bytes per second, or 0.
+    fn rate_to(self, later: Self) -> i64 {
+        match later.at.since(self.at) {
+            ..SPAN_MS_MIN => 0,
+            ms => (later.used - self.used).max(0).saturating_mul(1_000) / ms.cast_signed(),
+        }
+    }
+}
+
+struct Slice {
+    start: Instant,
+    low: Level,
+    /// The highest level that a deletion has followed, with the growth of one more sample.
+    peak: i64,
+}
+
+#[derive(Default)]
+pub(super) struct Trend {
+    recent: VecDeque<Level>,
+    slices: VecDeque<Slice>,
+    /// The highest level of each hour.
+    highs: VecDeque<Level>,
+    /// The level from which the present rise counts as growth.
+    threshold: i64,
+}
+
+impl Trend {
+    pub(super) fn add(&mut self, used: i64, total: i64, at: Instant) {
+        let level = Level { at, used };
+        let peak = match *self.recent.make_contiguous() {
+            [.., before, last] if used < last.used => {
+                last.used.saturating_add((last.used - before.used).max(0))
+            }
+            _ => 0,
+        };
+        self.add_to_slices(level, peak);
+        self.highs
+            .retain(|high| at.since(high.at) < HOURS_KEPT * HOUR_MS);
+        match self.highs.back_mut() {
+            Some(high) if at.since(high.at) < HOUR_MS => high.used = high.used.max(used),
+            _ => self.highs.push_back(level),
+        }
+        let previous = self.slices.iter().nth_back(1);
+        if previous.map_or(self.recent.is_empty(), |slice| used <= slice.low.used) {
+            // One tooth can last for hours. So a rise must take a tenth of the volume, and exceed
+            // each level from which the volume has come back.
+            let highest = self.highs.iter().map(|high| high.used).max();
+            self.threshold = (used + total / 10).max(highest.unwrap_or(0) + total / 100);
+        }
+        self.recent.push_back(level);
+        while self.recent.len() > 2 && at.since(self.recent[1].at) >= PRESENT_MS {
+            self.recent.pop_front();
+        }
+    }
+
+    fn add_to_slices(&mut self, level: Level, peak: i64) {
+        match self.slices.back_mut() {
+            Some(slice) if level.at.since(slice.start) < SLICE_MS => {
+                slice.peak = slice.peak.max(peak);
+                if level.used < slice.low.used {
+                    slice.low = level;
+                }
+            }
+            _ => self.slices.push_back(Slice {
+                start: level.at,
+                low: level,
+                peak,
+            }),
+        }
+        if self.slices.len() > SLICES_MAX {
+            self.slices.pop_front();
+        }
+    }
+
+    /// The growth so far has a known end, as that of a reassignment.
+    pub(super) fn excuse_growth(&mut self) {
+        self.slices.clear();
+    }
+
+    /// Below a level from which deletions have brought the volume back twice, only lasting growth
+    /// counts. One deletion can be the work of a person.
+    pub(super) fn rate(&self) -> i64 {
+        let Some((first, last)) = self.recent.front().zip(self.recent.back()) else {
+            return 0;
+        };
+        let drops = self.slices.iter().filter(|slice| slice.peak >= last.used);
+        match drops.count() {
+            0 | 1 => first.rate_to(*last),
+            _ => self.lasting_rate(),
+        }
+    }
+
+    /// The slowest rise from one low to the next. The low of the newest slice can still fall, so
+    /// that slice can only lower the result.
+    pub(super) fn lasting_rate(&self) -> i64 {
+        let newest = self.slices.iter().rev().take(RISING + 1);
+        let lows = Vec::from_iter(newest.map(|slice| slice.low));
+        let lasts = lows.len() > RISING && lows[0].used >= self.threshold;
+        let rates = lows.windows(2).map(|pair| pair[1].rate_to(pair[0]));
+        rates.min().filter(|_| lasts).unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TOTAL: i64 = 10_000_000;
+    const HOUR: i64 = 3_600;
+
+    #[derive(Debug, PartialEq)]
+    struct Rates {
+        second: i64,
+        present: i64,
+        lasting: i64,
+    }
+
+    /// After each 5 s.
+    fn rates(seconds: i64, used: impl Fn(i64) -> i64) -> Vec<Rates> {
+        let mut trend = Trend::default();
+        Vec::from_iter((0..seconds).step_by(5).map(|second| {
+            trend.add(used(second), TOTAL, Instant(second as u64 * 1_000));
+            Rates {
+                second,
+                present: trend.rate(),
+                lasting: trend.lasting_rate(),
+            }
+        }))
+    }
+
+    #[test]
+    fn steady_growth_has_its_rate_at_once_and_lasts_after_a_tenth() {
+        let all = rates(2 * HOUR, |second| 700 * second);
+        assert!(all[1..].iter().all(|rates| rates.present == 700));
+        let first = all.iter().find(|rates| rates.lasting > 0).unwrap();
+        assert_eq!((first.second, first.lasting), (1_440, 700));
+    }
+
+    #[test]
+    fn level_that_retention_holds_has_no_rate() {
+        for period in [60, 300, 900, 2_160] {
+            let all = rates(4 * HOUR, |second| 7_000_000 + 400 * (second % period));
+            assert!(all.iter().all(|rates| rates.lasting == 0), "{period}");
+            let mut later = all
+                .iter()
+                .filter(|rates| rates.second > 2 * period.max(360));
+            assert_eq!(later.find(|rates| rates.present > 0), None, "{period}");
+        }
+    }
+
+    #[test]
+    fn daily_rise_is_no_growth_from_the_second_day_on() {
+        let used =
+            |second: i64| 2_000_000 + 100 * (12 * HOUR - (second % (24 * HOUR) - 12 * HOUR).abs());
+        let all = rates(72 * HOUR, used);
+        let last = all.iter().rfind(|rates| rates.lasting > 0).unwrap();
+        assert_eq!(last.second / HOUR, 12);
+    }
+
+    #[test]
+    fn growth_under_a_sawtooth_lasts() {
+        let all = rates(4 * HOUR, |second| 100 * second + 700 * (second % 300));
+        assert!(all[2_200..].iter().all(|rates| rates.lasting == 100));
+    }
+
+    #[test]
+    fn one_deletion_hides_the_rate_only_for_a_minute() {
+        let used = |second| 9_000_000 + 700 * second - if second > 1_000 { 600_000 } else { 0 };
+        let all = rates(1_500, used);
+        assert!(all[214..].iter().all(|rates| rates.present == 700));
+    }
+}

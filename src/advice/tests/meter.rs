@@ -1,0 +1,415 @@
+//! The meter beside model brokers. `compat/brokers/watched` has the real ones.
+
+use std::collections::BTreeSet;
+
+use super::*;
+use crate::advice::meter::Meter;
+use crate::advice::meter::job::{BrokerFile, Ends, Job, Outcome, Pace, TICK_MS, Task};
+use crate::types::directory::Directory;
+use crate::types::{Instant, SplitMix};
+
+const GB: i64 = 1_000_000_000;
+
+/// What a model broker reports in a second.
+#[derive(Clone, Copy)]
+struct Moment {
+    broker: i32,
+    second: i64,
+}
+
+struct Model {
+    /// The percentage of the visits of a leader in which a follower is late.
+    late_percent: fn(Moment, i32) -> u64,
+    /// The log end of a replica outside of the ISR. Leaders are at 100,000, and stay there.
+    copied: fn(Moment) -> i64,
+    disks: fn(Moment) -> Result<Option<Vec<Directory>>, String>,
+    is_listening: bool,
+    denies_topics: bool,
+}
+
+const CALM: Model = Model {
+    late_percent: |_, _| 0,
+    copied: |_| 1,
+    disks: |_| disk(10 * GB, &[]),
+    is_listening: false,
+    denies_topics: false,
+};
+
+/// A volume of 100 GB, with one replica of each topic.
+fn disk(used: i64, topics: &[(&str, i64)]) -> Result<Option<Vec<Directory>>, String> {
+    let topics = topics.iter();
+    Ok(Some(vec![Directory {
+        path: "/data".to_owned(),
+        is_offline: false,
+        total: 100 * GB,
+        free: 100 * GB - used,
+        topics: Vec::from_iter(topics.map(|(name, size)| ((*name).into(), vec![(0, *size)]))),
+    }]))
+}
+
+struct Watch {
+    cluster: Cluster,
+    meter: Meter,
+    now: Instant,
+    chance: SplitMix,
+    size_queries: usize,
+    denials: usize,
+}
+
+impl Watch {
+    /// Brokers 1, 2 and 3 lead the topics a, b and c.
+    fn new(racks: &str) -> Self {
+        let mut cluster = Cluster::new(racks);
+        for (name, replicas) in [("a", [1, 2, 3]), ("b", [2, 3, 1]), ("c", [3, 1, 2])] {
+            cluster.topic(name, &[&replicas]);
+        }
+        cluster.wait(60);
+        Self {
+            cluster,
+            meter: Meter::new(Pace::Steady, None, BTreeSet::new()),
+            now: Instant(0),
+            chance: SplitMix::new(1),
+            size_queries: 0,
+            denials: 0,
+        }
+    }
+
+    fn answer(&mut self, model: &Model, job: &Job) -> Outcome {
+        let (mut ends, second) = (Ends::default(), self.now.0.cast_signed() / 1_000);
+        let moment = |broker| Moment { broker, second };
+        match &job.task {
+            Task::Disks { with_sizes } => {
+                self.size_queries += usize::from(*with_sizes);
+                return Outcome::Disks((model.disks)(moment(job.broker)));
+            }
+            Task::Settings => {
+                return Outcome::Settings(model.is_listening.then(|| BrokerFile {
+                    has_authorizer: true,
+                    controllers: String::new(),
+                }));
+            }
+            Task::Visit(probes) if model.denies_topics => {
+                self.denials += probes.len();
+                ends.denied
+                    .extend(probes.iter().map(|probe| probe.partition.topic_id));
+            }
+            Task::Visit(probes) => {
+                for probe in probes {
+                    let end = self.now.0.cast_signed() + 1;
+                    ends.offsets.insert((probe.key(), job.broker), end);
+                    for &peer in &probe.peers {
+                        let percent = (model.late_percent)(moment(peer), job.broker);
+                        let is_late = self.chance.next_u64() % 100 < percent;
+                        ends.offsets
+                            .insert((probe.key(), peer), end - i64::from(is_late));
+                    }
+                }
+            }
+            Task::CatchUp(probes) => {
+                for probe in probes {
+                    let own = (model.copied)(moment(job.broker));
+                    ends.offsets.insert((probe.key(), job.broker), own);
+                    ends.offsets.insert((probe.key(), probe.peers[0]), 100_000);
+                }
+            }
+        }
+        Outcome::Ends(ends)
+    }
+
+    /// Returns all problems that have appeared in that time.
+    fn run(&mut self, seconds: u64, model: &Model) -> Vec<&'static str> {
+        let mut seen = BTreeSet::new();
+        for second in 1..=seconds {
+            for _ in 0..1_000 / TICK_MS {
+                self.now = self.now.plus_ms(TICK_MS);
+                for job in self.meter.due(&self.cluster.image, 90, self.now) {
+                    let outcome = self.answer(model, &job);
+                    self.meter.learn(job, outcome, self.now);
+                }
+            }
+            self.cluster.wait(1);
+            if second % 5 == 0 || second == seconds {
+                self.cluster.quorum.readings =
+                    self.meter.readings(&self.cluster.image, self.now).into();
+                seen.extend(self.problems());
+            }
+        }
+        Vec::from_iter(seen)
+    }
+
+    fn problems(&self) -> Vec<&'static str> {
+        let verdict = self.cluster.verdict(Scope::Cluster);
+        Vec::from_iter(verdict.problems().map(|found| found.check.name()))
+    }
+
+    #[track_caller]
+    fn expect(&self, check: &str, words: &str) {
+        let found = self.cluster.finding(check);
+        let all = format!("{} {}", found.text, found.advice);
+        assert!(all.contains(words), "{all}");
+    }
+}
+
+const NONE: [&str; 0] = [];
+
+#[test]
+fn late_follower_is_slow_until_it_recovers() {
+    let mut watch = Watch::new("---");
+    let late_percent = |at: Moment, _| if at.broker == 1 { 70 } else { 3 };
+    assert_eq!(
+        watch.run(
+            20,
+            &Model {
+                late_percent,
+                ..CALM
+            }
+        ),
+        ["broker-slow"]
+    );
+    watch.expect(
+        "broker-slow",
+        "stop broker 1 once `kraftd can-stop --node 1`",
+    );
+    watch.run(6, &CALM);
+    assert_eq!(watch.problems(), NONE);
+}
+
+#[test]
+fn other_delays_name_no_broker() {
+    let scenes: [fn(Moment, i32) -> u64; 6] = [
+        |_, _| 100,
+        |_, _| 50,
+        |_, _| 15,
+        // One link, one busy leader, and pauses of a JVM.
+        |at, leader| 100 * u64::from((at.broker, leader) == (1, 2)),
+        |_, leader| 100 * u64::from(leader == 2),
+        |at, _| 100 * u64::from(at.broker == 1 && at.second % 60 < 5),
+    ];
+    for (number, late_percent) in scenes.into_iter().enumerate() {
+        let problems = Watch::new("---").run(
+            1_800,
+            &Model {
+                late_percent,
+                ..CALM
+            },
+        );
+        assert_eq!(problems, NONE, "scene {number}");
+    }
+}
+
+#[test]
+fn late_rack_is_only_advice() {
+    let mut watch = Watch::new("xxxyy");
+    watch
+        .cluster
+        .topic("far", &[&[1, 2, 4], &[2, 3, 4], &[1, 3, 5], &[3, 1, 5]]);
+    let late_percent = |at: Moment, _| 100 * u64::from(at.broker > 3);
+    watch.run(
+        30,
+        &Model {
+            late_percent,
+            ..CALM
+        },
+    );
+    assert_eq!(watch.problems(), NONE);
+    watch.expect("rack-distant", "seems distant");
+}
+
+#[test]
+fn follower_gets_an_estimate_or_is_stuck() {
+    let mut watch = Watch::new("---");
+    watch.cluster.isr("a", &[1, 2]);
+    let copied = |at: Moment| 1 + 1_000 * at.second;
+    assert_eq!(
+        watch.run(20, &Model { copied, ..CALM }),
+        ["replica-lagging"]
+    );
+    watch.expect("replica-lagging", "messages a second: about 80 s are left");
+    watch.run(15, &CALM);
+    assert_eq!(watch.problems(), ["replica-stuck"]);
+    let actions = watch.cluster.finding("replica-stuck").remedies;
+    assert!(
+        actions.iter().all(|remedy| remedy.action.name() != "wait"),
+        "{actions:?}"
+    );
+}
+
+#[test]
+fn throttled_move_is_stuck_only_after_a_minute() {
+    let mut watch = Watch::new("----");
+    watch.cluster.reassign("a", &[1, 2, 3, 4], 4);
+    watch.cluster.set(
+        configs::TOPIC,
+        "a",
+        "follower.replication.throttled.replicas",
+        "*",
+    );
+    let copied = |at: Moment| 1 + 1_000 * (at.second.min(100) / 20);
+    watch.run(150, &Model { copied, ..CALM });
+    assert!(!watch.cluster.checks().contains(&"reassignment-stuck"));
+    watch.run(15, &Model { copied, ..CALM });
+    watch.expect("reassignment-stuck", "waiting does not help");
+}
+
+fn only_first(
+    at: Moment,
+    used: i64,
+    topics: &[(&str, i64)],
+) -> Result<Option<Vec<Directory>>, String> {
+    disk(if at.broker == 1 { used } else { GB }, topics)
+}
+
+#[test]
+fn filling_disk_has_its_forecast_and_explains_the_crash() {
+    let mut watch = Watch::new("---");
+    let disks = |at: Moment| {
+        let grown = 10_000_000 * at.second;
+        only_first(
+            at,
+            91 * GB + grown,
+            &[("a", 20 * GB + grown), ("b", 70 * GB)],
+        )
+    };
+    assert_eq!(watch.run(300, &Model { disks, ..CALM }), ["disk-filling"]);
+    watch.expect(
+        "disk-filling",
+        "93 % full: 6.0 GB of 100 GB are free. At the present rate, it is full in 10 min",
+    );
+    let command = &watch.cluster.commands("disk-filling")[0];
+    assert!(
+        command.contains("--entity-name a --add-config retention.bytes=11"),
+        "{command}"
+    );
+    assert!(watch.size_queries < 8, "{}", watch.size_queries);
+    watch.run(590, &Model { disks, ..CALM });
+    watch.cluster.change_broker(1, 1, 0);
+    watch.run(10, &CALM);
+    watch.expect("broker-down", "Its disk with /data was 99 % full");
+    watch.cluster.change_broker(1, -1, 0);
+    watch.run(10, &CALM);
+    assert_eq!(watch.cluster.quorum.readings.filled, []);
+}
+
+#[test]
+fn deletion_is_offered_only_where_it_helps() {
+    type Change = fn(&mut Cluster);
+    let scenes: [(Change, &str); 6] = [
+        (|_| {}, "newest 40.0 GB of each partition of b"),
+        (|all| all.isr("b", &[2, 3]), "has not copied all of b"),
+        (
+            |all| all.set(configs::TOPIC, "b", "remote.storage.enable", "true"),
+            "tiered",
+        ),
+        (
+            |all| all.set(configs::TOPIC, "b", "cleanup.policy", "compact"),
+            "log cleaner",
+        ),
+        (
+            |all| all.set(configs::TOPIC, "b", "retention.bytes", "5"),
+            "next cleanup",
+        ),
+        (
+            |all| all.set(configs::TOPIC, "b", "segment.bytes", "50000000000"),
+            "two segments",
+        ),
+    ];
+    let disks = |at: Moment| {
+        let small = ["a", "c", "d"].map(|name| (name, GB + at.second));
+        only_first(
+            at,
+            95 * GB + 3 * at.second,
+            &[&small[..], &[("b", 80 * GB)]].concat(),
+        )
+    };
+    for (number, (change, words)) in scenes.into_iter().enumerate() {
+        let mut watch = Watch::new("---");
+        change(&mut watch.cluster);
+        watch.run(30, &Model { disks, ..CALM });
+        watch.expect("disk-filling", words);
+        assert_eq!(
+            watch.cluster.commands("disk-filling").len(),
+            usize::from(number == 0)
+        );
+    }
+}
+
+#[test]
+fn lasting_growth_is_found_early_unless_a_move_causes_it() {
+    let model = Model {
+        disks: |at| {
+            disk(
+                if at.broker == 4 {
+                    10_000_000 * at.second
+                } else {
+                    GB
+                },
+                &[],
+            )
+        },
+        copied: |at| 1 + at.second,
+        ..CALM
+    };
+    assert_eq!(Watch::new("----").run(1_500, &model), ["disk-filling"]);
+    let mut watch = Watch::new("----");
+    watch.cluster.reassign("a", &[1, 2, 3, 4], 4);
+    assert_eq!(watch.run(1_500, &model), NONE);
+}
+
+#[test]
+fn missing_facts_cost_only_their_broker_and_few_denials() {
+    let mut watch = Watch::new("---");
+    let disks = |at: Moment| match at.broker {
+        1 => disk(99 * GB, &[]),
+        _ => Ok(None),
+    };
+    let model = Model {
+        disks,
+        denies_topics: true,
+        ..CALM
+    };
+    assert_eq!(watch.run(280, &model), ["disk-filling"]);
+    assert_eq!(
+        watch.cluster.verdict(Scope::Cluster).unchecked,
+        [
+            "disks at brokers 2, 3: the login lacks DESCRIBE on the cluster",
+            "slow brokers and the progress of replicas at brokers 1, 2, 3: the login lacks \
+             DESCRIBE on some topics"
+        ]
+    );
+    assert_eq!(watch.denials, 3);
+}
+
+#[test]
+fn fenced_broker_that_answers_is_not_told_to_start() {
+    let mut watch = Watch::new("---");
+    watch.cluster.change_broker(3, 1, 0);
+    assert_eq!(watch.run(5, &CALM), ["broker-down"]);
+    assert_eq!(
+        watch.run(
+            5,
+            &Model {
+                is_listening: true,
+                ..CALM
+            }
+        ),
+        ["broker-cut-off"]
+    );
+}
+
+#[test]
+fn only_a_lasting_rate_of_producers_is_a_flood() {
+    let floods = |blocks: i64, pause_seconds: i64| {
+        let mut cluster = Cluster::new("---");
+        (1..=blocks).any(|block| {
+            cluster.wait(pause_seconds);
+            cluster.add(ProducerIdsRecord {
+                broker_id: 2,
+                next_producer_id: block * 1_000_000,
+                ..Default::default()
+            });
+            cluster.checks().contains(&"producer-flood")
+        })
+    };
+    assert!(floods(60, 1) && floods(100, 8));
+    assert!(!floods(50, 0) && !floods(20, 1) && !floods(400, 12));
+}

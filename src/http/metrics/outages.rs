@@ -1,0 +1,126 @@
+//! The measurements at the brokers, and the brokers and topics that findings name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::text::Text;
+use crate::advice::{Check, Finding};
+use crate::http::facts::Facts;
+
+/// The series of one check.
+const CULPRITS_MAX: usize = 10;
+/// The advice that has an alert.
+const WITH_ALERT: [Check; 8] = [
+    Check::DiskHigh,
+    Check::RackDistant,
+    Check::PartitionEmptied,
+    Check::Reassigning,
+    Check::ReassignmentStuck,
+    Check::RecentUncleanElection,
+    Check::RecentRescue,
+    Check::GhostBroker,
+];
+
+pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
+    culprits(out, findings);
+    let readings = &facts.quorum.readings;
+    let level = facts.quorum.disk_warn_percent(&facts.metadata.image);
+    let (mut used, mut full, mut left) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    for disk in &readings.disks {
+        let ratio: &mut f64 = used.entry(disk.broker).or_default();
+        *ratio = ratio.max(disk.used() as f64 / disk.total.max(1) as f64);
+        if let Some(ms) = disk.forecast_ms(level) {
+            let seconds = full.entry(disk.broker).or_insert(u64::MAX);
+            *seconds = (ms / 1_000).min(*seconds);
+        }
+    }
+    for progress in &readings.progress {
+        if let Some(ms) = progress.left_ms() {
+            let seconds = left.entry(progress.broker).or_insert(0);
+            *seconds = (ms / 1_000).max(*seconds);
+        }
+    }
+    out.metric(
+        "broker_disk_used_ratio",
+        "The level of the broker's fullest volume",
+    )
+    .by("broker", used);
+    out.metric(
+        "broker_disk_full_seconds",
+        "Forecast of the time until a volume is full",
+    )
+    .by("broker", full);
+    out.metric(
+        "broker_catch_up_seconds",
+        "Forecast of the time until the replicas are in sync",
+    )
+    .by("broker", left);
+    let active = facts.metadata.image.brokers().values();
+    let active =
+        active.filter(|broker| broker.is_active() && facts.metadata.image.partition_count() > 0);
+    let gaps = readings
+        .without_disks
+        .iter()
+        .chain(&readings.without_offsets);
+    out.metric(
+        "unmeasured_brokers",
+        "Brokers whose disks or log ends this node cannot read",
+    )
+    .set(match readings.watched_ms {
+        0 => active.count(),
+        _ => BTreeSet::from_iter(gaps.map(|gap| gap.broker)).len(),
+    });
+    let mut rates = facts.metadata.timeline.producers.rates(facts.now);
+    out.metric(
+        "new_producers_per_second",
+        "Producer ids that brokers took in the last minute",
+    )
+    .set(rates.next().map_or(0, |rate| rate.per_second));
+}
+
+fn culprits(out: &mut Text, findings: &[Finding]) {
+    out.metric(
+        "culprits",
+        "1 for the first brokers and topics that the findings of a check name",
+    );
+    let mut series = BTreeMap::<&str, BTreeSet<_>>::new();
+    for finding in findings
+        .iter()
+        .filter(|finding| finding.is_problem() || WITH_ALERT.contains(&finding.check))
+    {
+        let broker = match finding.brokers[..] {
+            [id] => id.to_string(),
+            [id, ..] if finding.is_problem() => id.to_string(),
+            _ => String::new(),
+        };
+        let effects = finding.effects.iter().map(|effect| {
+            (
+                effect.condition.key(),
+                effect.partitions.names().next().map(|name| name.topic),
+            )
+        });
+        let plain = finding
+            .effects
+            .is_empty()
+            .then(|| ("", finding.topics.first().cloned()));
+        let known = series.entry(finding.check.name()).or_default();
+        for (state, topic) in effects.chain(plain) {
+            let topic = topic.unwrap_or_default();
+            let names_one = !broker.is_empty() || !topic.is_empty();
+            if names_one
+                && known.len() < CULPRITS_MAX
+                && known.insert((broker.clone(), topic.clone(), state))
+            {
+                out.sample(
+                    "",
+                    &[
+                        ("check", &finding.check),
+                        ("broker", &broker),
+                        ("topic", &topic),
+                        ("state", &state),
+                    ],
+                    1,
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! What a process has measured at the brokers. A controller sends these facts to commands.
+
+use bytes::Bytes;
+
+use super::schema::message;
+use super::wire::{Format, Reader, Wire as _};
+
+const FORMAT: Format = Format {
+    version: 0,
+    flexible: true,
+};
+
+message! {
+    /// The results of one watch.
+    pub struct Readings {
+        /// For how long the process has measured; 0 if it does not.
+        watched_ms: i64, 0+;
+        /// The volumes, the most urgent first.
+        disks: Vec<Disk>, 0+;
+        /// The brokers for which writes wait.
+        slow: Vec<Slowness>, 0+;
+        /// The brokers with replicas outside of the ISR.
+        progress: Vec<Progress>, 0+;
+        /// The fenced brokers that answer.
+        cut_off: Vec<CutOff>, 0+;
+        /// The measuring controller, if it has no authorizer.
+        open_controller: Vec<i32>, 0+;
+        /// The brokers that have one, in that case.
+        authorizing: Vec<i32>, 0+;
+        /// The brokers whose disks are unknown.
+        without_disks: Vec<Gap>, 0+;
+        /// The brokers whose log ends are unknown.
+        without_offsets: Vec<Gap>, 0+;
+        /// The volumes that were about to be full when their brokers last reported them.
+        filled: Vec<Disk>, 0+;
+    }
+
+    /// One volume of a broker. All sizes are in bytes.
+    pub struct Disk {
+        /// The broker.
+        broker: i32, 0+;
+        /// The log directories on the volume.
+        paths: Vec<String>, 0+;
+        /// Its size.
+        total: i64, 0+;
+        /// What the broker can still write.
+        free: i64, 0+;
+        /// The growth per second of late; 0 at a level that retention holds.
+        rate: i64, 0+;
+        /// The growth per second over several runs of retention, or 0.
+        lasting_rate: i64, 0+;
+        /// The topics that grow most, and the largest one. Known only for an urgent volume.
+        topics: Vec<TopicSize>, 0+;
+    }
+
+    /// The replicas of one topic on a volume.
+    pub struct TopicSize {
+        /// The topic.
+        name: String, 0+;
+        /// Their sum.
+        bytes: i64, 0+;
+        /// The largest one.
+        largest: i64, 0+;
+        /// Their growth per second.
+        rate: i64, 0+;
+    }
+
+    /// A follower that is late, unlike the other followers of its leaders.
+    pub struct Slowness {
+        /// The follower.
+        broker: i32, 0+;
+        /// Those leaders.
+        leaders: Vec<i32>, 0+;
+        /// The share of the samples in which it was late.
+        late_percent: i32, 0+;
+        /// The same for the other followers.
+        others_percent: i32, 0+;
+        /// Whether its rack explains the delay.
+        is_distant: bool, 0+;
+    }
+
+    /// How the replicas of a broker catch up. Counts are messages.
+    pub struct Progress {
+        /// The follower.
+        broker: i32, 0+;
+        /// Its registration.
+        epoch: i64, 0+;
+        /// Whether reassignments add these replicas.
+        is_move: bool, 0+;
+        /// What the replicas lack.
+        lag: i64, 0+;
+        /// What they have copied in `span_ms`.
+        copied: i64, 0+;
+        /// By how much their lag has shrunk in that time.
+        gained: i64, 0+;
+        /// The time of the measurement.
+        span_ms: i64, 0+;
+        /// The time since a replica last advanced.
+        idle_ms: i64, 0+;
+        /// Whether that time is too long for a working follower.
+        is_stuck: bool, 0+;
+    }
+
+    /// A fenced broker that runs.
+    pub struct CutOff {
+        /// The broker.
+        broker: i32, 0+;
+        /// The line of its file that names the controllers; empty if unknown.
+        line: String, 0+;
+    }
+
+    /// Why the facts of a broker are missing.
+    pub struct Gap {
+        /// The broker.
+        broker: i32, 0+;
+        /// A clause.
+        reason: String, 0+;
+    }
+}
+
+impl Eq for Readings {}
+
+impl Disk {
+    pub const fn used(&self) -> i64 {
+        self.total.saturating_sub(self.free)
+    }
+
+    pub fn percent(&self) -> i64 {
+        self.used().saturating_mul(100) / self.total.max(1)
+    }
+
+    /// The time until the volume is full, if it grows by `rate`.
+    pub fn full_ms(&self, rate: i64) -> Option<u64> {
+        (rate > 0).then(|| (self.free.saturating_mul(1_000) / rate).unsigned_abs())
+    }
+}
+
+impl Progress {
+    /// The time until the replicas have caught up, if their lag shrinks.
+    pub fn left_ms(&self) -> Option<u64> {
+        (self.gained > 0 && !self.is_stuck)
+            .then(|| (self.lag.saturating_mul(self.span_ms) / self.gained).unsigned_abs())
+    }
+}
+
+impl Readings {
+    /// For a node's own view; empty if the node does not measure.
+    pub fn to_bytes(&self) -> Bytes {
+        let mut out = Vec::new();
+        match self.watched_ms > 0 && self.shortened().put(&mut out, FORMAT).is_ok() {
+            true => out.into(),
+            false => Bytes::new(),
+        }
+    }
+
+    /// Invalid bytes count as no measurement.
+    pub fn of_bytes(bytes: &[u8]) -> Self {
+        let mut input = Reader::new(bytes);
+        let readings = Self::take(&mut input, FORMAT).ok();
+        readings
+            .filter(|_| input.finish().is_ok())
+            .unwrap_or_default()
+    }
+
+    /// The part that fits into a node's own view.
+    fn shortened(&self) -> Self {
+        fn first<T: Clone>(all: &[T], count: usize) -> Vec<T> {
+            all.iter().take(count).cloned().collect()
+        }
+        Self {
+            watched_ms: self.watched_ms,
+            disks: first(&self.disks, 20),
+            filled: first(&self.filled, 10),
+            slow: first(&self.slow, 20),
+            progress: first(&self.progress, 100),
+            cut_off: first(&self.cut_off, 20),
+            authorizing: first(&self.authorizing, 1_000),
+            open_controller: self.open_controller.clone(),
+            without_disks: first(&self.without_disks, 10),
+            without_offsets: first(&self.without_offsets, 10),
+            ..Self::default()
+        }
+    }
+}

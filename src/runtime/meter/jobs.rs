@@ -1,0 +1,155 @@
+//! Runs one job of a meter.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::advice::agreement::AUTHORIZER;
+use crate::advice::meter::job::{BrokerFile, Ends, Job, LATE_MS, Outcome, Probe, Task};
+use crate::image::{Broker, Image};
+use crate::server::brokers::Pool;
+use crate::types::NodeId;
+use crate::types::log_end::{LogEnds, NoLogEnd};
+
+const KEYS: [&str; 3] = [
+    AUTHORIZER,
+    "controller.quorum.bootstrap.servers",
+    "controller.quorum.voters",
+];
+const LINE_CHARS_MAX: usize = 500;
+/// A visit reads the followers of so many delayed partitions.
+const DELAYED_MAX: usize = 4;
+
+/// What a job needs. A job can take long, so it keeps no image.
+pub(super) struct Runner {
+    pool: Arc<Pool>,
+    brokers: BTreeMap<i32, Arc<Broker>>,
+}
+
+impl Runner {
+    pub(super) fn new(pool: &Arc<Pool>, image: &Image, job: &Job) -> Self {
+        let probes = match &job.task {
+            Task::Visit(probes) | Task::CatchUp(probes) => &probes[..],
+            Task::Disks { .. } | Task::Settings => &[],
+        };
+        let ids = probes
+            .iter()
+            .flat_map(|probe| &probe.peers)
+            .chain([&job.broker]);
+        let brokers =
+            ids.filter_map(|id| Some((*id, Arc::clone(image.brokers().get(&NodeId(*id))?))));
+        Self {
+            pool: Arc::clone(pool),
+            brokers: brokers.collect(),
+        }
+    }
+
+    pub(super) async fn run(self, job: Job) -> (Job, Outcome) {
+        let outcome = match (self.brokers.get(&job.broker), &job.task) {
+            (None, _) => Outcome::Settings(None),
+            (Some(broker), Task::Disks { with_sizes }) => {
+                Outcome::Disks(self.pool.directories(broker, *with_sizes).await)
+            }
+            (Some(broker), Task::Settings) => Outcome::Settings(self.file(broker).await),
+            (Some(broker), Task::Visit(probes)) => Outcome::Ends(self.visit(broker, probes).await),
+            (Some(broker), Task::CatchUp(probes)) => {
+                let mut ends = self.own_ends(broker, probes, false).await;
+                let known = Vec::from_iter(
+                    probes
+                        .iter()
+                        .filter(|probe| ends.of(probe, job.broker).is_some()),
+                );
+                self.add_peers(&mut ends, &known).await;
+                Outcome::Ends(ends)
+            }
+        };
+        (job, outcome)
+    }
+
+    async fn file(&self, broker: &Broker) -> Option<BrokerFile> {
+        let layers = self.pool.settings(broker, &KEYS).await.ok()?;
+        let [authorizer, servers, voters] = KEYS.map(|key| {
+            let value = &layers.as_ref()?.get(key)?.first()?.value;
+            (!value.is_empty()).then(|| format!("{key}={value}"))
+        });
+        Some(BrokerFile {
+            // Only an authorizer denies a request.
+            has_authorizer: authorizer.is_some() || layers.is_none(),
+            controllers: servers
+                .or(voters)
+                .filter(|line| line.len() <= LINE_CHARS_MAX)
+                .unwrap_or_default(),
+        })
+    }
+
+    async fn own_ends(&self, broker: &Broker, probes: &[Probe], are_committed: bool) -> Ends {
+        let (mut ends, start) = (Ends::default(), Instant::now());
+        let result = offsets(&self.pool, broker, probes, are_committed).await;
+        match &result {
+            Ok(_) => ends.round_trip_ms = start.elapsed().as_millis().try_into().ok(),
+            Err(failure) => ends.failure = Some(failure.to_string()),
+        }
+        add(&mut ends, broker.id, probes, result);
+        ends
+    }
+
+    async fn visit(&self, leader: &Broker, probes: &[Probe]) -> Ends {
+        let (mut ends, id) = (self.own_ends(leader, probes, false).await, leader.id.0);
+        if !ends.denied.is_empty() || ends.offsets.values().all(|end| *end == 0) {
+            return ends;
+        }
+        sleep(Duration::from_millis(LATE_MS)).await;
+        let (committed, mut delayed) = (self.own_ends(leader, probes, true).await, Vec::new());
+        for probe in probes {
+            match ends.of(probe, id).zip(committed.of(probe, id)) {
+                Some((end, watermark)) if watermark < end => delayed.push(probe),
+                Some((_, watermark)) => ends.offsets.extend(
+                    probe
+                        .peers
+                        .iter()
+                        .map(|peer| ((probe.key(), *peer), watermark)),
+                ),
+                None => {}
+            }
+        }
+        delayed.truncate(DELAYED_MAX);
+        self.add_peers(&mut ends, &delayed).await;
+        ends
+    }
+
+    /// Queries all peers at the same time, which gives none an advantage.
+    async fn add_peers(&self, ends: &mut Ends, probes: &[&Probe]) {
+        let mut queries = JoinSet::new();
+        for (id, broker) in &self.brokers {
+            let own = probes.iter().filter(|probe| probe.peers.contains(id));
+            let own = Vec::from_iter(own.copied().cloned());
+            if !own.is_empty() {
+                let (pool, broker) = (Arc::clone(&self.pool), Arc::clone(broker));
+                queries.spawn(async move {
+                    (broker.id, offsets(&pool, &broker, &own, false).await, own)
+                });
+            }
+        }
+        for (id, result, own) in queries.join_all().await {
+            add(ends, id, &own, result);
+        }
+    }
+}
+
+async fn offsets(pool: &Pool, broker: &Broker, probes: &[Probe], are_committed: bool) -> LogEnds {
+    let partitions = Vec::from_iter(probes.iter().map(|probe| probe.partition.clone()));
+    pool.offsets(broker, &partitions, are_committed).await
+}
+
+fn add(ends: &mut Ends, broker: NodeId, probes: &[Probe], result: LogEnds) {
+    for (probe, found) in probes.iter().zip(result.unwrap_or_default()) {
+        match found {
+            Ok(log) => ends.offsets.extend([((probe.key(), broker.0), log.end)]),
+            Err(NoLogEnd::Denied) => ends.denied.extend([probe.partition.topic_id]),
+            Err(_) => {}
+        }
+    }
+}

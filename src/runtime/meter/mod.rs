@@ -1,0 +1,161 @@
+//! Connects a [`Meter`] with the brokers and the clock, for a node or a command.
+
+mod jobs;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use self::jobs::Runner;
+use crate::advice::meter::Meter;
+use crate::advice::meter::job::{Job, Outcome, Pace, TICK_MS};
+use crate::advice::node::quorum_view;
+use crate::config::keys::BROKER_CLIENT_LISTENER;
+use crate::controller::Settings;
+use crate::controller::safeguards::{Action, Policy};
+use crate::image::Image;
+use crate::observe::live::Live;
+use crate::records::readings::Readings;
+use crate::server::PeerSettings;
+use crate::server::brokers::Pool;
+use crate::types;
+
+const TICK: Duration = Duration::from_millis(TICK_MS);
+/// A node publishes its readings after so many ticks.
+const TICKS_PER_REPORT: usize = 4;
+
+pub struct Measurement {
+    pub meter: Meter,
+    pool: Arc<Pool>,
+    start: Instant,
+    jobs: JoinSet<(Job, Outcome)>,
+}
+
+impl Measurement {
+    pub fn new(
+        meter: Meter,
+        settings: PeerSettings,
+        cluster_id: String,
+        listener: Option<String>,
+    ) -> Self {
+        let pool = Pool::new(settings, cluster_id, listener);
+        Self {
+            meter,
+            pool: Arc::new(pool),
+            start: Instant::now(),
+            jobs: JoinSet::new(),
+        }
+    }
+
+    pub fn now(&self) -> types::Instant {
+        types::Instant(
+            self.start
+                .elapsed()
+                .as_millis()
+                .try_into()
+                .unwrap_or(u64::MAX),
+        )
+    }
+
+    pub fn start_jobs(&mut self, image: &Image, warn_percent: i64) {
+        for job in self.meter.due(image, warn_percent, self.now()) {
+            self.jobs
+                .spawn(Box::pin(Runner::new(&self.pool, image, &job).run(job)));
+        }
+    }
+
+    /// Takes results for one tick. A late result counts in a later tick.
+    pub async fn collect(&mut self) {
+        let end = Instant::now() + TICK;
+        while let Ok(Some(Ok((job, outcome)))) = timeout_at(end, self.jobs.join_next()).await {
+            self.meter.learn(job, outcome, self.now());
+        }
+        tokio::time::sleep_until(end).await;
+    }
+}
+
+/// How a node measures.
+pub(super) struct Duty {
+    pub(super) settings: PeerSettings,
+    pub(super) listener: Option<String>,
+    /// Otherwise only commands see the readings, and they ask the active controller.
+    pub(super) has_http: bool,
+    /// The node is a controller without an authorizer.
+    pub(super) checks_no_acl: bool,
+}
+
+impl Duty {
+    /// PLAINTEXT without `login`.
+    pub(super) fn of_controller(
+        own: &Settings,
+        login: Option<PeerSettings>,
+        has_http: bool,
+    ) -> Self {
+        let listener = own.static_configs.get(BROKER_CLIENT_LISTENER);
+        Self {
+            settings: login.unwrap_or_else(PeerSettings::for_brokers),
+            listener: listener.map(|name| name.trim().to_owned()),
+            has_http,
+            checks_no_acl: own.authorizer.is_none(),
+        }
+    }
+
+    /// A search of all partitions must not delay the sockets, so the meter has its own thread.
+    pub(super) fn spawn(self, live: &Arc<Live>) {
+        let live = Arc::downgrade(live);
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        let thread = std::thread::Builder::new().name("meter".to_owned());
+        if let Err(error) =
+            runtime.and_then(|runtime| thread.spawn(move || runtime.block_on(self.run(live))))
+        {
+            tracing::warn!("Full disks and slow brokers go unnoticed: {error}");
+        }
+    }
+
+    async fn run(self, live: Weak<Live>) {
+        let mut running = None;
+        while let Some(live) = live.upgrade() {
+            let Some(warn_percent) = self.warn_percent(&live) else {
+                if running.take().is_some() {
+                    live.set_readings(Readings::default());
+                }
+                sleep(TICK * TICKS_PER_REPORT as u32).await;
+                continue;
+            };
+            let running = running.get_or_insert_with(|| {
+                let status = live.status();
+                let open = self.checks_no_acl.then_some(status.node_id);
+                let meter = Meter::new(Pace::Steady, open, BTreeSet::new());
+                let (settings, listener) = (self.settings.clone(), self.listener.clone());
+                Measurement::new(meter, settings, status.cluster_id.clone(), listener)
+            });
+            for _ in 0..TICKS_PER_REPORT {
+                running.start_jobs(&live.published().image, warn_percent);
+                running.collect().await;
+            }
+            live.set_readings(
+                running
+                    .meter
+                    .readings(&live.published().image, running.now()),
+            );
+        }
+    }
+
+    /// `None` while this node does not measure.
+    fn warn_percent(&self, live: &Live) -> Option<i64> {
+        let (published, status) = (live.published(), live.status());
+        let quorum = quorum_view(&status);
+        let policy = Policy::resolve(&published.image, &quorum);
+        let may_query = status.only_observes || policy.compare_ms() > 0;
+        let is_wanted = (self.has_http || status.is_active)
+            && published.is_current
+            && published.image.partition_count() > 0;
+        (is_wanted && may_query && policy.sick_action() != Action::Off)
+            .then(|| policy.disk_warn_percent())
+    }
+}

@@ -1,0 +1,228 @@
+//! Connections for measurements at brokers. A broker that fails is left alone for a while.
+
+use std::collections::HashMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use super::listing::Layers;
+use super::log_ends::{self, Identified, Recipient};
+use crate::config::HostPort;
+use crate::image::{Broker, configs};
+use crate::server::limits::open_files::OpenFiles;
+use crate::server::peer::errors::PeerError;
+use crate::server::peer::shared::{PeerSettings, lock};
+use crate::types::directory::Directory;
+use crate::types::log_end::{LogEnds, QueriedPartition, QueryFailure};
+use crate::types::{BrokerEpoch, NodeId};
+use crate::wire::log_ends::Edge;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// A hung disk blocks one of the broker's few threads for each such request, so it is not repeated.
+const DISKS_TIMEOUT: Duration = Duration::from_secs(1_800);
+/// The pause after a failure doubles up to the limit. A broker logs each refused login.
+const PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+const REFUSED: Duration = Duration::from_secs(300);
+const IDLE_PER_BROKER: usize = 3;
+/// Enough for the sizes of 100,000 replicas.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+const REASON_CHARS_MAX: usize = 200;
+
+#[derive(Default)]
+struct Line {
+    /// The epoch, and whether the broker is fenced: a starting broker does not listen yet.
+    state: (BrokerEpoch, bool),
+    idle: Vec<Identified>,
+    pause: Duration,
+    /// The broker has denied its settings, and has logged that.
+    hides_settings: bool,
+    failure: Option<(Instant, String)>,
+}
+
+pub struct Pool {
+    settings: PeerSettings,
+    cluster_id: String,
+    /// Without a name, the first listener with the protocol of `settings`.
+    listener: Option<String>,
+    lines: Mutex<HashMap<NodeId, Line>>,
+    idle_max: usize,
+}
+
+/// Each error is a short clause.
+impl Pool {
+    pub fn new(mut settings: PeerSettings, cluster_id: String, listener: Option<String>) -> Self {
+        settings.request_timeout = DISKS_TIMEOUT;
+        Self {
+            settings,
+            cluster_id,
+            listener,
+            lines: Mutex::default(),
+            // A new connection for each query would cost the brokers many logins.
+            idle_max: (OpenFiles::raise().kept_max() as usize / 2).max(3 * IDLE_PER_BROKER),
+        }
+    }
+
+    /// `None` without DESCRIBE on the cluster.
+    pub async fn directories(
+        &self,
+        broker: &Broker,
+        with_sizes: bool,
+    ) -> Result<Option<Vec<Directory>>, String> {
+        let mut open = self.take(broker).await?;
+        let result = open.connection.list_directories(with_sizes).await;
+        self.finish(broker, open, Some(result))
+    }
+
+    /// `None` without DESCRIBE_CONFIGS on the cluster.
+    pub async fn settings(
+        &self,
+        broker: &Broker,
+        keys: &[&'static str],
+    ) -> Result<Option<Layers>, String> {
+        let (mut open, names) = (self.take(broker).await?, [broker.id.to_string()]);
+        if lock(&self.lines)[&broker.id].hides_settings {
+            let sign_of_life = log_ends::sample(&mut open.connection, &[], Edge::End);
+            let result = timeout(TIMEOUT, sign_of_life).await;
+            return self.finish(broker, open, result.ok()).map(|_| None);
+        }
+        let listed = open
+            .connection
+            .list_settings(configs::BROKER, &names, Some(keys));
+        let result = timeout(TIMEOUT, listed).await;
+        let layers = self.finish(broker, open, result.ok())?.into_values().next();
+        lock(&self.lines)
+            .entry(broker.id)
+            .or_default()
+            .hides_settings = layers.is_none();
+        Ok(layers)
+    }
+
+    /// The log ends, or the high watermarks.
+    pub async fn offsets(
+        &self,
+        broker: &Broker,
+        partitions: &[QueriedPartition],
+        are_committed: bool,
+    ) -> LogEnds {
+        let mut open = self.take(broker).await.map_err(QueryFailure::Failed)?;
+        let edge = if are_committed {
+            Edge::HighWatermark
+        } else {
+            Edge::End
+        };
+        let result = timeout(
+            TIMEOUT,
+            log_ends::sample(&mut open.connection, partitions, edge),
+        )
+        .await;
+        self.finish(broker, open, result.ok())
+            .map_err(QueryFailure::Failed)
+    }
+
+    fn recipient(&self, broker: &Broker) -> Result<Recipient, String> {
+        let protocol = self.settings.protocol();
+        let endpoint = broker.endpoints.iter().find(|endpoint| {
+            endpoint.security_protocol == protocol.id()
+                && self
+                    .listener
+                    .as_ref()
+                    .is_none_or(|name| endpoint.name.eq_ignore_ascii_case(name))
+        });
+        let endpoint = endpoint.ok_or_else(|| {
+            format!(
+                "no matching {} listener; see docs/leaders.md#access-to-the-brokers",
+                protocol.name()
+            )
+        })?;
+        Ok(Recipient {
+            cluster_id: self.cluster_id.clone(),
+            broker: broker.id,
+            address: HostPort {
+                host: endpoint.host.clone(),
+                port: endpoint.port,
+            },
+        })
+    }
+
+    async fn take(&self, broker: &Broker) -> Result<Identified, String> {
+        {
+            let (mut lines, state) = (lock(&self.lines), (broker.epoch, broker.fenced));
+            let line = lines.entry(broker.id).or_default();
+            if line.state != state {
+                *line = Line {
+                    state,
+                    ..Line::default()
+                };
+            }
+            if let Some((_, why)) = line
+                .failure
+                .as_ref()
+                .filter(|(at, _)| at.elapsed() < line.pause)
+            {
+                return Err(why.clone());
+            }
+            if let Some(open) = line
+                .idle
+                .pop()
+                .filter(|open| open.connection.is_logged_in())
+            {
+                return Ok(open);
+            }
+        }
+        let to = self.recipient(broker)?;
+        let opened = timeout(
+            TIMEOUT,
+            Box::pin(log_ends::open(&self.settings, &to, RESPONSE_BYTES_MAX)),
+        )
+        .await;
+        opened
+            .unwrap_or_else(|_| Err(late()))
+            .map_err(|failure| self.fail(broker, &failure))
+    }
+
+    fn fail(&self, broker: &Broker, failure: &QueryFailure) -> String {
+        let why = String::from_iter(failure.to_string().chars().take(REASON_CHARS_MAX));
+        if let Some(line) = lock(&self.lines).get_mut(&broker.id) {
+            line.pause = if failure.is_refusal() {
+                REFUSED
+            } else {
+                (2 * line.pause).clamp(PAUSE, PAUSE_MAX)
+            };
+            line.failure = Some((Instant::now(), why.clone()));
+            line.idle.clear();
+        }
+        why
+    }
+
+    /// Keeps the connection if it has worked. `None` is a timeout.
+    fn finish<T>(
+        &self,
+        broker: &Broker,
+        open: Identified,
+        result: Option<Result<T, PeerError>>,
+    ) -> Result<T, String> {
+        let result =
+            result.map_or_else(|| Err(late()), |result| result.map_err(QueryFailure::from));
+        let value = result.map_err(|failure| self.fail(broker, &failure))?;
+        let mut lines = lock(&self.lines);
+        // A broker gets further connections only while each other broker can have one.
+        let idle = lines.values().map(|line| line.idle.len());
+        let has_slot = idle.sum::<usize>() < self.idle_max;
+        let share = (self.idle_max / lines.len().max(1)).clamp(1, IDLE_PER_BROKER);
+        if let Some(line) = lines
+            .get_mut(&broker.id)
+            .filter(|line| line.state == (broker.epoch, broker.fenced))
+        {
+            (line.pause, line.failure) = Default::default();
+            line.idle
+                .extend((has_slot && line.idle.len() < share).then_some(open));
+        }
+        Ok(value)
+    }
+}
+
+fn late() -> QueryFailure {
+    QueryFailure::Failed("no response in time".to_owned())
+}

@@ -1,0 +1,21 @@
+//! What a broker reports of a log directory.
+
+/// Sizes are in bytes.
+#[derive(Clone, Debug, Default)]
+pub struct Directory {
+    pub path: String,
+    /// It has failed, and has no sizes.
+    pub is_offline: bool,
+    /// Of the volume.
+    pub total: i64,
+    pub free: i64,
+    /// Each topic with the index and the size of its replicas, if those were requested.
+    pub topics: Vec<(String, Vec<(i32, i64)>)>,
+}
+
+impl Directory {
+    /// A broker does not name its volumes, and writes go on while it reads their sizes.
+    pub const fn shares_volume(&self, other: &Self) -> bool {
+        self.total == other.total && self.free.abs_diff(other.free) <= self.total as u64 >> 16
+    }
+}

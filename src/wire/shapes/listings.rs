@@ -1,0 +1,76 @@
+//! Responses in which a broker lists its topics and its directories.
+
+use crate::wire::check::Kind::{Array, Bool, Int16, Int32, Int64, Str, Struct, Uuid};
+use crate::wire::check::{Field, Shape, field};
+
+static SIZED_TOPIC: [Field; 2] = [
+    field("Name", Str),
+    field(
+        "Partitions",
+        Array(&Struct(&[
+            field("PartitionIndex", Int32),
+            field("PartitionSize", Int64),
+            field("OffsetLag", Int64),
+            field("IsFutureKey", Bool),
+        ])),
+    ),
+];
+
+/// DescribeLogDirs, version 4.
+pub(crate) static DIRECTORIES_RESPONSE: Shape = Shape {
+    flexible_from: 2,
+    fields: &[
+        field("ThrottleTimeMs", Int32),
+        field("ErrorCode", Int16),
+        field(
+            "Results",
+            Array(&Struct(&[
+                field("ErrorCode", Int16),
+                field("LogDir", Str),
+                field("Topics", Array(&Struct(&SIZED_TOPIC))),
+                field("TotalBytes", Int64),
+                field("UsableBytes", Int64),
+            ])),
+        ),
+    ],
+};
+
+static LISTED_PARTITION: [Field; 7] = [
+    field("ErrorCode", Int16),
+    field("PartitionIndex", Int32),
+    field("LeaderId", Int32),
+    field("LeaderEpoch", Int32),
+    field("ReplicaNodes", Array(&Int32)),
+    field("IsrNodes", Array(&Int32)),
+    field("OfflineReplicas", Array(&Int32)),
+];
+
+/// Version 12.
+pub(crate) static METADATA_RESPONSE: Shape = Shape {
+    flexible_from: 9,
+    fields: &[
+        field("ThrottleTimeMs", Int32),
+        field(
+            "Brokers",
+            Array(&Struct(&[
+                field("NodeId", Int32),
+                field("Host", Str),
+                field("Port", Int32),
+                field("Rack", Str).nullable(),
+            ])),
+        ),
+        field("ClusterId", Str).nullable(),
+        field("ControllerId", Int32),
+        field(
+            "Topics",
+            Array(&Struct(&[
+                field("ErrorCode", Int16),
+                field("Name", Str).nullable(),
+                field("TopicId", Uuid),
+                field("IsInternal", Bool),
+                field("Partitions", Array(&Struct(&LISTED_PARTITION))),
+                field("TopicAuthorizedOperations", Int32),
+            ])),
+        ),
+    ],
+};
