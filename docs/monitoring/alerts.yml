@@ -289,6 +289,15 @@ groups:
           summary: 'No kraftd node of {{ $labels.job }} can measure all brokers'
           description: Full disks and slow brokers go unnoticed. The status page gives the reason.
 
+      - alert: KraftProtectionOff
+        expr: max by (job) (kraftd_findings{check="protection-off"}) > 0
+        for: 30m
+        labels: {severity: info}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftprotectionoff
+          summary: 'A voter of {{ $labels.job }} lacks a protection'
+          description: Run `kraftd protections`, which has the reason and the remedy.
+
       - alert: KraftCertificateExpires
         # Less than 14 days and less than a fifth of its lifetime are left.
         expr: kraftd_certificate_expiry_seconds / clamp_max(kraftd_certificate_lifetime_seconds / 5, 14 * 86400) < 1

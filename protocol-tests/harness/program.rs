@@ -24,6 +24,7 @@ pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
     restore_signals();
     let mut command = Command::new(program);
     command
+        .env("KRAFTD_PROFILES", "/nonexistent")
         .env_remove(POD.0)
         .env_remove("RUST_LOG")
         .env_remove("KRAFTD_LOG_FORMAT");

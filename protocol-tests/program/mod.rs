@@ -12,6 +12,7 @@ mod launcher;
 mod loggers;
 mod losses;
 mod observer;
+mod profiles;
 mod recorded_loss;
 mod recover;
 mod refusals;

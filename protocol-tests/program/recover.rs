@@ -224,3 +224,24 @@ fn only_the_move_off_a_combined_node_has_no_warning() {
         assert_eq!(found, [at == 0, at > 0], "{report}");
     }
 }
+
+#[test]
+fn move_needs_a_majority_and_takes_its_newest_log() {
+    let dir = with_old("4.4.0", "dynamic-stopped");
+    let voters = "--voters 1@localhost:1,2@localhost:2,3@localhost:3";
+    run_in(&dir, 0, &format!("recover old --to three {voters}"));
+    let moved = |code, sources: &str| {
+        run_in(
+            &dir,
+            code,
+            &format!("move {sources} --to new --voters 7@localhost:7 --dry-run"),
+        )
+    };
+    for sources in ["three/node-1", "three/node-1 three/node-1"] {
+        assert!(moved(1, sources).contains("may lack committed records of voters 2, 3"));
+    }
+    assert!(moved(1, "old three/node-2 three/node-3").contains("old is no voter in the quorum"));
+    let report = moved(0, "three/node-2 three/node-3");
+    assert!(report.starts_with("Source:     three/node-"), "{report}");
+    assert!(!dir.path().join("new").exists());
+}

@@ -80,6 +80,7 @@ checks! {
         StaleVoterSet "stale-voter-set"
     }
     advice {
+        ProtectionOff "protection-off"
         ClientRefused "client-refused"
         RackDistant "rack-distant"
         DiskHigh "disk-high"

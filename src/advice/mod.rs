@@ -27,6 +27,7 @@ mod outages;
 pub mod plan;
 mod producer_ids;
 mod progress;
+pub mod protections;
 pub mod quorum;
 pub mod refusals;
 pub mod remedy;

@@ -35,6 +35,7 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     QuorumView {
         notes: status.notes.clone(),
         readings: status.readings.clone(),
+        protections: status.protections.clone(),
         refused: status
             .refusals
             .iter()

@@ -9,6 +9,7 @@ use crate::image::{Broker, Image};
 use crate::node::Replica;
 use crate::records::readings::Readings;
 use crate::types::format::age_ms;
+use crate::types::protection::Standing;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{
     BrokerNote, Diagnosis, NodeId, Note, NoteKind, Offset, ReplicaKey, Timestamp, majority,
@@ -106,6 +107,8 @@ pub struct QuorumView {
     pub refused: BTreeSet<NodeId>,
     /// Voters that run Java, as far as that is known.
     pub java_voters: Vec<NodeId>,
+    /// What each kraftd controller has reported of itself.
+    pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
     /// Nodes that have not shown since a question that they run; see [`super::stop::Proof`].
     pub unproven: BTreeSet<NodeId>,
     /// Whether the leader has just listed all observers that have fetched from it.

@@ -62,6 +62,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         replicas,
         ignored,
         unwatched,
+        super::protections::finding,
     ]
     .map(|it| it(subject));
     found.into_iter().flatten().chain(unqueried(subject))

@@ -19,6 +19,7 @@ use crate::image::{BrokerPhase, Partition};
 use crate::node::Replica;
 use crate::types::NoteKind;
 use crate::types::format::{EXAMPLES_MAX, clock, count, form, list, number};
+use crate::types::protection::Protection;
 use crate::types::shell::word;
 use crate::types::silence::BROKER_SILENT_MS;
 use crate::types::silence::STOP_EVIDENCE_MS;
@@ -391,9 +392,16 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
         finding.remedies = vec![Action::StopBroker(id).into()];
         finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
     }
-    finding.advice += " On a new disk it can lead with empty replicas, unless a kraftd controller \
-                       holds them back. The other replicas would then delete all their messages: \
-                       if its data is lost, elect another replica first.";
+    finding.advice += match subject.quorum.leader_has(Protection::ReplacedDisks) {
+        true => {
+            " On a new disk, the controller keeps it from leading, unless a topic allows unclean \
+             elections. If its data is lost, elect another replica first."
+        }
+        false => {
+            " On a new disk it can lead with empty replicas. The other replicas would then delete \
+             all their messages: if its data is lost, elect another replica first."
+        }
+    };
 }
 
 fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {

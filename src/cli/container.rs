@@ -18,7 +18,7 @@ use crate::types::quote;
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";
 const FORMAT_OPTIONS: &str = "KRAFTD_FORMAT_OPTIONS";
 const BITNAMI: &str = "KAFKA_CFG_* are variables of Bitnami's image: keep that image and set \
-                       JAVA_HOME (docs/install.md), or write them without CFG_";
+                       JAVA_HOME (docs/guide/containers.md), or write them without CFG_";
 
 #[derive(Parser)]
 #[command(name = FORMAT_OPTIONS, no_binary_name = true)]
@@ -90,7 +90,7 @@ fn prepare(config: &Config, file: &Path, overrides: &[String]) -> Result<(), Str
         (Some("none"), false) => Ok(()),
         (Some("none"), true) => Err(format!(
             "{dir} is empty, and {FORMAT_OPTIONS} is none: mount the node's volume there. If the \
-             volume is lost, see \"Replace a voter\" in docs/runbooks.md"
+             volume is lost, see \"Replace a voter\" in docs/guide/voters.md"
         )),
         // Each image has another default.
         (_, true) if !is_named => Err(format!(

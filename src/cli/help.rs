@@ -6,7 +6,7 @@ use clap::Args;
 use clap::error::ErrorKind;
 
 use super::usage::usage;
-use super::{access, can_stop, elect, history, rehearse, report, status};
+use super::{access, can_stop, elect, history, protections, rehearse, report, status};
 
 /// Arguments of `help`.
 #[derive(Debug, Args)]
@@ -37,6 +37,7 @@ fn text(topic: Option<&str>, mut all: clap::Command) -> Result<String, clap::Err
                 can_stop::JSON,
                 elect::JSON,
                 rehearse::JSON,
+                protections::JSON,
             ]
             .join("\n"));
         }

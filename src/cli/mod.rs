@@ -2,8 +2,8 @@
 //!
 //! Exit codes: 0 success (also a clean stop by SIGTERM, SIGINT or SIGHUP), 1 failure, with its
 //! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify`,
-//! `fsck`, `quorum`, `status`, `plan`, `elect` and `rehearse`, or a no of `access` and `can-stop`,
-//! 3 the answer is unknown or no controller responded.
+//! `fsck`, `quorum`, `status`, `plan`, `elect`, `rehearse`, `protections` and `profile`, or a no of
+//! `access` and `can-stop`, 3 the answer is unknown or no controller responded.
 
 mod access;
 mod backup;
@@ -28,7 +28,9 @@ mod overview;
 mod past;
 mod path;
 mod plan;
+mod profile;
 mod progress;
+mod protections;
 mod quorum;
 mod recover;
 mod rehearse;
@@ -104,6 +106,12 @@ enum Command {
     ///
     /// Exit codes: 0 the same or known differences, 2 differences, 3 unknown, 1 failure.
     Rehearse(rehearse::RehearseArgs),
+    /// Say which protections each voter has, or which a controller's file would have.
+    ///
+    /// Exit codes: 0 all on, 2 one is off, 3 unknown, 1 failure.
+    Protections(protections::ProtectionsArgs),
+    /// Save, list and select the addresses and logins with which commands connect.
+    Profile(profile::command::ProfileArgs),
     /// Run every start-up check of a server.properties file and list all findings.
     CheckConfig(CheckArgs),
     /// Print segments and checkpoints of the metadata log, or check them.
@@ -120,6 +128,8 @@ enum Command {
     Backup(backup::BackupArgs),
     /// Write the directories of a new quorum: after a lost majority, a move, or from a backup.
     Recover(recover::RecoverArgs),
+    /// Move a stopped quorum to other nodes, such as from combined nodes to controllers and back.
+    Move(recover::relocate::MoveArgs),
     /// Exit with 0 if the local node is ready.
     Health(health::HealthArgs),
     /// Format the log directories of this node.
@@ -183,7 +193,10 @@ pub fn main() -> ExitCode {
         return launcher::run(&line, command);
     }
     let words = variables::complete(&command(), env::args_os().collect(), |it| env::var_os(it));
-    let parsed = command().try_get_matches_from(words);
+    let parsed = match words {
+        Ok(words) => command().try_get_matches_from(words),
+        Err(mistake) => return refuse(&mistake),
+    };
     let cli = match parsed.and_then(|it| Cli::from_arg_matches(&it)) {
         Ok(cli) => cli,
         Err(error) => return usage(&error, &command()),
@@ -199,6 +212,9 @@ pub fn main() -> ExitCode {
         Some(Command::Plan(args)) => report::exit(plan::run(&args)),
         Some(Command::Elect(args)) => report::exit(elect::run(&args)),
         Some(Command::Rehearse(args)) => report::exit(rehearse::run(&args)),
+        Some(Command::Protections(args)) => report::exit(protections::run(&args)),
+        Some(Command::Profile(args)) => report::exit(profile::command::run(&args)),
+        Some(Command::Move(args)) => report::exit(recover::relocate::run(&args)),
         Some(Command::Version) => {
             report::print(|out| write!(out, "{}", command().render_version()))
         }

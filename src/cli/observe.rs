@@ -9,8 +9,9 @@ use super::remote::{self, FetchArgs};
 use super::usage::{LogArgs, key_and_value};
 use super::{logging, path};
 use crate::observe::past::{At, parse_after};
-use crate::runtime::observer::{Follow, Observer};
+use crate::runtime::observer::{Entrance, Follow, Observer};
 use crate::runtime::{self, ClientOptions};
+use crate::server::brokers::BROKER_TIMEOUT;
 use crate::types::Failure;
 
 pub(super) const HTTP_DEFAULT: &str = "127.0.0.1:9404";
@@ -105,8 +106,18 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
             temporary.path()
         }
     };
+    let remote = &args.fetch.remote;
+    let listed = remote.brokers()?.map(|brokers| brokers.addresses.clone());
+    let entrance = remote.names_brokers().then(|| {
+        let (mut client, addresses) = (remote.broker_client()?, listed.unwrap_or_default());
+        if !client.has_timeout {
+            client.settings.request_timeout = BROKER_TIMEOUT;
+        }
+        Ok::<_, String>(Entrance { client, addresses })
+    });
     let observer = Observer {
         client,
+        brokers: entrance.transpose()?,
         dir: dir.to_path_buf(),
         cluster_id: args.fetch.cluster_id()?,
         follow: args

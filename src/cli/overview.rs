@@ -4,8 +4,6 @@ use std::fmt::Write as _;
 
 use clap::Command;
 
-use super::variables::{BOOTSTRAP, CONFIG};
-
 /// Headings, and below each its commands as examples.
 const GROUPS: &str = "\
 Ask:
@@ -16,7 +14,9 @@ can-stop --bootstrap-controller ctl-1:9093 --node 2 --wait 30m
 plan --bootstrap-controller ctl-1:9093 --drain 4 --rollback back.json
 rehearse /var/lib/kafka --config controller.properties
 quorum --bootstrap-controller ctl-1:9093 --watch
+protections --bootstrap-controller ctl-1:9093
 health --http 127.0.0.1:9404
+profile save prod --bootstrap-server kafka-1:9092 --command-config admin.properties
 Run:
 observe --bootstrap-controller ctl-1:9093 --dir observer
 start server.properties --http 127.0.0.1:9404
@@ -30,6 +30,7 @@ fsck /var/lib/kafka
 Back up and repair:
 backup --bootstrap-controller ctl-1:9093 metadata.tgz
 recover metadata.tgz --to /var/lib/kraftd/new
+move copy-1 copy-2 copy-3 --to new --voters 11@ctl-1:9093,12@ctl-2:9093,13@ctl-3:9093
 elect --bootstrap-server kafka-1:9092 --topic orders
 As kafka-storage.sh:
 format -c server.properties -t q1Sh-9_ISia_zwGINzRvyQ --standalone
@@ -59,10 +60,8 @@ pub(super) fn arrange(mut all: Command) -> Command {
             .get_arguments()
             .any(|it| it.get_id() == "bootstrap_controller")
         {
-            let _ = write!(
-                example,
-                "\n\n{BOOTSTRAP} and {CONFIG} are the defaults of their flags."
-            );
+            example += "\n\nAn option for the connection can also come from a variable, such as \
+                        KRAFTD_BOOTSTRAP_CONTROLLER or KRAFTD_COMMAND_CONFIG, or from a profile.";
         }
         all = all.mut_subcommand(name, |it| it.after_help(example));
     }

@@ -37,8 +37,8 @@ const MORE: &str = "Next: restart one broker when `kraftd can-stop` allows it, a
     --rehearse` compare each decision from now on.";
 
 const COMBINED: &str = "Next: this node is both broker and controller, and kraftd replaces only a \
-    controller. Give the controller its own process first: follow \"Move from combined nodes\" in \
-    docs/runbooks.md. The comparison above is valid nevertheless.";
+    controller. Give the controller its own process first: follow \
+    docs/guide/combined-nodes.md. The comparison above is valid nevertheless.";
 
 const SOURCE: &str = "The log directory of a controller, a broker or an observer. A backup does \
     not work, because it has no decisions";

@@ -37,6 +37,9 @@ pub(super) struct RemoteArgs {
     #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
     #[arg(value_parser = path::parser())]
     broker_config: Option<PathBuf>,
+    /// Connect as this saved profile says, instead of the current one; see `kraftd profile`.
+    #[arg(long, value_name = "NAME", requires = "address")]
+    profile: Option<String>,
     #[arg(skip)]
     brokers: OnceLock<Result<Brokers, Failure>>,
 }
@@ -44,6 +47,10 @@ pub(super) struct RemoteArgs {
 impl RemoteArgs {
     pub(super) const fn is_given(&self) -> bool {
         self.bootstrap_controller.is_some() || self.bootstrap_server.is_some()
+    }
+
+    pub(super) const fn names_brokers(&self) -> bool {
+        self.bootstrap_server.is_some()
     }
 
     /// For the commands that an answer prints.
@@ -239,6 +246,7 @@ impl FetchArgs {
         let is_first = current_copy().replace(dir.path().to_path_buf()).is_none();
         let observer = Observer {
             client,
+            brokers: None,
             dir: dir.path().to_path_buf(),
             cluster_id: self.cluster_id()?,
             follow: None,

@@ -60,6 +60,11 @@ pub(super) fn text(
             .iter()
             .map(|what| format!("Not checked: {what}.")),
     );
+    let is_prominent = |finding: &&Finding| finding.check == Check::ProtectionOff;
+    let prominent = verdict.findings.iter().filter(is_prominent);
+    lines.extend(
+        prominent.map(|found| format!("{} {} [{}]", found.text, found.advice, found.check)),
+    );
     let shown = subject.map_or(0, Subject::examples_max);
     let shared = verdict.shared_remedies();
     for explanation in verdict.explanations.iter().take(shown) {
@@ -75,7 +80,7 @@ pub(super) fn text(
         lines.extend(remedy.command(bootstrap).map(|it| format!("  {it}")));
     }
     let advice = verdict.findings.iter().filter(|it| !it.is_problem());
-    for (at, finding) in advice.enumerate() {
+    for (at, finding) in advice.filter(|finding| !is_prominent(finding)).enumerate() {
         if at == 0 {
             lines.extend([String::new(), "Advice".to_owned()]);
         }

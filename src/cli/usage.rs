@@ -6,7 +6,6 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::report;
-use super::variables::BOOTSTRAP;
 use crate::observe::tree::distance;
 use crate::types::split::Choice;
 
@@ -123,10 +122,11 @@ pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
     }
     let missing = error.get(clap::error::ContextKind::InvalidArg);
     if missing.is_some_and(|it| it.to_string() == "<SOURCE>") {
-        report::note(&format!(
+        report::note(
             "SOURCE is a log directory or a backup. For a running cluster, pass \
-             --bootstrap-controller HOST:PORT or set {BOOTSTRAP}."
-        ));
+             --bootstrap-controller HOST:PORT or set KRAFTD_BOOTSTRAP_CONTROLLER, or save a \
+             profile with `kraftd profile save`.",
+        );
     }
     if !error.use_stderr() {
         return ExitCode::SUCCESS;

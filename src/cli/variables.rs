@@ -1,54 +1,154 @@
-//! Environment variables as the defaults of `--bootstrap-controller` and `--command-config`.
+//! The defaults of the options for a connection. Flags win over variables, and variables over the
+//! profile. The addresses come from one of the three, so that no command mixes two clusters.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::Command;
 
-pub(super) const BOOTSTRAP: &str = "KRAFTD_BOOTSTRAP_CONTROLLER";
-pub(super) const CONFIG: &str = "KRAFTD_COMMAND_CONFIG";
+use super::profile::{Profile, Profiles, Side};
 
-/// Adds the cluster to a command line that names no source, and the file to one that accepts it.
-pub(super) fn complete(
-    all: &Command,
-    mut words: Vec<OsString>,
-    variable: impl Fn(&str) -> Option<OsString>,
-) -> Vec<OsString> {
-    let parse = |words: &[OsString]| all.clone().try_get_matches_from(words);
-    // `None` if the command has no such flag, or has it already.
-    let with = |words: &[OsString], flag: &str, name| {
-        let mut word = OsString::from(format!("--{flag}="));
-        word.push(variable(name).filter(|it| !it.is_empty())?);
-        let mut longer = words.to_vec();
-        longer.insert(words.get(1).map(|_| 2)?, word);
-        let is_final = |error: clap::Error| {
-            error.kind() == clap::error::ErrorKind::MissingRequiredArgument && name == BOOTSTRAP
-        };
-        parse(&longer)
-            .map_or_else(is_final, |_| true)
-            .then_some(longer)
-    };
-    let names_brokers =
-        |word: &OsString| word.as_encoded_bytes().starts_with(b"--bootstrap-server");
-    let longer = with(&words, "bootstrap-controller", BOOTSTRAP);
-    // The variable may be that of another cluster than the brokers'.
-    if let Some(longer) = longer.filter(|_| !words.iter().any(names_brokers)) {
-        // The only argument of `state` is a selector unless it is a file.
-        let has_source = parse(&words).is_ok_and(|it| match it.subcommand() {
-            Some(("state", args)) => args
-                .get_one::<PathBuf>("source")
-                .is_some_and(|it| is_file(it)),
-            _ => true,
-        });
-        if !has_source {
-            words = longer;
+const CONTROLLERS: &str = "bootstrap-controller";
+const BROKERS: &str = "bootstrap-server";
+const CONFIG: &str = "command-config";
+const BROKER_CONFIG: &str = "broker-config";
+const PROFILE: &str = "profile";
+/// The other commands work sooner without the brokers, if they know the controllers.
+const NEEDING_BROKERS: [&str; 6] = ["status", "can-stop", "plan", "elect", "access", "observe"];
+
+/// A command line that gets more options.
+struct Words<'a> {
+    all: &'a Command,
+    words: Vec<OsString>,
+}
+
+impl Words<'_> {
+    fn parse(&self, words: &[OsString]) -> Result<clap::ArgMatches, clap::Error> {
+        self.all.clone().try_get_matches_from(words)
+    }
+
+    fn value(&self, flag: &str) -> Option<String> {
+        let mut words = self.words.iter().map(|word| word.to_string_lossy());
+        let name = format!("--{flag}");
+        let found = words.find(|word| word.split('=').next() == Some(&name))?;
+        match found.split_once('=') {
+            Some((_, value)) => Some(value.to_owned()),
+            None => words.next().map(Into::into),
         }
     }
-    let names_cluster = |word: &OsString| word.as_encoded_bytes().starts_with(b"--bootstrap-");
-    let connects = words.iter().any(names_cluster) || words.get(1).is_some_and(|it| it == "health");
-    with(&words, "command-config", CONFIG)
-        .filter(|_| connects)
-        .unwrap_or(words)
+
+    fn has_address(&self) -> bool {
+        self.value(CONTROLLERS).is_some() || self.value(BROKERS).is_some()
+    }
+
+    /// `None` if the command has no such flag, or has it already.
+    fn with(&self, flag: &str, value: OsString) -> Option<Vec<OsString>> {
+        let mut word = OsString::from(format!("--{flag}="));
+        word.push(value);
+        let mut longer = self.words.clone();
+        longer.insert(self.words.get(1).map(|_| 2)?, word);
+        let is_final = |error: clap::Error| {
+            error.kind() == clap::error::ErrorKind::MissingRequiredArgument
+                && flag.starts_with("bootstrap-")
+        };
+        self.parse(&longer)
+            .map_or_else(is_final, |_| true)
+            .then_some(longer)
+    }
+
+    fn add(&mut self, flag: &str, value: Option<OsString>) {
+        if let Some(longer) = value.and_then(|value| self.with(flag, value)) {
+            self.words = longer;
+        }
+    }
+
+    /// Whether the command can connect, and names neither a cluster nor files.
+    fn lacks_source(&self) -> bool {
+        // The only argument of `state` is a selector unless it is a file.
+        let has_source = || {
+            self.parse(&self.words)
+                .is_ok_and(|all| match all.subcommand() {
+                    Some(("state", args)) => args
+                        .get_one::<PathBuf>("source")
+                        .is_some_and(|path| is_file(path)),
+                    _ => true,
+                })
+        };
+        !self.has_address() && self.with(CONTROLLERS, "HOST:1".into()).is_some() && !has_source()
+    }
+
+    fn add_addresses(&mut self, profile: &Profile) {
+        let servers = |side: &Option<Side>| Some(side.as_ref()?.servers.as_ref()?.into());
+        self.add(CONTROLLERS, servers(&profile.controllers));
+        let needs_brokers = NEEDING_BROKERS.iter().any(|name| self.words[1] == *name);
+        if needs_brokers || self.value(CONTROLLERS).is_none() {
+            self.add(BROKERS, servers(&profile.brokers));
+        }
+    }
+
+    fn add_logins(
+        &mut self,
+        Profile {
+            controllers,
+            brokers,
+        }: Profile,
+    ) {
+        let [controllers, brokers] = [controllers, brokers].map(|side| Some(side?.file.into()));
+        match controllers {
+            Some(file) => {
+                self.add(CONFIG, Some(file));
+                self.add(BROKER_CONFIG, brokers);
+            }
+            None => self.add(CONFIG, brokers),
+        }
+    }
+}
+
+/// Adds the cluster to a command line that names no source, and the logins to one that connects.
+///
+/// # Errors
+/// The profile that applies is missing or has a mistake.
+pub(super) fn complete(
+    all: &Command,
+    words: Vec<OsString>,
+    variable: impl Fn(&str) -> Option<OsString>,
+) -> Result<Vec<OsString>, String> {
+    let mut line = Words { all, words };
+    if line.words.get(1).is_some_and(|command| command == PROFILE) {
+        return Ok(line.words);
+    }
+    let flag = line.value(PROFILE);
+    let of = |option: &str| {
+        let name = format!("KRAFTD_{}", option.to_uppercase().replace('-', "_"));
+        variable(&name).filter(|value| !value.is_empty() && flag.is_none())
+    };
+    let profiles = Profiles::locate(&variable);
+    let mut name = flag
+        .clone()
+        .or_else(|| Some(of(PROFILE)?.to_string_lossy().into()));
+    let has_default = [of(CONTROLLERS), of(BROKERS)].iter().any(Option::is_some);
+    let is_wanted = has_default || name.is_some() || profiles.current().is_some();
+    let mut lacks_address = is_wanted && line.lacks_source();
+    if lacks_address && has_default {
+        line.add(CONTROLLERS, of(CONTROLLERS));
+        line.add(BROKERS, of(BROKERS));
+        lacks_address = false;
+    }
+    // The current profile may be that of another cluster, which must not get its passwords.
+    name = name.or_else(|| profiles.current().filter(|_| lacks_address));
+    let profile = name.filter(|_| lacks_address || line.has_address());
+    let profile = profile.map(|name| profiles.read(&name)).transpose()?;
+    if let Some(profile) = profile.as_ref().filter(|_| lacks_address) {
+        line.add_addresses(profile);
+    }
+    if line.has_address() || line.words.get(1).is_some_and(|command| command == "health") {
+        line.add(CONFIG, of(CONFIG));
+        line.add(BROKER_CONFIG, of(BROKER_CONFIG));
+    }
+    if let Some(profile) = profile {
+        line.add_logins(profile);
+    }
+    Ok(line.words)
 }
 
 /// Whether a file has this name, or the name is meant for one: it is relative to the working
@@ -68,7 +168,11 @@ mod tests {
     #[test]
     fn variables_apply_only_where_the_command_line_names_no_other_source() {
         const BOTH: &str = "--command-config=F --bootstrap-controller=H:1";
-        let variable = |name: &str| Some(if name == CONFIG { "F" } else { "H:1" }.into());
+        let variable = |name: &str| match name {
+            "KRAFTD_COMMAND_CONFIG" => Some("F".into()),
+            "KRAFTD_BOOTSTRAP_CONTROLLER" => Some("H:1".into()),
+            _ => None,
+        };
         for (line, expected) in [
             ("quorum", format!("quorum {BOTH}")),
             ("status --json", format!("status {BOTH} --json")),
@@ -98,7 +202,7 @@ mod tests {
                 .into_iter()
                 .chain(line.split(' '))
                 .map(Into::into);
-            let words = complete(&super::super::command(), words.collect(), variable);
+            let words = complete(&super::super::command(), words.collect(), variable).unwrap();
             let expected = if expected.is_empty() { line } else { &expected };
             assert_eq!(words[1..].join(" ".as_ref()), expected);
         }

@@ -88,10 +88,30 @@ impl<'a> Review<'a> {
             Some(name) if controllers.iter().any(|it| it.eq_ignore_ascii_case(name)) => {
                 (BROKER_CLIENT_LISTENER, "is a listener of the controllers")
             }
-            _ => return,
+            Some(name) => return self.broker_client_listener(name),
+            None => return,
         };
         let fix = "use one name from the brokers' advertised.listeners";
         self.find(Severity::Unsupported, key, rule, fix);
+    }
+
+    /// A controller's file need not list the brokers' listeners, but then it lists none.
+    fn broker_client_listener(&mut self, name: &str) {
+        let own = self.values.list(CONTROLLER_NAMES).unwrap_or_default();
+        let known = &self.facts.protocols;
+        let is_of_brokers =
+            |listed: &String| !own.iter().any(|mine| mine.eq_ignore_ascii_case(listed));
+        if self.values.is_set(PROTOCOL_MAP)
+            && known.keys().any(is_of_brokers)
+            && !known.contains_key(&name.to_uppercase())
+        {
+            let fix = "correct the name, or add it there; `kraftd protections FILE` tries it";
+            self.warn(
+                BROKER_CLIENT_LISTENER,
+                "is not in listener.security.protocol.map",
+                fix,
+            );
+        }
     }
 
     fn roles(&mut self) {
@@ -107,7 +127,7 @@ impl<'a> Review<'a> {
                 "process.roles",
                 "kraftd runs only the controller role",
                 "keep this node.id and directory for the broker, and run kraftd with another \
-                 node.id and directory: follow \"Move from combined nodes\" in docs/runbooks.md",
+                 node.id and directory: follow docs/guide/combined-nodes.md",
             );
         }
     }

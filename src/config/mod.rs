@@ -19,6 +19,7 @@ mod finding;
 pub mod jaas;
 pub mod jvm;
 mod limits;
+mod lines;
 mod listeners;
 mod model;
 pub(crate) mod own_host;
@@ -43,6 +44,7 @@ use properties::Charset;
 use providers::Environment;
 
 pub use finding::{Finding, Severity};
+pub use lines::{Line, read_lines, without_keys};
 pub use model::{
     Authorizer, Config, Endpoint, Exporter, HostPort, Listener, MetadataLog, Quorum, Role, Secret,
     SecurityProtocol, Snapshots, Sockets,

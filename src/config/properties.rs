@@ -92,6 +92,15 @@ pub fn unescape(text: &str) -> Result<String, String> {
 
 /// Parses the pairs, with duplicates.
 pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, String)>, Malformed> {
+    let lines = parse_lines(bytes, charset)?.into_iter();
+    Ok(lines.map(|(_, key, value)| (key, value)).collect())
+}
+
+/// The same, each with the number of its first line.
+pub(super) fn parse_lines(
+    bytes: &[u8],
+    charset: Charset,
+) -> Result<Vec<(usize, String, String)>, Malformed> {
     let bytes = unmarked(bytes).map_err(|what| Malformed { line: None, what })?;
     let text = match charset {
         Charset::Latin1 => bytes.iter().map(|&byte| char::from(byte)).collect(),
@@ -108,8 +117,9 @@ pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, Strin
             line: error.line_number(),
             what: "\\u is not followed by four hexadecimal digits of a character".to_owned(),
         })?;
+        let number = line.line_number();
         if let LineContent::KVPair(key, value) = line.consume_content() {
-            pairs.push((key, value));
+            pairs.push((number, key, value));
         }
     }
     Ok(pairs)

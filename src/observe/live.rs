@@ -11,6 +11,7 @@ use super::recent::Recent;
 use crate::controller::rehearsal::Counts;
 use crate::node::{Published, Status};
 use crate::records::readings::Readings;
+use crate::types::protection::Standing;
 use crate::types::{Diagnosis, Offset, Timestamp};
 
 /// The image, the status and the recent changes of a running node.
@@ -25,6 +26,7 @@ pub struct Live {
     rehearsed: ArcSwapOption<Counts>,
     diagnoses: ArcSwap<Vec<Diagnosis>>,
     readings: ArcSwap<Readings>,
+    protections: ArcSwapOption<Arc<[Standing]>>,
 }
 
 impl Live {
@@ -40,6 +42,7 @@ impl Live {
             rehearsed: ArcSwapOption::empty(),
             diagnoses: ArcSwap::default(),
             readings: ArcSwap::default(),
+            protections: ArcSwapOption::empty(),
         }
     }
 
@@ -96,11 +99,19 @@ impl Live {
         self.readings.store(Arc::new(readings));
     }
 
+    pub fn set_protections(&self, own: Vec<Standing>) {
+        self.protections.store(Some(Arc::new(own.into())));
+    }
+
     pub fn set_status(&self, mut status: Status) {
         status
             .notes
             .extend(self.diagnoses.load().iter().map(Diagnosis::note));
         status.readings = self.readings.load_full();
+        let own = self.protections.load_full().map(Arc::unwrap_or_clone);
+        status
+            .protections
+            .extend(own.map(|own| (status.node_id, own)));
         status.rehearsed = self.rehearsed.load().as_deref().copied();
         self.status
             .store(Arc::new((Arc::new(status), Instant::now())));

@@ -185,6 +185,20 @@ message! {
         members: Vec<ViewedMember>, 0+, tag 12;
         /// Its [`super::readings::Readings`], if it measures.
         readings: Bytes, 0+, tag 13;
+        /// The protections that it would have as the leader.
+        protections: Vec<ViewedProtection>, 0+, tag 14;
+    }
+
+    /// A protection in [`OwnView`].
+    pub struct ViewedProtection {
+        /// Its name.
+        name: String, 0+;
+        /// Off, unknown, on or unused, from 0.
+        force: i8, 0+;
+        /// Why it is not on.
+        reason: String, 0+;
+        /// What turns it on.
+        remedy: String, 0+;
     }
 
     /// A registered broker in [`OwnView`].

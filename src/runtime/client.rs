@@ -140,7 +140,7 @@ impl Extras {
             let is_known = keys::find_prefixed(key).is_some() || key == "sasl.mechanism";
             (is_kept(key, prefix) && is_known && !key.starts_with("socket."))
                 || READ.contains(&key)
-                || [REQUEST_TIMEOUT, API_TIMEOUT].contains(&key)
+                || [REQUEST_TIMEOUT, API_TIMEOUT, "bootstrap.servers"].contains(&key)
                 || key.starts_with("config.providers")
         };
         // Anything else may be a line of a broken password or private key.

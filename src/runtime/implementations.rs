@@ -1,4 +1,5 @@
-//! Finds out which voters are kraftd: only kraftd adds its own view to DescribeQuorum.
+//! Finds out which voters are kraftd, and which protections they have. Only kraftd adds its own
+//! view to DescribeQuorum.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,47 +14,81 @@ use crate::node::Replica;
 use crate::observe::live::Live;
 use crate::server::PeerSettings;
 use crate::server::peer::Connection;
-use crate::types::ErrorCode;
+use crate::types::protection::Standing;
+use crate::types::{ErrorCode, NodeId, Uuid};
 
 const PERIOD: Duration = Duration::from_secs(2);
 /// An answer counts for so long, or until the voter registers again.
 const VALID_FOR: Duration = Duration::from_secs(600);
+/// The same for kraftd, whose protections can change.
+const KRAFTD_VALID_FOR: Duration = Duration::from_secs(20);
 
-/// Calls only followers that are in sync: the leader is known anyway.
-pub(super) async fn find(live: Arc<Live>, peers: PeerSettings, probed: Arc<Probed>) {
-    let mut known = BTreeMap::new();
-    loop {
-        sleep(PERIOD).await;
-        let status = live.status();
-        let process = |id| {
-            live.published()
-                .image
-                .controllers()
-                .get(&id)
-                .map(|it| it.incarnation)
-        };
-        let runs = |it: &&Replica| it.last_fetch.is_some() && health::fault(&status, it).is_none();
-        let running = Vec::from_iter(status.voters.iter().filter(runs));
-        known.retain(|id, (incarnation, at, _): &mut (_, Instant, _)| {
-            *incarnation == process(*id) && at.elapsed() < VALID_FOR
-        });
-        for voter in running {
-            let (id, incarnation) = (voter.id, process(voter.id));
-            if id != status.node_id && Some(id) != status.leader && !known.contains_key(&id) {
-                known.insert(
-                    id,
-                    (incarnation, Instant::now(), is_kraftd(&peers, voter).await),
-                );
-            }
+struct Known {
+    incarnation: Option<Uuid>,
+    at: Instant,
+    implementation: Option<Implementation>,
+}
+
+enum Implementation {
+    Java,
+    Kraftd(Arc<[Standing]>),
+}
+
+impl Known {
+    fn protections(&self) -> Option<Arc<[Standing]>> {
+        match self.implementation.as_ref()? {
+            Implementation::Kraftd(all) => Some(Arc::clone(all)),
+            Implementation::Java => None,
         }
-        let answers = known.iter().filter_map(|(id, it)| Some((*id, it.2?)));
-        probed.is_kraftd.store(Arc::new(answers.collect()));
     }
 }
 
-async fn is_kraftd(peers: &PeerSettings, voter: &Replica) -> Option<bool> {
+/// Calls only voters that are in sync.
+pub(super) async fn find(live: Arc<Live>, peers: PeerSettings, probed: Arc<Probed>) {
+    let mut known = BTreeMap::<NodeId, Known>::new();
+    loop {
+        sleep(PERIOD).await;
+        let status = live.status();
+        let process = |id| Some(live.published().image.controllers().get(&id)?.incarnation);
+        let runs = |voter: &&Replica| {
+            Some(voter.id) == status.leader
+                || voter.last_fetch.is_some() && health::fault(&status, voter).is_none()
+        };
+        known.retain(|id, old| old.incarnation == process(*id) && old.at.elapsed() < VALID_FOR);
+        for voter in status.voters.iter().filter(runs) {
+            let is_due = known.get(&voter.id).is_none_or(|old| {
+                old.protections().is_some() && old.at.elapsed() >= KRAFTD_VALID_FOR
+            });
+            if voter.id != status.node_id && is_due {
+                let (incarnation, at) = (process(voter.id), Instant::now());
+                let implementation = identify(&peers, voter).await;
+                let new = Known {
+                    incarnation,
+                    at,
+                    implementation,
+                };
+                // A missing answer does not outdate the last one.
+                if new.implementation.is_some() || !known.contains_key(&voter.id) {
+                    known.insert(voter.id, new);
+                }
+            }
+        }
+        let answered = known.iter().filter(|(_, old)| old.implementation.is_some());
+        let is_kraftd = answered.map(|(id, old)| (*id, old.protections().is_some()));
+        probed.is_kraftd.store(Arc::new(is_kraftd.collect()));
+        let protections = known
+            .iter()
+            .filter_map(|(id, old)| Some((*id, old.protections()?)));
+        probed.protections.store(Arc::new(protections.collect()));
+    }
+}
+
+async fn identify(peers: &PeerSettings, voter: &Replica) -> Option<Implementation> {
     let address = parse_servers(voter.address.as_slice()).ok()?.pop()?;
     let mut connection = Connection::open(peers, &address).await.ok()?;
     let response = connection.describe_quorum().await.ok()?;
-    (response.error.code() != ErrorCode::ClusterAuthorizationFailed).then(|| response.own.is_some())
+    (response.error.code() != ErrorCode::ClusterAuthorizationFailed).then(|| match response.own {
+        Some(own) => Implementation::Kraftd(own.report.protections.into()),
+        None => Implementation::Java,
+    })
 }

@@ -13,6 +13,7 @@ use crate::observe::live::Live;
 use crate::raft::{DescribeQuorumResponse, PeerName, RoleName};
 use crate::server::refusals::refusals;
 use crate::server::{PeerStatus, Peers};
+use crate::types::protection::Standing;
 use crate::types::report::NodeReport;
 use crate::types::{Epoch, Instant, NodeId, Now, Timestamp};
 
@@ -29,6 +30,8 @@ pub(super) struct Probed {
     pub(super) reachability: ArcSwap<Reachability>,
     /// See [`Status::is_kraftd`].
     pub(super) is_kraftd: ArcSwap<BTreeMap<NodeId, bool>>,
+    /// See [`Status::protections`].
+    pub(super) protections: ArcSwap<BTreeMap<NodeId, Arc<[Standing]>>>,
 }
 
 /// Takes the status regularly, and at once when the role or the leader changes.
@@ -71,6 +74,7 @@ impl Reporter {
         }
         status.reachability = Reachability::clone(&self.probed.reachability.load());
         status.is_kraftd = BTreeMap::clone(&self.probed.is_kraftd.load());
+        status.protections = BTreeMap::clone(&self.probed.protections.load());
         status.is_kraftd.insert(status.node_id, true);
         status.refusals = refusals().report(status.node_id, tokio::time::Instant::now(), status.at);
         status.expiring = Vec::from_iter(self.tls.iter().filter_map(|(name, tls)| {
@@ -129,6 +133,11 @@ pub(super) fn report(live: &Live) -> NodeReport {
     };
     NodeReport {
         refusals: refusals().report(status.node_id, tokio::time::Instant::now(), now),
+        protections: status
+            .protections
+            .get(&status.node_id)
+            .map(|own| own.to_vec())
+            .unwrap_or_default(),
         findings: advice::node::for_commands(&status, applied, now),
     }
 }

@@ -15,6 +15,7 @@ pub mod one_line;
 mod plural;
 pub mod principal;
 pub mod proof;
+pub mod protection;
 pub mod report;
 pub mod rng;
 pub mod scram;

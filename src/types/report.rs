@@ -1,12 +1,14 @@
 //! What only the process of a controller knows: whom it has refused, and what is wrong with itself.
 
 use super::ids::NodeId;
+use super::protection::Standing;
 use super::time::Timestamp;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeReport {
     pub refusals: Vec<Refusal>,
     pub findings: Vec<OwnFinding>,
+    pub protections: Vec<Standing>,
 }
 
 /// A finding of a node's page about that node. Check and severity have their names of JSON.

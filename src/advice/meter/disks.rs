@@ -144,6 +144,12 @@ impl Disks {
         }
     }
 
+    pub(super) fn retry_by(&mut self, time: Instant) {
+        if self.failure.is_some() {
+            self.next = self.next.min(time);
+        }
+    }
+
     pub(super) fn task(&self, warn_percent: i64, now: Instant) -> Task {
         let with_sizes = self.next_sizes <= now && self.is_urgent(warn_percent);
         Task::Disks { with_sizes }

@@ -87,6 +87,15 @@ impl Meter {
         self
     }
 
+    /// The login may have got a right.
+    pub fn forget_denials(&mut self, now: Instant) {
+        (self.denials, self.hidden) = Default::default();
+        let soon = now.plus_ms(self.pace.disk_period_ms(self.brokers.len()));
+        self.brokers
+            .values_mut()
+            .for_each(|known| known.disks.retry_by(soon));
+    }
+
     fn follow_brokers(&mut self, image: &Image, now: Instant) {
         let is_first = self.brokers.is_empty();
         if self.brokers.len() > image.brokers().len() {

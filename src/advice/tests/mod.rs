@@ -5,6 +5,7 @@ mod elect;
 mod logins;
 mod meter;
 mod plan;
+mod protections;
 mod sick;
 mod stop;
 mod trouble;

@@ -35,7 +35,7 @@ fn list(quorum: &Quorum) -> String {
 }
 
 impl Plan {
-    pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+    pub(super) fn print_facts(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "Cluster:    {}", OneLine(&self.cluster_id))?;
         writeln!(out, "Kept:       up to {}", verified::summary(&self.kept))?;
         for note in &self.kept.notes {
@@ -56,6 +56,11 @@ impl Plan {
                 voter.key.id
             )?;
         }
+        Ok(())
+    }
+
+    pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.print_facts(out)?;
         let at = self.kept.provenance;
         if let Some(id) = self.combined_node() {
             return writeln!(

@@ -35,6 +35,8 @@ pub fn parse(text: &str) -> Result<Entry, String> {
     parse_one(text).map_err(|rule| {
         // Java takes such a space for a letter.
         let is_odd = |letter: char| letter.is_whitespace() && !letter.is_ascii();
+        // The file is read as Latin-1, in which that space of UTF-8 has two characters.
+        let text = text.replace("\u{c2}\u{a0}", "\u{a0}");
         match text.chars().position(is_odd) {
             Some(at) if parse_one(&text.replace(is_odd, " ")).is_ok() => {
                 format!(
@@ -174,6 +176,10 @@ mod tests {
         const VALUE: &str = "without a valid value at character";
         for (text, rule) in [
             ("M required\u{a0}a=b;", "special space at character 11"),
+            (
+                "M required\u{c2}\u{a0}a=b;",
+                "special space at character 11",
+            ),
             ("M required a=1;", VALUE),
             ("M required a=b@c;", VALUE),
             ("M required a=-b;", VALUE),

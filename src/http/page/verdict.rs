@@ -6,7 +6,7 @@ use super::parts::{Page, ago, command, prose, state};
 use crate::advice::explain::Explanation;
 use crate::advice::remedy::{Bootstrap, Shared};
 use crate::advice::stop::{Nodes, Question, Reply};
-use crate::advice::{Finding, Scope, Severity, Subject, Verdict};
+use crate::advice::{Check, Finding, Scope, Severity, Subject, Verdict};
 use crate::types::NodeId;
 use crate::types::format::{EXAMPLES_MAX, clock, count, number};
 
@@ -43,12 +43,19 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
         }
         @if is_overview {
             (problems(page, verdict.problems().skip(1)))
+            @for found in verdict.findings.iter().filter(|found| is_prominent(found)) {
+                p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice)) }
+            }
             (advice(page, verdict))
             @for what in &verdict.unchecked {
                 p.unchecked.dim { "Not checked: " (prose(what)) "." }
             }
         }
     }
+}
+
+fn is_prominent(finding: &Finding) -> bool {
+    finding.check == Check::ProtectionOff
 }
 
 /// The age of the time that ends the text.
@@ -70,7 +77,7 @@ fn link(finding: &Finding) -> Option<(String, String)> {
 fn details(page: &Page<'_>, finding: &Finding) -> Markup {
     // The lists by state lack the partitions that a sick broker blocks with a full ISR.
     let target = |state: &str| match link(finding) {
-        Some((broker, _)) if finding.check == crate::advice::Check::BrokerSick => broker,
+        Some((broker, _)) if finding.check == Check::BrokerSick => broker,
         _ => format!("?view=partitions&state={state}"),
     };
     html! {
@@ -117,7 +124,8 @@ fn problems<'a>(page: &Page<'_>, problems: impl Iterator<Item = &'a Finding>) ->
 }
 
 fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
-    let advice = Vec::from_iter(verdict.findings.iter().filter(|it| !it.is_problem()));
+    let is_folded = |finding: &&Finding| !finding.is_problem() && !is_prominent(finding);
+    let advice = Vec::from_iter(verdict.findings.iter().filter(is_folded));
     html! {
         @if let Some(first) = advice.first() {
             details #advice.box {

@@ -15,6 +15,7 @@ use crate::disk::StoredSnapshot;
 use crate::image::replayer::Incomplete;
 use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState, RoleName};
 use crate::records::readings::Readings;
+use crate::types::protection::Standing;
 use crate::types::report::Refusal;
 use crate::types::split::Split;
 use crate::types::{BrokerNote, Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
@@ -86,6 +87,8 @@ pub struct Status {
     pub notes: Vec<BrokerNote>,
     /// What this node has measured at the brokers.
     pub readings: Arc<Readings>,
+    /// Those of this controller, and of the kraftd voters that have answered.
+    pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
     /// Those of this node, and those of a kraftd leader.
     pub refusals: Vec<Refusal>,
     /// The listeners whose certificate is overdue for a renewal, each with its end.

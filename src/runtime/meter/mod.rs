@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::jobs::Runner;
+use super::protections::{keep_trying, rights_of};
 use crate::advice::meter::Meter;
 use crate::advice::meter::job::{Job, Outcome, Pace, TICK_MS};
 use crate::advice::node::quorum_view;
@@ -60,6 +61,12 @@ impl Measurement {
         )
     }
 
+    /// The ACLs or the users have changed.
+    fn forget_denials(&mut self) {
+        self.pool.forget_refusals();
+        self.meter.forget_denials(self.now());
+    }
+
     pub fn start_jobs(&mut self, image: &Image, warn_percent: i64) {
         for job in self.meter.due(image, warn_percent, self.now()) {
             self.jobs
@@ -83,8 +90,8 @@ pub(super) struct Duty {
     pub(super) listener: Option<String>,
     /// Otherwise only commands see the readings, and they ask the active controller.
     pub(super) has_http: bool,
-    /// The node is a controller without an authorizer.
-    pub(super) checks_no_acl: bool,
+    /// `None` for an observer.
+    pub(super) controller: Option<Settings>,
 }
 
 impl Duty {
@@ -99,7 +106,7 @@ impl Duty {
             settings: login.unwrap_or_else(PeerSettings::for_brokers),
             listener: listener.map(|name| name.trim().to_owned()),
             has_http,
-            checks_no_acl: own.authorizer.is_none(),
+            controller: Some(own.clone()),
         }
     }
 
@@ -118,8 +125,23 @@ impl Duty {
     }
 
     async fn run(self, live: Weak<Live>) {
-        let mut running = None;
+        let trials = async {
+            if let Some(own) = &self.controller {
+                keep_trying(live.clone(), own, &self.settings).await;
+            }
+        };
+        tokio::join!(trials, self.measure(live.clone()));
+    }
+
+    async fn measure(&self, live: Weak<Live>) {
+        let (mut running, mut rights) = (None::<Measurement>, None);
         while let Some(live) = live.upgrade() {
+            let before = rights.replace(rights_of(&live.published().image));
+            if let Some(running) = &mut running
+                && before.is_some_and(|have_changed| have_changed(&live.published().image))
+            {
+                running.forget_denials();
+            }
             let Some(warn_percent) = self.warn_percent(&live) else {
                 if running.take().is_some() {
                     live.set_readings(Readings::default());
@@ -129,7 +151,11 @@ impl Duty {
             };
             let running = running.get_or_insert_with(|| {
                 let status = live.status();
-                let open = self.checks_no_acl.then_some(status.node_id);
+                let open = self
+                    .controller
+                    .as_ref()
+                    .filter(|own| own.authorizer.is_none());
+                let open = open.map(|own| own.node_id);
                 let meter = Meter::new(Pace::Steady, open, BTreeSet::new());
                 let (settings, listener) = (self.settings.clone(), self.listener.clone());
                 Measurement::new(meter, settings, status.cluster_id.clone(), listener)

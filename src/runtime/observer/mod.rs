@@ -43,6 +43,7 @@ use crate::storage::directory::{Opened, PARTITION_DIR};
 use crate::types::{Failure, FailureKind, NodeId, Offset};
 
 pub use self::follow::Follow;
+pub use self::sickness::Entrance;
 
 /// The first pause between two attempts to find the cluster, and the time between two checks of the
 /// directory.
@@ -58,6 +59,7 @@ const NO_HISTORY: &str = "The log before the leader's newest snapshot was not co
 #[derive(Debug)]
 pub struct Observer {
     pub client: Client,
+    pub brokers: Option<Entrance>,
     pub dir: PathBuf,
     /// Without it, the id comes from the directory or from the cluster.
     pub cluster_id: Option<String>,
@@ -119,7 +121,7 @@ impl Observer {
         let monitor = Monitor::start(&self.client.secured)?;
         let published = Arc::clone(&self.client.secured.published);
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
-        sickness::spawn(&self.client, &live);
+        sickness::spawn(&self.client, self.brokers.take(), &live);
         let cluster_id = tokio::select! {
             () = shell.signals.stop.received() => return Ok(None),
             found = self.find_cluster(&home, &monitor) => found?,

@@ -1,27 +1,38 @@
 //! Starts the meter, and looks for sick brokers while the active controller does not.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
 use crate::advice::node::quorum_view;
+use crate::config::HostPort;
 use crate::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
 use crate::controller::safeguards::{Action, Watch};
 use crate::observe::live::Live;
+use crate::records::Endpoint;
 use crate::runtime::client::Client;
 use crate::runtime::logins::broker_client;
 use crate::runtime::meter::Duty;
 use crate::server::PeerSettings;
 use crate::server::brokers::Rounds;
+use crate::types::NodeId;
 
 const PAUSE: Duration = Duration::from_secs(1);
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);
 /// The time between two warnings about brokers that cannot be queried.
 const WARN_PAUSE: Duration = Duration::from_secs(3_600);
 
+/// The login and the brokers of `--bootstrap-server`, which serve unless keys name others.
+#[derive(Debug)]
+pub struct Entrance {
+    pub client: Client,
+    pub addresses: BTreeMap<NodeId, HostPort>,
+}
+
 /// Only HTTP shows the diagnoses. The task ends with the process.
-pub(super) fn spawn(own: &Client, live: &Arc<Live>) {
+pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
     let value = |key| own.config.originals.get(key).map(|it| it.0.trim());
     if own.secured.http.is_none() || Action::of(value(SICK_ACTION)) == Action::Off {
         return;
@@ -34,7 +45,45 @@ pub(super) fn spawn(own: &Client, live: &Arc<Live>) {
         return tracing::warn!("Sick brokers may go unnoticed: {BROKER_CLIENT_CONFIG} is invalid");
     }
     let listener = value(BROKER_CLIENT_LISTENER).map(str::to_owned);
-    tokio::spawn(run(client, listener, Arc::clone(live)));
+    let live = Arc::clone(live);
+    match given.filter(|_| listener.is_none()) {
+        Some(entrance) => tokio::spawn(async move {
+            let listener = entrance.listener(&live).await;
+            run(Some(entrance.client), Some(listener), live).await;
+        }),
+        None => tokio::spawn(run(client, listener, live)),
+    };
+}
+
+impl Entrance {
+    /// Waits until the metadata has a listener with the protocol of the login. One with a known
+    /// address comes first: the brokers may have been down at the start, and listed none.
+    async fn listener(&self, live: &Live) -> String {
+        let is_known = |endpoint: &Endpoint| {
+            let mut known = self.addresses.values().chain(&self.client.servers);
+            known.any(|address| (&address.host, address.port) == (&endpoint.host, endpoint.port))
+        };
+        loop {
+            let published = live.published();
+            let brokers = published
+                .image
+                .brokers()
+                .values()
+                .filter(|_| published.is_current);
+            let best = brokers
+                .flat_map(|broker| &broker.endpoints)
+                .filter(|endpoint| {
+                    endpoint.security_protocol == self.client.settings.protocol().id()
+                })
+                .min_by_key(|endpoint| !is_known(endpoint))
+                .map(|endpoint| endpoint.name.clone());
+            drop(published);
+            match best {
+                Some(name) => return name,
+                None => sleep(PAUSE).await,
+            }
+        }
+    }
 }
 
 async fn run(client: Option<Client>, listener: Option<String>, live: Arc<Live>) {
@@ -51,7 +100,7 @@ async fn run(client: Option<Client>, listener: Option<String>, live: Arc<Live>) 
         settings: settings.clone(),
         listener: listener.clone(),
         has_http: true,
-        checks_no_acl: false,
+        controller: None,
     };
     duty.spawn(&live);
     let (mut rounds, mut next_warning) = (None, Instant::now());

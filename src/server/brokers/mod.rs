@@ -8,6 +8,7 @@ mod pool;
 mod probe;
 mod queries;
 mod rounds;
+mod trial;
 
 use std::sync::Arc;
 
@@ -20,9 +21,10 @@ use crate::node::Event;
 use crate::types::log_end::{LogAnswer, LogQuery};
 
 pub use self::pool::Pool;
-pub use self::probe::closed_brokers;
+pub use self::probe::{closed_brokers, port_states};
 pub use self::queries::BROKER_TIMEOUT;
 pub use self::rounds::Rounds;
+pub use self::trial::Trier;
 
 /// Runs the probes and queries of the controller.
 pub struct BrokerClient {

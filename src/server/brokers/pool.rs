@@ -8,7 +8,6 @@ use tokio::time::{Instant, timeout};
 
 use super::listing::Layers;
 use super::log_ends::{self, Identified, Recipient};
-use crate::config::HostPort;
 use crate::image::{Broker, configs};
 use crate::server::limits::open_files::OpenFiles;
 use crate::server::peer::errors::PeerError;
@@ -121,28 +120,18 @@ impl Pool {
             .map_err(QueryFailure::Failed)
     }
 
+    /// Shortens each pause, so that a new right or a new user soon takes effect.
+    pub fn forget_refusals(&self) {
+        for line in lock(&self.lines).values_mut() {
+            (line.pause, line.hides_settings) = (line.pause.min(PAUSE_MAX / 2), false);
+        }
+    }
+
     fn recipient(&self, broker: &Broker) -> Result<Recipient, String> {
-        let protocol = self.settings.protocol();
-        let endpoint = broker.endpoints.iter().find(|endpoint| {
-            endpoint.security_protocol == protocol.id()
-                && self
-                    .listener
-                    .as_ref()
-                    .is_none_or(|name| endpoint.name.eq_ignore_ascii_case(name))
-        });
-        let endpoint = endpoint.ok_or_else(|| {
-            format!(
-                "no matching {} listener; see docs/leaders.md#access-to-the-brokers",
-                protocol.name()
-            )
-        })?;
-        Ok(Recipient {
-            cluster_id: self.cluster_id.clone(),
-            broker: broker.id,
-            address: HostPort {
-                host: endpoint.host.clone(),
-                port: endpoint.port,
-            },
+        let (settings, listener) = (&self.settings, self.listener.as_deref());
+        Recipient::of(broker, settings, &self.cluster_id, listener).ok_or_else(|| {
+            let protocol = settings.protocol().name();
+            format!("no matching {protocol} listener; see docs/leaders.md#access-to-the-brokers")
         })
     }
 

@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
+use crate::config::HostPort;
 use crate::controller::safeguards::Probe;
 use crate::image::Image;
 use crate::raft::CallFault;
@@ -60,6 +61,23 @@ pub(super) async fn for_controller(it: &mut Probe) -> PortState {
     connect(&it.host, it.port, &mut it.address)
         .await
         .unwrap_or(PortState::Unknown)
+}
+
+/// Waits for a slot, however long that takes.
+pub(super) async fn state(host: &str, port: u16) -> PortState {
+    let _slot = FIRST_SLOTS.acquire().await;
+    connect(host, port, &mut None)
+        .await
+        .unwrap_or(PortState::Unknown)
+}
+
+/// In no particular order.
+pub async fn port_states(ports: Vec<(NodeId, HostPort)>) -> Vec<(NodeId, HostPort, PortState)> {
+    let probes = ports.into_iter().map(|(id, address)| async move {
+        let found = state(&address.host, address.port).await;
+        (id, address, found)
+    });
+    JoinSet::from_iter(probes).join_all().await
 }
 
 /// The active brokers of which no listener accepts, and one refuses although that of another broker

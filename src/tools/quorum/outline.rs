@@ -1,6 +1,7 @@
 //! A quorum in the terms of [`crate::advice`], for `kraftd status`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::findings;
 use super::members::Quorum;
@@ -11,6 +12,7 @@ use crate::config::HostPort;
 use crate::raft::OwnView;
 use crate::records::readings::Readings;
 use crate::types::features::METADATA_VERSION;
+use crate::types::protection::Standing;
 use crate::types::report::Refusal;
 use crate::types::{MetadataVersion, NodeId, counted};
 
@@ -47,6 +49,16 @@ fn addresses(quorum: &Quorum<'_>) -> BTreeMap<NodeId, HostPort> {
     let views = quorum.views.iter();
     views
         .filter_map(|&(address, view)| Some((view.id?, address.clone())))
+        .collect()
+}
+
+fn protections(quorum: &Quorum<'_>) -> BTreeMap<NodeId, Arc<[Standing]>> {
+    let views = quorum
+        .members
+        .iter()
+        .filter_map(|member| member.view?.own.as_ref());
+    views
+        .map(|own| (own.key.id, own.report.protections[..].into()))
         .collect()
 }
 
@@ -113,6 +125,7 @@ impl Outline {
                 readings: readings.unwrap_or_default(),
                 refused: refusals.iter().filter_map(Refusal::excluded_node).collect(),
                 java_voters: quorum.java_voters(),
+                protections: protections(quorum),
                 ..QuorumView::new(id, voters.collect(), observers.copied())
             },
         }

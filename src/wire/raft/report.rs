@@ -1,6 +1,7 @@
-//! The refusals and findings in a node's own view.
+//! The refusals, findings and protections in a node's own view.
 
 use crate::records::rpc;
+use crate::types::protection::{Force, Protection, Standing};
 use crate::types::report::{Attempt, NodeReport, OwnFinding, Refusal, Stage};
 use crate::types::{NodeId, Timestamp};
 
@@ -27,7 +28,18 @@ pub(super) fn encode(report: NodeReport) -> rpc::OwnView {
         advice: it.advice,
         ..Default::default()
     });
+    let protections = report
+        .protections
+        .into_iter()
+        .map(|standing| rpc::ViewedProtection {
+            name: standing.protection.name().to_owned(),
+            force: standing.force as i8,
+            reason: standing.reason,
+            remedy: standing.remedy,
+            ..Default::default()
+        });
     rpc::OwnView {
+        protections: protections.collect(),
         refusals: refusals.collect(),
         findings: findings.collect(),
         ..Default::default()
@@ -61,7 +73,20 @@ pub(super) fn decode(view: &rpc::OwnView) -> NodeReport {
         text: it.text,
         advice: it.advice,
     });
+    let protections = view.protections.iter().cloned().filter_map(|viewed| {
+        Some(Standing {
+            protection: Protection::ALL
+                .into_iter()
+                .find(|own| own.name() == viewed.name)?,
+            force: Force::ALL
+                .into_iter()
+                .find(|own| *own as i8 == viewed.force)?,
+            reason: viewed.reason,
+            remedy: viewed.remedy,
+        })
+    });
     NodeReport {
+        protections: protections.collect(),
         refusals: refusals.collect(),
         findings: findings.collect(),
     }

@@ -44,7 +44,7 @@ pub(in crate::server) async fn sample(
     Ok(listed.into_iter().map(|found| found.map(log)).collect())
 }
 
-pub(super) async fn read(
+pub(in crate::server) async fn read(
     broker: &mut Identified,
     batch: &[QueriedPartition],
 ) -> Result<Results, PeerError> {

@@ -6,9 +6,11 @@
 use bytes::BytesMut;
 
 use crate::config::HostPort;
+use crate::image::Broker;
 use crate::records::rpc::{self, Message as _};
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
+use crate::server::peer::shared::PeerSettings;
 use crate::types::cleanup::{BROKER_KEYS, Cleanup};
 use crate::types::log_end::{QueryFailure, Responder};
 use crate::types::{ErrorCode, NodeId};
@@ -22,6 +24,27 @@ pub struct Recipient {
     pub cluster_id: String,
     pub broker: NodeId,
     pub address: HostPort,
+}
+
+impl Recipient {
+    /// At the named listener, or else at the first one. It must have the protocol of `settings`.
+    pub(in crate::server) fn of(
+        broker: &Broker,
+        settings: &PeerSettings,
+        cluster_id: &str,
+        listener: Option<&str>,
+    ) -> Option<Self> {
+        let endpoint = broker.endpoints.iter().find(|endpoint| {
+            endpoint.security_protocol == settings.protocol().id()
+                && listener.is_none_or(|name| endpoint.name.eq_ignore_ascii_case(name))
+        })?;
+        let (host, port) = (endpoint.host.clone(), endpoint.port);
+        Some(Self {
+            cluster_id: cluster_id.to_owned(),
+            broker: broker.id,
+            address: HostPort { host, port },
+        })
+    }
 }
 
 /// A connection on which the recipient has proven its id.

@@ -6,7 +6,7 @@ mod search;
 
 use tokio::time::Instant;
 
-pub(super) use self::extents::sample;
+pub(super) use self::extents::{read, sample};
 pub use self::identity::{Identified, Recipient};
 use crate::config::HostPort;
 use crate::raft::CallFault;
@@ -21,7 +21,7 @@ use crate::wire::log_ends::Edge;
 /// A broker handles a request on one thread, which its clients need too.
 const BATCH_MAX: usize = 2_000;
 /// Enough for a batch of topics with the longest names.
-const RESPONSE_BYTES_MAX: usize = 1 << 20;
+pub(super) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Queries a broker over one connection. Questions need READ on the topics, and everything else
 /// DESCRIBE. Each response may take [`PeerSettings::request_timeout`].
@@ -81,7 +81,7 @@ pub async fn query_over(
     for batch in partitions.chunks(BATCH_MAX) {
         let connection = &mut broker.connection;
         let result = match wanted {
-            Wanted::Extents => Box::pin(extents::read(&mut broker, batch)).await,
+            Wanted::Extents => Box::pin(read(&mut broker, batch)).await,
             Wanted::Ends(_) => sample(connection, batch, Edge::End).await,
             Wanted::Watermarks(_) => sample(connection, batch, Edge::HighWatermark).await,
         };

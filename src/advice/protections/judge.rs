@@ -1,0 +1,310 @@
+//! Which protections one controller has, by its settings and by its trials at the brokers.
+
+use std::collections::BTreeMap;
+
+use crate::advice::subject;
+use crate::controller::levels::metadata_version;
+use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::safeguards::{Action, Policy, queried};
+use crate::image::{Broker, Image, ScanPosition};
+use crate::keys::{
+    BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTED_TOPICS,
+    SHUTDOWN_GUARD, SICK_ACTION, TRUSTED_DISKS,
+};
+use crate::types::ids::DIR_MIGRATING;
+use crate::types::log_end::{QueriedPartition, QueryFailure, Question};
+use crate::types::protection::{Force, Obstacle, Protection, Standing, Trial};
+use crate::types::quote;
+
+/// A trial reads so many topics, from among the first partitions that the broker leads.
+const TOPICS_TRIED: usize = 8;
+const PARTITIONS_SEEN: usize = 2_000;
+
+/// The replicas that a trial of this broker reads.
+pub fn sample(image: &Image, broker: &Broker) -> Vec<QueriedPartition> {
+    let led = image.partitions_with_leader_from(broker.id, ScanPosition::default());
+    let mut all = Vec::from_iter(led.take(PARTITIONS_SEEN).map(|(_, found)| found));
+    all.dedup_by_key(|found| found.topic.id());
+    let spread = all.iter().step_by(all.len().div_ceil(TOPICS_TRIED).max(1));
+    Vec::from_iter(spread.map(|found| queried(*found, [Question::Details])))
+}
+
+/// The brokers with replicas whose disk the controller could not recognize. Reads all partitions.
+pub fn without_directory_ids(image: &Image) -> Vec<i32> {
+    let brokers = image.brokers().values();
+    let several = brokers.filter(|broker| broker.directories.len() != 1);
+    let mut open = Vec::from_iter(several.map(|broker| broker.id.0));
+    let mut found = Vec::new();
+    for partition in image
+        .partitions()
+        .take(if open.is_empty() { 0 } else { usize::MAX })
+    {
+        let (ids, places) = (partition.state.replicas(), partition.state.directories());
+        for (id, _) in ids
+            .iter()
+            .zip(places.iter())
+            .filter(|(_, place)| **place == DIR_MIGRATING)
+        {
+            found.extend(open.extract_if(.., |other| other == id));
+        }
+    }
+    found.sort_unstable();
+    found
+}
+
+/// Why a protection is not on.
+struct Lack {
+    force: Force,
+    reason: String,
+    remedy: String,
+}
+
+type Checked = Result<(), Lack>;
+
+fn lack(force: Force, reason: impl Into<String>, remedy: impl Into<String>) -> Checked {
+    let (reason, remedy) = (reason.into(), remedy.into());
+    Err(Lack {
+        force,
+        reason,
+        remedy,
+    })
+}
+
+/// What one controller knows.
+pub struct Means<'a> {
+    pub policy: Policy<'a>,
+    /// By broker. A broker without an entry was not tried yet.
+    pub trials: &'a BTreeMap<i32, Trial>,
+    /// The result of [`without_directory_ids`].
+    pub without_ids: &'a [i32],
+}
+
+impl Means<'_> {
+    pub fn standings(&self) -> Vec<Standing> {
+        Vec::from_iter(Protection::ALL.map(|protection| {
+            let lack = self.check(protection).err().unwrap_or(Lack {
+                force: Force::On,
+                reason: String::new(),
+                remedy: String::new(),
+            });
+            let Lack {
+                force,
+                reason,
+                remedy,
+            } = lack;
+            Standing {
+                protection,
+                force,
+                reason,
+                remedy,
+            }
+        }))
+    }
+
+    fn check(&self, protection: Protection) -> Checked {
+        let policy = self.policy;
+        let chosen = |is_set: bool, line: String| match is_set {
+            true => Ok(()),
+            false => lack(Force::Unused, "it is optional", format!("Set {line}.")),
+        };
+        match protection {
+            Protection::BestCopy => self.check_logs(true),
+            Protection::CrashDetection => self.check_ports(),
+            Protection::ReplacedDisks => self.check_directories(),
+            Protection::SickReport => self.check_watch(true),
+            Protection::OutageReport => self.check_watch(false).and_then(|()| self.check_disks()),
+            Protection::SickFailover => {
+                let line = format!("{SICK_ACTION}=failover");
+                chosen(policy.sick_action() == Action::Failover, line)?;
+                self.check_watch(true)
+            }
+            Protection::ShutdownGuard => {
+                chosen(policy.guard_ms() > 0, format!("{SHUTDOWN_GUARD}=120000"))
+            }
+            Protection::ProtectedTopics => chosen(
+                policy
+                    .value(PROTECTED_TOPICS)
+                    .is_some_and(|list| !list.is_empty()),
+                format!("{PROTECTED_TOPICS} to patterns such as prod-.*"),
+            ),
+        }
+    }
+
+    /// Fails if the key has the value that turns a protection off.
+    fn check_key(&self, key: &str, is_on: bool) -> Checked {
+        let value = quote(self.policy.value(key).unwrap_or_default());
+        let remedy = format!("Remove {key} from the file, or with kafka-configs.sh if set there.");
+        match is_on {
+            true => Ok(()),
+            false => lack(Force::Off, format!("{key}={value}"), remedy),
+        }
+    }
+
+    fn active(&self) -> impl Iterator<Item = i32> {
+        let brokers = self.policy.image.brokers().values();
+        brokers
+            .filter(|broker| broker.is_active())
+            .map(|broker| broker.id.0)
+    }
+
+    /// The running brokers whose trials have this result.
+    fn brokers_with(&self, holds: impl Fn(&Trial) -> bool) -> Vec<i32> {
+        Vec::from_iter(
+            self.active()
+                .filter(|id| self.trials.get(id).is_some_and(&holds)),
+        )
+    }
+
+    fn check_tried(&self, has_result: impl Fn(&Trial) -> bool) -> Checked {
+        let is_open = |id: &i32| !self.trials.get(id).is_some_and(&has_result);
+        match Vec::from_iter(self.active().filter(is_open)).as_slice() {
+            _ if self.active().next().is_none() => lack(Force::Unknown, "no broker runs", ""),
+            [] => Ok(()),
+            ids => lack(
+                Force::Unknown,
+                format!("{} not answered yet", brokers_have(ids)),
+                "",
+            ),
+        }
+    }
+
+    fn check_ports(&self) -> Checked {
+        self.check_key(CRASH_DETECTION, self.policy.detects_crashes())?;
+        let closed = self.brokers_with(|trial| trial.has_open_port == Some(false));
+        if !closed.is_empty() {
+            let reason = format!("{} no listener that it reaches", brokers_have(&closed));
+            return lack(
+                Force::Off,
+                reason,
+                "Let it connect to one advertised listener of each.",
+            );
+        }
+        self.check_tried(|trial| trial.has_open_port.is_some())
+    }
+
+    fn check_directories(&self) -> Checked {
+        self.check_key(
+            TRUSTED_DISKS,
+            self.policy.trusted_disks().0.is_none_or(str::is_empty),
+        )?;
+        let unclean = self.policy.value(UNCLEAN);
+        self.check_key(
+            UNCLEAN,
+            unclean.is_none_or(|text| !text.eq_ignore_ascii_case("true")),
+        )?;
+        if !metadata_version(self.policy.image).directory_assignment() {
+            let remedy = "Upgrade metadata.version to 3.7-IV2 or newer.";
+            return lack(Force::Off, "the metadata has no directory ids", remedy);
+        }
+        if self.without_ids.is_empty() {
+            return Ok(());
+        }
+        let reason = format!(
+            "{} replicas without a directory id",
+            brokers_have(self.without_ids)
+        );
+        lack(Force::Off, reason, "Restart these brokers, one at a time.")
+    }
+
+    fn check_watch(&self, needs_read: bool) -> Checked {
+        self.check_key(SICK_ACTION, self.policy.sick_action() != Action::Off)?;
+        self.check_logs(needs_read)
+    }
+
+    fn check_logs(&self, needs_read: bool) -> Checked {
+        self.check_key(COMPARE_MS, self.policy.compare_ms() > 0)?;
+        let obstacles = self
+            .active()
+            .filter_map(|id| self.trials.get(&id)?.obstacle.as_ref());
+        let counts = |obstacle: &&Obstacle| needs_read || !matches!(obstacle, Obstacle::NoRead(_));
+        if let Some(first) = { obstacles }.find(counts) {
+            let kind = Some(std::mem::discriminant(first));
+            let same = |trial: &Trial| trial.obstacle.as_ref().map(std::mem::discriminant) == kind;
+            return self.explain(first, &brokers_have(&self.brokers_with(same)));
+        }
+        self.check_tried(|_| true)?;
+        let has_answered = |trial: &Trial| trial.has_read == Some(true) || trial.obstacle.is_some();
+        match self.brokers_with(has_answered).is_empty() {
+            true => lack(
+                Force::Unknown,
+                "there is no topic to try",
+                "Create a topic.",
+            ),
+            false => Ok(()),
+        }
+    }
+
+    fn check_disks(&self) -> Checked {
+        let denying = self.brokers_with(|trial| trial.shows_disks == Some(false));
+        if !denying.is_empty() {
+            let reason = format!(
+                "{} denied it DESCRIBE on the cluster",
+                brokers_have(&denying)
+            );
+            return lack(
+                Force::Off,
+                reason,
+                self.allow("--operation Describe --cluster"),
+            );
+        }
+        self.check_tried(|trial| trial.shows_disks.is_some())
+    }
+
+    /// A right for clients without a login would be a right for everyone.
+    fn allow(&self, right: &str) -> String {
+        match self.policy.value(BROKER_CLIENT_CONFIG) {
+            Some(_) => format!(
+                "For the user of {BROKER_CLIENT_CONFIG}, run kafka-acls.sh --add \
+                 --allow-principal User:NAME {right}"
+            ),
+            None => login_remedy(),
+        }
+    }
+
+    /// `who` ends with "has" or "have".
+    fn explain(&self, obstacle: &Obstacle, who: &str) -> Checked {
+        let read = || self.allow("--operation Read --topic '*'");
+        let (what, remedy) = match (obstacle, self.policy.value(BROKER_CLIENT_LISTENER)) {
+            (Obstacle::NoListener, None) => ("no PLAINTEXT listener".to_owned(), login_remedy()),
+            (Obstacle::NoListener, Some(name)) => (
+                format!("no listener {} with the protocol of its login", quote(name)),
+                format!(
+                    "Correct {BROKER_CLIENT_LISTENER}, or security.protocol in the file of \
+                     {BROKER_CLIENT_CONFIG}, and restart the controller."
+                ),
+            ),
+            (Obstacle::Query(QueryFailure::Rejected(why)), _) => (
+                format!("rejected it ({why})"),
+                format!(
+                    "Create its user at the brokers. Or correct the file of \
+                     {BROKER_CLIENT_CONFIG}, and restart the controller."
+                ),
+            ),
+            (Obstacle::Query(QueryFailure::Unidentified), _) => (
+                "denied it DESCRIBE_CONFIGS on the cluster".to_owned(),
+                self.allow("--operation DescribeConfigs --cluster"),
+            ),
+            (Obstacle::Query(QueryFailure::Failed(why)), _) => (
+                format!("not answered it ({why})"),
+                format!("Open that port, or name another listener in {BROKER_CLIENT_LISTENER}."),
+            ),
+            (Obstacle::NoDescribe(topic) | Obstacle::NoRead(topic), _) => (
+                format!("denied it READ on the topic {}", quote(topic)),
+                read(),
+            ),
+        };
+        lack(Force::Off, format!("{who} {what}"), remedy)
+    }
+}
+
+fn login_remedy() -> String {
+    format!(
+        "Give it a login: set {BROKER_CLIENT_LISTENER} and {BROKER_CLIENT_CONFIG} in its file, and \
+         restart it. See docs/guide/switch.md#2-give-the-controllers-a-login"
+    )
+}
+
+/// Within a sentence.
+fn brokers_have(ids: &[i32]) -> String {
+    subject::brokers_have(ids).to_lowercase()
+}

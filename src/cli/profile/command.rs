@@ -1,0 +1,200 @@
+//! `kraftd profile`: lists, saves and selects profiles.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{ArgGroup, Args, Subcommand};
+
+use super::check::{BROKERS, CONTROLLERS, Role, Side};
+use super::{CURRENT, Profile, Profiles};
+use crate::cli::{path, report};
+use crate::config;
+use crate::observe::text::one_line;
+use crate::types::Failure;
+
+const VARIABLES: [&str; 5] = [
+    "KRAFTD_PROFILE",
+    "KRAFTD_BOOTSTRAP_CONTROLLER",
+    "KRAFTD_BOOTSTRAP_SERVER",
+    "KRAFTD_COMMAND_CONFIG",
+    "KRAFTD_BROKER_CONFIG",
+];
+
+/// Arguments of `profile`.
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ProfileArgs {
+    #[command(subcommand)]
+    action: Option<Action>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the profiles, and check their files. This is the default.
+    List,
+    /// Save addresses and copies of client files under a name, and make that the current profile.
+    Save(SaveArgs),
+    /// Make a profile the current one.
+    Use {
+        /// A saved profile.
+        name: String,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("address").multiple(true).required(true)))]
+struct SaveArgs {
+    /// A name for the cluster. A profile with this name is replaced.
+    name: String,
+    /// The controllers, separated by commas.
+    #[arg(long, value_name = "HOST:PORT", group = "address")]
+    bootstrap_controller: Option<String>,
+    /// Some brokers, separated by commas.
+    #[arg(long, value_name = "HOST:PORT", group = "address")]
+    bootstrap_server: Option<String>,
+    /// A client's properties file with the login.
+    #[arg(long, value_name = "FILE", value_parser = path::parser())]
+    command_config: Option<PathBuf>,
+    /// A second client's file, if brokers need another login than controllers.
+    #[arg(long, value_name = "FILE", requires = "bootstrap_server", value_parser = path::parser())]
+    broker_config: Option<PathBuf>,
+}
+
+pub(in crate::cli) fn run(args: &ProfileArgs) -> Result<ExitCode, Failure> {
+    let profiles = Profiles::locate(|name| std::env::var_os(name));
+    for name in VARIABLES {
+        if std::env::var_os(name).is_some_and(|value| !value.is_empty()) {
+            report::note(&format!(
+                "{name} wins over the current profile until you unset it"
+            ));
+        }
+    }
+    let name = match &args.action {
+        None | Some(Action::List) => return list(&profiles),
+        Some(Action::Save(args)) => save(&profiles, args).map(|()| &args.name)?,
+        Some(Action::Use { name }) => profiles.read(name).map(|_| name)?,
+    };
+    let (file, dir) = (profiles.folder()?.join(CURRENT), profiles.path(name)?);
+    fs::write(&file, format!("{name}\n")).map_err(|error| failed(&file, &error))?;
+    Ok(report::print(|out| {
+        writeln!(out, "The current profile is {name}, in {}", dir.display())
+    }))
+}
+
+fn failed(path: &Path, error: &io::Error) -> String {
+    format!("cannot write {}: {error}", path.display())
+}
+
+fn list(profiles: &Profiles) -> Result<ExitCode, Failure> {
+    let (mut text, mut code) = (String::new(), ExitCode::SUCCESS);
+    for name in profiles.names() {
+        let mark = if profiles.current().as_ref() == Some(&name) {
+            '*'
+        } else {
+            ' '
+        };
+        let servers = |side: Option<Side>| {
+            side.and_then(|side| side.servers)
+                .unwrap_or_else(|| "-".into())
+        };
+        let what = profiles.read(&name).map(
+            |Profile {
+                 controllers,
+                 brokers,
+             }| {
+                format!(
+                    "controllers {}, brokers {}",
+                    servers(controllers),
+                    servers(brokers)
+                )
+            },
+        );
+        if what.is_err() {
+            code = ExitCode::from(2);
+        }
+        text += &format!(
+            "{mark} {name}: {}\n",
+            one_line(&what.unwrap_or_else(|error| error))
+        );
+    }
+    if text.is_empty() {
+        let folder = profiles.folder()?.display();
+        report::note(&format!(
+            "{folder} has no profile; see `kraftd profile save --help`"
+        ));
+    }
+    Ok(report::print_found(code, text.as_bytes()))
+}
+
+/// The old profile stays unless the new one is valid.
+fn save(profiles: &Profiles, args: &SaveArgs) -> Result<(), String> {
+    let (folder, dir) = (profiles.folder()?, profiles.path(&args.name)?);
+    let private = |path| DirBuilder::new().recursive(true).mode(0o700).create(path);
+    private(folder).map_err(|error| failed(folder, &error))?;
+    let draft = tempfile::tempdir_in(folder).map_err(|error| failed(folder, &error))?;
+    let shared = args.command_config.as_deref();
+    let has_controllers = args.bootstrap_controller.is_some() || args.broker_config.is_some();
+    let sides = [
+        (
+            CONTROLLERS,
+            has_controllers,
+            shared,
+            &args.bootstrap_controller,
+        ),
+        (
+            BROKERS,
+            args.bootstrap_server.is_some(),
+            args.broker_config.as_deref().or(shared),
+            &args.bootstrap_server,
+        ),
+    ];
+    for (role, _, source, servers) in sides.iter().filter(|(_, is_wanted, ..)| *is_wanted) {
+        let file = draft.path().join(role.file);
+        let bytes = content(*role, *source, servers.as_deref())?;
+        let created = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&file);
+        let written =
+            created.and_then(|mut new| new.write_all(&bytes).and_then(|()| new.sync_all()));
+        written.map_err(|error| failed(&file, &error))?;
+        let name = source.map_or_else(|| role.file.into(), Path::to_string_lossy);
+        let copy = file.to_string_lossy().into_owned();
+        super::check::read(file, *role).map_err(|error| error.replace(&copy, &name))?;
+    }
+    private(&dir).map_err(|error| failed(&dir, &error))?;
+    for (role, is_wanted, ..) in sides {
+        let file = dir.join(role.file);
+        match is_wanted {
+            true => fs::rename(draft.path().join(role.file), &file),
+            false if file.exists() => fs::remove_file(&file),
+            false => Ok(()),
+        }
+        .map_err(|error| failed(&file, &error))?;
+    }
+    Ok(())
+}
+
+/// The lines of `source` keep their numbers. Kafka's tools refuse both kinds of address at once.
+fn content(role: Role, source: Option<&Path>, servers: Option<&str>) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    if let Some(source) = source {
+        let is_address = |key: &str| [CONTROLLERS.key, BROKERS.key].contains(&key);
+        bytes = config::without_keys(source, is_address)?;
+        // An empty line ends a value whose last line has a backslash.
+        bytes.extend(b"\n\n");
+    }
+    if let Some(servers) = servers {
+        if !servers
+            .chars()
+            .all(|letter| letter == ' ' || letter.is_ascii_graphic() && letter != '\\')
+        {
+            return Err("write the addresses as HOST:PORT,HOST:PORT".to_owned());
+        }
+        bytes.extend(format!("{}={servers}\n", role.key).bytes());
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,110 @@
+//! Saved connections. A profile is a folder with up to two files of Kafka clients, which Kafka's
+//! tools accept too: one for the controllers, and one for the brokers.
+
+mod check;
+pub(super) mod command;
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+pub(super) use self::check::Side;
+use self::check::{BROKERS, CONTROLLERS, Role};
+use crate::types::quote;
+
+pub(super) const FOLDER_VARIABLE: &str = "KRAFTD_PROFILES";
+/// The file with the name of the current profile.
+const CURRENT: &str = "current";
+
+pub(super) struct Profile {
+    pub(super) controllers: Option<Side>,
+    pub(super) brokers: Option<Side>,
+}
+
+impl Profile {
+    fn read(dir: &Path) -> Result<Self, String> {
+        let side = |role: Role| {
+            let file = dir.join(role.file);
+            let exists = file.symlink_metadata().is_ok();
+            exists.then(|| check::read(file, role)).transpose()
+        };
+        let (controllers, brokers) = (side(CONTROLLERS)?, side(BROKERS)?);
+        if controllers
+            .iter()
+            .chain(&brokers)
+            .all(|side| side.servers.is_none())
+        {
+            return Err(format!(
+                "{} names no cluster: it needs {} in {}, or {} in {}",
+                dir.display(),
+                CONTROLLERS.key,
+                CONTROLLERS.file,
+                BROKERS.key,
+                BROKERS.file
+            ));
+        }
+        Ok(Self {
+            controllers,
+            brokers,
+        })
+    }
+}
+
+/// The folder of all profiles; `None` without a home directory.
+pub(super) struct Profiles(Option<PathBuf>);
+
+impl Profiles {
+    pub(super) fn locate(variable: impl Fn(&str) -> Option<OsString>) -> Self {
+        let path = |name| {
+            variable(name)
+                .filter(|text| !text.is_empty())
+                .map(PathBuf::from)
+        };
+        let settings = path("XDG_CONFIG_HOME").or_else(|| Some(path("HOME")?.join(".config")));
+        Self(path(FOLDER_VARIABLE).or_else(|| Some(settings?.join("kraftd"))))
+    }
+
+    fn folder(&self) -> Result<&Path, String> {
+        let missing = || format!("profiles need a folder: set HOME or {FOLDER_VARIABLE}");
+        self.0.as_deref().ok_or_else(missing)
+    }
+
+    fn path(&self, name: &str) -> Result<PathBuf, String> {
+        let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
+        if name.is_empty()
+            || name.starts_with(['.', '-'])
+            || name == CURRENT
+            || !name.chars().all(is_valid)
+        {
+            return Err(format!(
+                "'{}' cannot name a profile: use letters, digits, '.', '_' and '-'",
+                quote(name)
+            ));
+        }
+        Ok(self.folder()?.join(name))
+    }
+
+    fn names(&self) -> Vec<String> {
+        let entries = self.0.iter().flat_map(fs::read_dir).flatten().flatten();
+        let mut names = Vec::from_iter(entries.flat_map(|entry| entry.file_name().into_string()));
+        names.retain(|name| self.path(name).is_ok_and(|path| path.is_dir()));
+        names.sort_unstable();
+        names
+    }
+
+    pub(super) fn current(&self) -> Option<String> {
+        let text = fs::read_to_string(self.0.as_ref()?.join(CURRENT)).ok()?;
+        Some(text.trim_start_matches('\u{feff}').trim().to_owned()).filter(|name| !name.is_empty())
+    }
+
+    pub(super) fn read(&self, name: &str) -> Result<Profile, String> {
+        let dir = self.path(name)?;
+        if !dir.is_dir() {
+            let folder = self.folder()?.display();
+            return Err(format!(
+                "{folder} has no profile {name}: `kraftd profile` lists all"
+            ));
+        }
+        Profile::read(&dir)
+    }
+}

@@ -1,0 +1,132 @@
+//! `kraftd protections`: which protections each voter has, or a controller's file would have.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+
+use super::remote::{self, FetchArgs};
+use super::{configuration, network, path, quorum, report};
+use crate::advice::protections::Table;
+use crate::config::Finding;
+use crate::observe::text::one_line;
+use crate::runtime;
+use crate::storage::listing::PARTITION_DIR;
+use crate::types::protection::{Force, Protection};
+use crate::types::{Failure, FailureKind};
+
+/// The keys of `--json`, for `kraftd help json`.
+pub(super) const JSON: &str = "\
+kraftd protections --json: one object
+  state                  on, off or unknown: the worst of all expected protections
+  protections            each with name, purpose, optional and voters
+    voters               each with id, state (on, off, unknown or unused), reason and remedy
+";
+
+/// Arguments of `protections`.
+#[derive(Debug, Args)]
+pub(super) struct ProtectionsArgs {
+    /// The server.properties of a controller, also before its switch. The command tries that file's
+    /// login at the brokers from this machine. Without an address, it finds the brokers in the
+    /// file's log directory.
+    #[arg(value_name = "FILE", required_unless_present = "address")]
+    #[arg(value_parser = path::parser())]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    fetch: FetchArgs,
+    /// Print one JSON document.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) fn run(args: &ProtectionsArgs) -> Result<ExitCode, Failure> {
+    let table = match &args.file {
+        Some(file) => of_file(file, &args.fetch)?,
+        None => of_cluster(&args.fetch)?,
+    };
+    let text = match args.json {
+        true => format!("{}\n", table.json()),
+        false => text(&table, args.file.is_some()),
+    };
+    let code = match table.force() {
+        Force::On | Force::Unused => 0,
+        Force::Off => 2,
+        Force::Unknown => 3,
+    };
+    Ok(report::print_found(ExitCode::from(code), text.as_bytes()))
+}
+
+fn of_cluster(fetch: &FetchArgs) -> Result<Table, Failure> {
+    let outline = quorum::outline(&fetch.remote)?;
+    if outline.facts.voters.is_empty() {
+        let why = outline
+            .findings
+            .iter()
+            .map(|found| format!(" {} {}", found.text, found.advice));
+        let text = format!("the voters are unknown.{}", String::from_iter(why));
+        return Err(FailureKind::Unreachable.with(text));
+    }
+    Ok(Table::of(&outline.facts))
+}
+
+fn of_file(file: &Path, fetch: &FetchArgs) -> Result<Table, Failure> {
+    let (loaded, logins) = configuration::load(file, &[]).map_err(|findings| {
+        let refusals = findings.into_iter().filter(Finding::refuses);
+        let lines = String::from_iter(refusals.map(|found| format!("\n  {found}")));
+        format!("kraftd would not start with {}:{lines}", file.display())
+    })?;
+    let (config, dir) = (&loaded.config, &loaded.config.metadata_log_dir);
+    if !fetch.remote.is_given() && !dir.join(PARTITION_DIR).exists() {
+        return Err(format!(
+            "{} has no metadata log that names the brokers: add --profile NAME, or \
+             --bootstrap-controller",
+            dir.display()
+        )
+        .into());
+    }
+    let past = remote::load(&fetch.open(Some(dir), false)?, false)?;
+    let cluster_id = past
+        .cluster
+        .as_deref()
+        .ok_or("the metadata does not name its cluster")?;
+    let standings = network::block_on(runtime::try_file(config, logins, &past.image, cluster_id))??;
+    Ok(Table([(config.node_id, standings)].into()))
+}
+
+fn text(table: &Table, is_of_file: bool) -> String {
+    let mut text = format!("{:18}", "PROTECTION");
+    let headings = Vec::from_iter(table.0.keys().map(|id| format!("VOTER {id}  ")));
+    let _ = writeln!(text, "{}WHAT IT DOES", headings.concat());
+    for protection in Protection::ALL {
+        let _ = write!(text, "{:18}", protection.name());
+        for (column, heading) in table.0.values().zip(&headings) {
+            let _ = write!(
+                text,
+                "{:1$}",
+                column[protection as usize].force.name(),
+                heading.len()
+            );
+        }
+        let _ = writeln!(text, "{}", protection.purpose());
+    }
+    for gap in table.gaps() {
+        let _ = writeln!(
+            text,
+            "\n{}: {}.",
+            gap.headline(),
+            one_line(&gap.example.reason)
+        );
+        if !gap.example.remedy.is_empty() {
+            let _ = writeln!(text, "  {}", one_line(&gap.example.remedy));
+        }
+    }
+    if table.force() == Force::On {
+        text += match is_of_file {
+            true => "\nWith this file, kraftd has all default protections.",
+            false => "\nAll voters have all default protections.",
+        };
+        text += " The unused ones are optional: see docs/guide/protections.md\n";
+    }
+    text
+}

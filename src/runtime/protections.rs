@@ -1,0 +1,226 @@
+//! Each controller tries its access to the brokers, also as a standby, and publishes which
+//! protections it would have as the leader.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::logins::Logins;
+use super::parts;
+use crate::advice::protections::judge::{Means, sample, without_directory_ids};
+use crate::config::Config;
+use crate::config::keys::BROKER_CLIENT_LISTENER;
+use crate::controller::Settings;
+use crate::controller::safeguards::{Action, Policy};
+use crate::image::{Broker, Image};
+use crate::observe::live::Live;
+use crate::server::PeerSettings;
+use crate::server::brokers::Trier;
+use crate::types::protection::{Standing, Trial};
+use crate::types::{BrokerEpoch, NodeId};
+
+const PAUSE: Duration = Duration::from_secs(1);
+const PARALLEL: usize = 16;
+/// After this time, the metadata shows a broker that had crashed.
+const RETRY: Duration = Duration::from_secs(15);
+/// A broker logs each refusal. A change of the ACLs or of the users ends this pause early.
+const REPEAT: Duration = Duration::from_secs(300);
+const RIGHTS_PAUSE: Duration = Duration::from_secs(3);
+
+fn trier(policy: Policy<'_>, login: &PeerSettings, cluster_id: &str) -> Trier {
+    Trier {
+        settings: login.clone(),
+        cluster_id: cluster_id.to_owned(),
+        listener: policy.value(BROKER_CLIENT_LISTENER).map(str::to_owned),
+        probes_ports: policy.detects_crashes(),
+        sends_queries: policy.compare_ms() > 0,
+        reads_disks: policy.sick_action() != Action::Off,
+    }
+}
+
+/// The trials keep no image, because they can take long.
+fn start<'a>(
+    trier: &Trier,
+    image: &Image,
+    brokers: impl Iterator<Item = &'a Arc<Broker>>,
+    earlier: &BTreeMap<i32, Trial>,
+) -> JoinSet<(Arc<Broker>, Trial)> {
+    JoinSet::from_iter(brokers.map(|broker| {
+        let (trier, broker, partitions) =
+            (trier.clone(), Arc::clone(broker), sample(image, broker));
+        let has_hung = earlier.get(&broker.id.0).is_some_and(|last| last.has_hung);
+        let trier = Trier {
+            reads_disks: trier.reads_disks && !has_hung,
+            ..trier
+        };
+        async move {
+            let mut trial = Box::pin(trier.run(&broker, &partitions)).await;
+            trial.has_hung |= has_hung;
+            (broker, trial)
+        }
+    }))
+}
+
+/// The protections that a controller with this file would have, tried from this machine.
+///
+/// # Errors
+/// Why the login has no token.
+pub async fn try_file(
+    config: &Config,
+    logins: Logins,
+    image: &Image,
+    cluster_id: &str,
+) -> Result<Vec<Standing>, String> {
+    if let Some(client) = &logins.brokers {
+        client.start().await?;
+    }
+    let login = logins
+        .brokers
+        .map_or_else(PeerSettings::for_brokers, |client| client.settings);
+    let settings = parts::settings(config, cluster_id);
+    let (policy, mut trials) = (Policy::resolve(image, &settings), BTreeMap::new());
+    let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
+    for some in active.chunks(PARALLEL) {
+        let running = start(
+            &trier(policy, &login, cluster_id),
+            image,
+            some.iter().copied(),
+            &trials,
+        );
+        let results = running.join_all().await.into_iter();
+        trials.extend(results.map(|(broker, trial)| (broker.id.0, trial)));
+    }
+    let without_ids = &without_directory_ids(image);
+    Ok(Means {
+        policy,
+        trials: &trials,
+        without_ids,
+    }
+    .standings())
+}
+
+/// Tells whether a later image has other ACLs or other SCRAM users.
+pub(super) fn rights_of(image: &Image) -> impl Fn(&Image) -> bool + use<> {
+    let (acls, users) = (image.acls().by_id().clone(), image.scram().clone());
+    move |later| !acls.is_same(later.acls().by_id()) || !users.is_same(later.scram())
+}
+
+/// When a broker was last tried.
+struct Attempt {
+    epoch: BrokerEpoch,
+    at: Instant,
+    pause: Duration,
+    lacks_topic: bool,
+    /// The refused trials in a row.
+    refusals: u32,
+}
+
+#[derive(Default)]
+struct Trials {
+    attempts: BTreeMap<i32, Attempt>,
+    results: BTreeMap<i32, Trial>,
+}
+
+impl Trials {
+    fn forget_stopped(&mut self, image: &Image) {
+        self.attempts.retain(|id, attempt| {
+            let broker = image.broker(NodeId(*id));
+            broker.is_some_and(|broker| broker.is_active() && broker.epoch == attempt.epoch)
+        });
+        self.results.retain(|id, _| self.attempts.contains_key(id));
+    }
+
+    fn is_due(&self, image: &Image, broker: &Broker) -> bool {
+        broker.is_active()
+            && self.attempts.get(&broker.id.0).is_none_or(|last| {
+                let age = last.at.elapsed();
+                age >= last.pause
+                    || last.lacks_topic && age >= RIGHTS_PAUSE && !sample(image, broker).is_empty()
+            })
+    }
+
+    /// A failure that a crash could explain counts only when it repeats.
+    fn learn(&mut self, broker: &Broker, trial: Trial) {
+        let is_open =
+            trial.may_be_passing() || trial.has_read == Some(false) && trial.obstacle.is_none();
+        let before = self
+            .attempts
+            .get(&broker.id.0)
+            .map_or(0, |last| last.refusals);
+        let is_refused = trial.obstacle.is_some() || trial.shows_disks == Some(false);
+        let attempt = Attempt {
+            refusals: if is_refused { before + 1 } else { 0 },
+            epoch: broker.epoch,
+            at: Instant::now(),
+            pause: if is_open { RETRY } else { REPEAT },
+            lacks_topic: trial.lacks_topic,
+        };
+        let last = self.attempts.insert(broker.id.0, attempt);
+        if !trial.may_be_passing() || last.is_some_and(|last| last.pause == RETRY) {
+            self.results.insert(broker.id.0, trial);
+        }
+    }
+
+    /// Each trial repeats within a minute, and one that was refused only a few times sooner.
+    fn hurry(&mut self) {
+        for attempt in self.attempts.values_mut() {
+            let soon = match attempt.refusals {
+                // The broker needs a moment to apply the change.
+                count @ 1..=4 => attempt.at.elapsed() + count * RIGHTS_PAUSE,
+                _ => 4 * RETRY,
+            };
+            attempt.pause = attempt.pause.min(soon);
+        }
+    }
+}
+
+/// Runs until the node ends.
+pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &PeerSettings) {
+    let (mut trials, mut rights, mut switches) = (Trials::default(), None, None);
+    let (mut without_ids, mut scanned) = (Vec::new(), None::<Instant>);
+    loop {
+        sleep(PAUSE).await;
+        let Some(live) = live.upgrade() else { return };
+        let published = live.published();
+        if !published.is_current {
+            continue;
+        }
+        let (image, policy) = (
+            &published.image,
+            Policy::resolve(&published.image, settings),
+        );
+        let trier = trier(policy, login, &settings.cluster_id);
+        let wanted = [trier.probes_ports, trier.sends_queries, trier.reads_disks];
+        if switches.replace(wanted) != Some(wanted) {
+            trials = Trials::default();
+        }
+        if rights
+            .replace(rights_of(image))
+            .is_some_and(|have_changed| have_changed(image))
+        {
+            trials.hurry();
+        }
+        if scanned.is_none_or(|at| at.elapsed() > 4 * RETRY) {
+            (without_ids, scanned) = (without_directory_ids(image), Some(Instant::now()));
+        }
+        trials.forget_stopped(image);
+        let means = Means {
+            policy,
+            trials: &trials.results,
+            without_ids: &without_ids,
+        };
+        live.set_protections(means.standings());
+        let due = image
+            .brokers()
+            .values()
+            .filter(|broker| trials.is_due(image, broker));
+        let running = start(&trier, image, due.take(PARALLEL), &trials.results);
+        drop(published);
+        for (broker, trial) in running.join_all().await {
+            trials.learn(&broker, trial);
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! What kraftd protects beyond Java's controller, and whether one controller can do so.
+
+use super::log_end::QueryFailure;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Protection {
+    BestCopy,
+    CrashDetection,
+    ReplacedDisks,
+    SickReport,
+    OutageReport,
+    SickFailover,
+    ShutdownGuard,
+    ProtectedTopics,
+}
+
+impl Protection {
+    pub const ALL: [Self; 8] = [
+        Self::BestCopy,
+        Self::CrashDetection,
+        Self::ReplacedDisks,
+        Self::SickReport,
+        Self::OutageReport,
+        Self::SickFailover,
+        Self::ShutdownGuard,
+        Self::ProtectedTopics,
+    ];
+
+    /// The stable name in text, in JSON and on the wire.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::BestCopy => "best-copy",
+            Self::CrashDetection => "crash-detection",
+            Self::ReplacedDisks => "replaced-disks",
+            Self::SickReport => "sick-report",
+            Self::OutageReport => "outage-report",
+            Self::SickFailover => "sick-failover",
+            Self::ShutdownGuard => "shutdown-guard",
+            Self::ProtectedTopics => "protected-topics",
+        }
+    }
+
+    pub const fn purpose(self) -> &'static str {
+        match self {
+            Self::BestCopy => "keeps the replica with the most messages after a power cut",
+            Self::CrashDetection => "moves the leaders of a crashed broker at once",
+            Self::ReplacedDisks => "keeps an empty disk from erasing the other replicas",
+            Self::SickReport => "names a broker that hangs or is cut off",
+            Self::OutageReport => "names full disks and slow brokers",
+            Self::SickFailover => "moves the leaders of a sick broker",
+            Self::ShutdownGuard => "delays the stop of a broker that would cause an outage",
+            Self::ProtectedTopics => "refuses to delete chosen topics",
+        }
+    }
+
+    /// Whether it is off unless the operator chooses it.
+    pub const fn is_optional(self) -> bool {
+        matches!(
+            self,
+            Self::SickFailover | Self::ShutdownGuard | Self::ProtectedTopics
+        )
+    }
+}
+
+/// The worst first. The numbers are those on the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Force {
+    Off = 0,
+    Unknown = 1,
+    On = 2,
+    /// An optional protection that the operator has not chosen.
+    Unused = 3,
+}
+
+impl Force {
+    pub const ALL: [Self; 4] = [Self::Off, Self::Unknown, Self::On, Self::Unused];
+
+    pub const fn name(self) -> &'static str {
+        ["off", "unknown", "on", "unused"][self as usize]
+    }
+}
+
+/// One protection at one controller, if that controller leads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Standing {
+    pub protection: Protection,
+    pub force: Force,
+    /// A clause; empty if the protection is on.
+    pub reason: String,
+    /// Sentences, or nothing.
+    pub remedy: String,
+}
+
+impl Standing {
+    /// Whether both have the same cause, for any protections.
+    pub fn is_alike(&self, other: &Self) -> bool {
+        (self.force, &self.reason, &self.remedy) == (other.force, &other.reason, &other.remedy)
+    }
+}
+
+/// What a controller has found by trying one broker. `None` was not tried, or got no answer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Trial {
+    /// Whether any of its listeners accepts a connection.
+    pub has_open_port: Option<bool>,
+    pub obstacle: Option<Obstacle>,
+    /// The login has worked, but the broker leads no partition to try.
+    pub lacks_topic: bool,
+    /// Whether a Fetch has succeeded.
+    pub has_read: Option<bool>,
+    pub shows_disks: Option<bool>,
+    /// The query of the disks got no answer. Each such query blocks a thread of the broker.
+    pub has_hung: bool,
+}
+
+/// Why a controller cannot read the logs of a broker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    NoListener,
+    Query(QueryFailure),
+    /// On this topic.
+    NoDescribe(String),
+    NoRead(String),
+}
+
+impl Trial {
+    /// Whether the broker may just have crashed, which the metadata shows only later.
+    pub fn may_be_passing(&self) -> bool {
+        self.has_open_port == Some(false)
+            || matches!(
+                self.obstacle,
+                Some(Obstacle::Query(QueryFailure::Failed(_)))
+            )
+    }
+}
