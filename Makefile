@@ -5,7 +5,7 @@ SHELL := bash
 export CLIPPY_CONF_DIR := $(CURDIR)/protocol-tests/lint
 # The compat tests share two cores with Java servers: a few scenarios at a time.
 COMPAT_THREADS ?= 3
-# The release of the brokers, tools and Java controllers in drills, runbooks and the README's steps.
+# The release of the brokers, tools and Java controllers in drills, runbooks and the switch.
 export KAFKA ?= 4.4.0
 # `make test` compiles with clippy as the compiler, so that linting needs no pass of its own.
 LINTING := $(CURDIR)/target/clippy-rustc
@@ -180,13 +180,13 @@ planted-programs: cargo
 	  | sed -nE 's/.*"executable":"([^"]+)".*/\1/p' | while read -r it; do cp "$$it" .; done && mv sim-* sim
 
 .PHONY: observer
-observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=full adds 3.9); the steps of the README, 30 minutes
+observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=full adds 3.9); the slow way to switch, 30 minutes
 	compat/jars.sh 4.4.0 3.9.2
 	KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
 	ADOPTION_SECONDS=1800 $(MAKE) adoption
 
 .PHONY: adoption
-adoption: cargo java ## the steps of the README, and the way back (KAFKA=3.9.2)
+adoption: cargo java ## one kraftd voter beside Java: it follows, leads, and goes back (KAFKA=3.9.2)
 	cargo test --test compat -- --nocapture quorum::adoption
 
 .PHONY: chaos
@@ -243,7 +243,7 @@ suite: java python optimised ## Kafka's own integration tests with kraftd as eve
 	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/optimised/kraftd handed.txt
 
 .PHONY: runbooks
-runbooks: java python test-programs ## every command of docs/runbooks.md, beside real Kafka (T=scenario KAFKA=3.9.2)
+runbooks: java python test-programs ## every command of the guide, beside real Kafka (T=scenario KAFKA=3.9.2)
 	compat/jars.sh 4.4.0 $(KAFKA)
 	python3 -B compat/operations/runbooks.py $(T)
 

@@ -263,7 +263,7 @@ impl<'a> Operator<'a> {
         stopped.into_iter().for_each(|id| self.site.spawn(id));
     }
 
-    /// "Lost majority" in docs/runbooks.md.
+    /// "Lost majority" in docs/guide/emergencies.md.
     fn recover_from(&mut self, source: i32) {
         self.chosen = Some(self.topics_of(source));
         let (brokers, site) = (self.brokers(), &mut *self.site);

@@ -57,7 +57,7 @@ def boot():
 def package():
     inside = boot()
     until("boot", lambda: inside("systemctl is-active basic.target", None) == "active")
-    for block in blocks("install.md").values():
+    for block in blocks("guide/install.md").values():
         inside(block)
     inside("""test /usr/lib/kraftd/bin/java -ef /usr/bin/kraftd
         grep -q mimalloc /usr/share/doc/kraftd/THIRD-PARTY-NOTICES""")
@@ -104,7 +104,7 @@ def full_disk():
     sh(f"cat /dev/zero > disk/__cluster_metadata-0/{0:020}.log.deleted", 1)
     assert until("exit", node.poll) == 1
     assert "No space left" in Path("full.log").read_text()
-    sh(blocks("runbooks.md")["Full disk", 0], DIR="disk")
+    sh(blocks("guide/emergencies.md")["Full disk", 0], DIR="disk")
     containers.wait_healthy(containers.start("full", "full", {}, mounts))
     sh("kraftd state --bootstrap-controller full:9093 topics/byName/kept")
 

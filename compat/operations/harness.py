@@ -18,8 +18,11 @@ CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
 TIMEOUT = 300
 KAFKA = os.environ.get("KAFKA") or "4.4.0"
 assert KAFKA in ("3.9.2", "4.4.0"), f"KAFKA={KAFKA} is neither 3.9.2 nor 4.4.0"
+MOVED = "kafka.admin" if KAFKA == "3.9.2" else "org.apache.kafka.tools"
 SCRIPTS = {
     "kafka-server-start.sh": "kafka.Kafka",
+    "kafka-acls.sh": f"{MOVED}.AclCommand",
+    "kafka-configs.sh": f"{MOVED}.ConfigCommand",
     "kafka-cluster.sh": "org.apache.kafka.tools.ClusterTool",
     "kafka-features.sh": "org.apache.kafka.tools.FeatureCommand",
     "kafka-metadata-quorum.sh": "org.apache.kafka.tools.MetadataQuorumCommand",
@@ -122,6 +125,7 @@ def install(folder, kraftd):
             f"-cp '{java}/jars/{KAFKA}/*' '{main}' \"$@\"\n"
         )
         (folder / name).chmod(0o755)
+    os.environ["KRAFTD_PROFILES"] = str(folder.parent / "profiles")
     os.environ["PATH"] = f"{folder}:{os.environ['PATH']}"
 
 

@@ -1,20 +1,26 @@
-"""Runs the commands of docs/runbooks.md on clusters of kraftd and Java processes."""
+"""Runs the commands of the guide on clusters of kraftd and Java processes."""
 
+import json
 import os
 import re
 import ssl
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from signal import SIGKILL
+from signal import SIGKILL, SIGTERM
 
-from harness import CLUSTER_ID, KAFKA, TARGET, Client, blocks, configure, free_address
+from harness import CLUSTER_ID, KAFKA, ROOT, TARGET, Client, blocks, configure, free_address
 from harness import run, sh, start, stop, until
 
-BLOCKS = blocks("runbooks.md")
+# deployments.py runs those of install.md.
+PAGES = [page for page in (ROOT / "docs/guide").glob("*.md") if page.name != "install.md"]
+BLOCKS = {key: block for page in PAGES for key, block in blocks(page).items()}
 RELEASE = KAFKA.rsplit(".", 1)[0]
 if RELEASE == "3.9":
-    del BLOCKS["Move from combined nodes", 0], BLOCKS["Move from combined nodes", 1]
+    del BLOCKS["Move without downtime", 0], BLOCKS["Move without downtime", 1]
+SWITCH, CALM = "2. Give the controllers a login", "4. Restart each controller as kraftd"
+AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 executed = set()
 
 
@@ -72,6 +78,9 @@ class Node:
         """Runs a block of the page on this node."""
         print(f"  node {self.id}: {heading} ({number})", flush=True)
         executed.add((heading, number))
+        variables = dict(CONTROLLER_LOGIN=os.devnull, BROKER_LOGIN=os.devnull) | variables
+        if not Path(os.environ["KRAFTD_PROFILES"]).exists() and heading != "Save a profile":
+            variables["KRAFTD_BOOTSTRAP_CONTROLLER"] = addresses(self.quorum)
         return sh(
             "set -u\n" + BLOCKS[heading, number], code, CONTROLLERS=addresses(self.quorum),
             ID=self.id, CONFIG=self.config, DIR=self.dir, SOURCE=self.dir,
@@ -93,7 +102,7 @@ def migration():
     client("create before")
     client("produce before a")
     if is_static:
-        combined.step("Move from combined nodes")
+        combined.step("Move without downtime")
     stop(combined.process)
     combined.configure([combined, *new]).start()
     for node in new:
@@ -104,10 +113,9 @@ def migration():
     combined.roles = "broker"
     combined.configure(new).start()
     if RELEASE != "3.9":
-        combined.step("Move from combined nodes", 1)
+        combined.step("Move without downtime", 1)
     node = new[0]
     for java in [True, False]:
-        node.step("Replace Java controllers")
         if java:
             node.step("Go back to Java", PID=node.process.pid)
         stop(node.process)
@@ -115,7 +123,7 @@ def migration():
         if RELEASE == "3.9":
             assert "ghost-registration" in node.step("Upgrade Kafka")
         else:
-            node.step("Replace Java controllers", 1)
+            node.step(CALM)
     lost = node.directory_id()
     node.destroy()
     node.step("Remove a voter", DIRECTORY_ID=lost)
@@ -130,7 +138,7 @@ def migration():
     stop(combined.process)
     combined.roles = "broker,controller"
     combined.configure([combined, *new]).start()
-    combined.step("Go back to combined nodes")
+    combined.step("Go back without downtime")
     for node in new:
         node.quorum = combined.quorum
         node.step("Remove a voter", DIRECTORY_ID=node.directory_id())
@@ -139,34 +147,170 @@ def migration():
     assert client("consume before") == "[a]"
 
 
-def single_combined(is_static=True):
-    combined, new = Node(1, "broker,controller"), Node(1001)
-    combined.configure([combined], is_static).format("" if is_static else "--standalone").start()
-    client = Client(combined.broker)
-    client("create before")
-    client("produce before a")
-    stop(combined.process)
-    combined.step("Move from a single combined node", NEW=new.dir, VOTERS=voters([new]), ASIDE="old")
-    combined.roles = "broker"
-    for node in [new, combined]:
-        node.configure([new], is_static).start()
-    client("create after")
-    client("produce after b")
-    assert client("consume before") == "[a]"
-    for node in [combined, new]:
+def formatted(nodes, is_static):
+    """Formats the voters of a new quorum."""
+    initial = (f"{voters([it])}:{sh('kraftd random-uuid').strip()}" for it in nodes)
+    options = "" if is_static else "--initial-controllers " + ",".join(initial)
+    return [node.format(options) for node in nodes]
+
+
+def stop_together(nodes):
+    for node in nodes:
+        os.killpg(node.process.pid, SIGTERM)
+    end = time.monotonic() + 30
+    until("the stop", lambda: time.monotonic() > end or None not in [it.process.poll() for it in nodes])
+    for node in nodes:
+        stop(node.process, SIGKILL)
+
+
+def short_stop(size=3, is_static=True):
+    """Combined nodes move to kraftd and back, with messages, offsets, ACLs and users."""
+    heading = "Move with a short stop"
+    old, new = [Node(1 + it, "broker,controller") for it in range(size)], [Node(11 + it) for it in range(size)]
+    more = {"authorizer.class.name": AUTHORIZER, "super.users": "User:ANONYMOUS",
+            "offsets.topic.replication.factor": size, "offsets.topic.num.partitions": 1}
+    for node in formatted([it.configure(old, is_static, more) for it in old], is_static):
+        node.start()
+    client, at, sent, users = Client(old[0].broker), f"--bootstrap-server {old[0].broker}", [], []
+    until("all brokers", lambda: client("brokers") == str(size))
+    sh(f"kafka-topics.sh {at} --create --topic kept --replication-factor {size}")
+
+    def check_and_change():
+        if sent:
+            assert client("consume kept") == f"[{', '.join(sent)}]"
+            assert client("committed kept") == str(len(users))
+            assert sorted(re.findall(r"User:(user\d)", sh(f"kafka-acls.sh {at} --list"))) == users
+            described = sh(f"kafka-configs.sh {at} --describe --entity-type users")
+            assert sorted(re.findall(r"'(user\d)'", described)) == users
+        user = f"user{len(users)}"
+        users.append(user), sent.append(user)
+        client(f"produce kept {user}")
+        client(f"commit kept {len(users)}")
+        sh(f"""kafka-acls.sh {at} --add --allow-principal User:{user} --operation Read --topic kept
+            kafka-configs.sh {at} --alter --entity-type users --entity-name {user} \\
+              --add-config 'SCRAM-SHA-256=[password=secret]'""")
+
+    def move(source, target, folder):
+        variables = {"NEW": folder, "VOTERS": voters(target), "COPIES": " ".join(str(it.dir) for it in source)}
+        assert "is in use" in old[0].step(heading, code=1, **variables)
+        start = time.monotonic()
+        stop_together(old)
+        stop_together(new if source is new else [])
+        stopped = time.monotonic()
+        if size > 1:
+            refusal = old[0].step(heading, code=1, **variables | {"COPIES": source[0].dir})
+            assert "may lack committed records of voters" in refusal, refusal
+        print(old[0].step(heading, **variables))
+        for node in old:
+            node.step(heading, 1, ASIDE=f"aside-{folder}-{node.id}")
+            node.roles = "broker,controller" if target is old else "broker"
+            node.configure(target, is_static, more)
+        for node in target:
+            place = Path(folder, f"node-{node.id}" if size > 1 else "").absolute()
+            node.dir = node.dir if target is old else place
+            node.configure(target, is_static, more | {"metadata.log.dir": place})
+        for node in new + old if target is new else old:
+            node.start()
+        client("produce kept again")
+        sent.append("again")
+        print(f"  down for {time.monotonic() - start:.0f} s, of which the stop took {stopped - start:.0f} s")
+
+    check_and_change()
+    move(old, new, "new")
+    new[0].step("5. Check the protections")
+    check_and_change()
+    move(new, old, "back")
+    check_and_change()
+    until("health", lambda: sh(f"kraftd status {at}", None).startswith("Healthy"))
+
+
+def short_stop_dynamic():
+    short_stop(is_static=False)
+
+
+def short_stop_single():
+    short_stop(size=1)
+
+
+def secure(controllers, brokers):
+    """Mutual TLS for the controllers, SCRAM for clients, and the authorizer."""
+    sh("""openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=node -keyout node.pem \\
+        -addext subjectAltName=IP:127.0.0.1 -out ca.pem; cat ca.pem >> node.pem""")
+    trust = {"ssl.truststore.type": "PEM", "ssl.truststore.location": Path("ca.pem").absolute()}
+    tls = trust | {"ssl.keystore.type": "PEM", "ssl.keystore.location": Path("node.pem").absolute()}
+    scram = "org.apache.kafka.common.security.scram.ScramLoginModule required"
+    configure("controllers.properties", tls | {"security.protocol": "SSL"})
+    configure("admin.properties", trust | {
+        "security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.jaas.config": f'{scram} username="admin" password="hunter2";'})
+    shared = tls | {
+        "listener.security.protocol.map": "CONTROLLER:SSL,REPLICATION:SSL,CLIENT:SASL_SSL",
+        "ssl.client.auth": "required", "authorizer.class.name": AUTHORIZER,
+        "super.users": "User:CN=node;User:admin", "min.insync.replicas": 2}
+    for node in controllers:
+        node.configure(controllers, True, shared)
+        sh(f"kafka-storage.sh format -c {node.config} -t {CLUSTER_ID} "
+           "--add-scram 'SCRAM-SHA-512=[name=admin,password=hunter2]'")
+    for node in brokers:
+        node.configure(controllers, True, shared | {
+            "listeners": f"CLIENT://{node.broker},REPLICATION://{node.address}",
+            "inter.broker.listener.name": "REPLICATION", "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+            "listener.name.client.scram-sha-512.sasl.jaas.config": f"{scram};",
+            "log.cleaner.dedupe.buffer.size": 2097152}).format()
+
+
+def secured_switch():
+    """After the steps of the switch, a power cut that halves the last leader's log loses nothing."""
+    nodes, brokers = [Node(1), Node(2), Node(3)], [Node(id, "broker") for id in [7, 8, 9]]
+    secure(nodes, brokers)
+    for node in nodes + brokers:
+        node.start(java=True)
+    first, client = nodes[0], Client(brokers[0].broker, "admin.properties")
+    given = {"CONTROLLER_LOGIN": "controllers.properties", "BROKER_LOGIN": "admin.properties",
+             "BROKER": ",".join(it.broker for it in brokers)}
+    until("the brokers", lambda: all("Server started" in Path(f"{it.id}.log").read_text() for it in brokers))
+    sh(f"kafka-topics.sh --bootstrap-server {given['BROKER']} --command-config admin.properties "
+       "--create --topic kept --replication-factor 3")
+    assert "Healthy" in first.step("Save a profile", **given)
+    first.step("1. Go through the checklist", BACKUP="backup")
+    assert "have no PLAINTEXT listener" in first.step("3. Check each controller", code=2)
+    login, keys = re.findall("```properties\n(.*?)```", (ROOT / "docs/guide/switch.md").read_text(), re.S)
+    here = lambda text: text.replace("/etc/kraftd", os.getcwd())
+    Path("brokers.properties").write_text(here(login).replace("SECRET", "hunter3"))
+    for node in nodes:
+        with open(node.config, "a") as file:
+            file.write(here(keys).replace("127.0.0.1:9404", node.http))
+    assert "rejected it" in sh(f"kraftd protections {first.config}", 2)
+    first.step(SWITCH, SECRET="hunter3", **given)
+    for node in nodes:
+        node.step("3. Check each controller")
+    for node in nodes:
         stop(node.process)
-    back = Path("back").absolute()
-    combined.step("Go back to a single combined node", NEW=new.dir, BACK=back,
-                  VOTERS=voters([combined]), ASIDE="copy")
-    combined.roles = "broker,controller"
-    combined.configure([combined], is_static, {"metadata.log.dir": back}).start()
-    client("create back")
-    client("produce after c")
-    assert (client("consume before"), client("consume after")) == ("[a]", "[b, c]")
+        node.start()
+        node.step(CALM)
+        if node is first:
+            assert "at voters 2, 3: it runs Java" in sh("kraftd protections", 2)
+            assert "Not protected: best-copy" in sh("kraftd status", None)
+    print(first.step("5. Check the protections"))
+    first.step("Optional", **given)
+    until("the new key", lambda: re.search("sick-failover +on +on +on", sh("kraftd protections", None)))
+    assert "Not protected" not in sh("kraftd status", None)
 
-
-def single_dynamic():
-    single_combined(is_static=False)
+    sent = [f"m{it}" for it in range(12)]
+    for message in sent:
+        client(f"produce kept {message}")
+    for node in brokers:
+        stop(node.process, SIGKILL)
+    state = lambda: json.loads(sh("kraftd state topics/byName/kept/0 --json"))
+    until("no leader", lambda: state()["leader"] == -1)
+    [last] = state()["isr"] or state()["lastKnownElr"]
+    segment = Path(f"data-{last}/kept-0/{0:020}.log")
+    os.truncate(segment, segment.stat().st_size // 2)
+    for node in brokers:
+        node.start()
+    until("health", lambda: sh("kraftd status", None).startswith("Healthy"))
+    assert client("consume kept") == f"[{', '.join(sent)}]"
+    assert "recent-rescue" in sh("kraftd status")
 
 
 def growth():
@@ -190,7 +334,7 @@ def growth():
             node.step(heading, 1)
         else:
             until("the log", lambda: "Recovery complete" in Path(f"{node.id}.log").read_text())
-    old.step("Replace Java controllers", 1)
+    old.step(CALM)
     stop(old.process)
     client("create after")
     assert client("consume before") == "[a]"
@@ -202,10 +346,8 @@ class Disaster:
     def __init__(self, is_static):
         self.is_static, self.messages = is_static, []
         self.nodes, self.broker = [Node(1), Node(2), Node(3)], Node(9, "broker")
-        initial = (f"{voters([it])}:{sh('kraftd random-uuid').strip()}" for it in self.nodes)
-        options = "" if is_static else "--initial-controllers " + ",".join(initial)
-        for node in self.nodes:
-            node.configure(self.nodes, is_static).format(options).start()
+        for node in formatted([it.configure(self.nodes, is_static) for it in self.nodes], is_static):
+            node.start()
         self.broker.configure(self.nodes, is_static).format().start()
         self.client = Client(self.broker.broker)
         self.client("create kept")
@@ -229,7 +371,7 @@ class Disaster:
         self.broker.configure(self.nodes, self.is_static).start()
         self.produce()
         assert self.client("topics") == topics
-        self.nodes[0].step("Replace Java controllers", 1)
+        self.nodes[0].step(CALM)
 
     def lose_majority(self):
         """The survivor lacks a topic that the broker knows."""
@@ -347,7 +489,8 @@ def brokers():
     script.write_text('#!/bin/sh\ntouch "restart-$1"; while [ -e "restart-$1" ]; do sleep 0.1; done\n')
     script.chmod(0o755)
     with ThreadPoolExecutor() as pool:
-        loop = pool.submit(new.step, "Restart all brokers", IDS="7 8 9", RESTART=script, MIN_ISR=1)
+        loop = pool.submit(new.step, "Restart all brokers", IDS="7 8 9", RESTART=script,
+                           KRAFTD_BOOTSTRAP_SERVER=",".join(it.broker for it in nodes.values()))
         for id, node in nodes.items():
             until("a request", lambda: Path(f"restart-{id}").exists() or loop.done())
             stop(node.process)
@@ -356,7 +499,7 @@ def brokers():
         loop.result()
     assert "offline" not in sh(f"kraftd history {controller.dir}")
     nodes[8].http = controller.http
-    assert '"answer":"yes"' in nodes[8].step("Restart all brokers", 1, MIN_ISR=1)
+    assert '"answer":"yes"' in nodes[8].step("Ask before a pod stops", MIN_ISR=1)
 
     until("healthy", lambda: sh(status, None).startswith("Healthy"))
     assert "has 2 replicas" in new.step("Remove a broker", 1, code=2, **address)
@@ -397,5 +540,5 @@ def maintenance():
 
 kraftd = Path(os.environ.get("KRAFTD", TARGET / "debug/kraftd")).resolve()
 run(kraftd, maintenance, incidents, outage, brokers, static_disaster, dynamic_disaster, migration,
-    single_combined, single_dynamic, growth)
+    short_stop, short_stop_dynamic, short_stop_single, secured_switch, growth)
 assert sys.argv[1:] or executed == set(BLOCKS), f"not executed: {set(BLOCKS) - executed}"

@@ -1,4 +1,4 @@
-//! The steps of the README beside Java: observe a broker's directory, rehearse, run a voter that
+//! The slow way to switch, beside Java: observe a broker's directory, rehearse, run a voter that
 //! avoids leading, let it lead, and go back. `ADOPTION_SECONDS` selects the long form: at least
 //! that time, and 30 lost leaders. `KAFKA` selects the release.
 

@@ -37,6 +37,53 @@ pub(crate) fn broken_references(files: &Files) -> Vec<Finding> {
     found
 }
 
+/// The places in the manual that released programs print.
+const RELEASED: [&str; 8] = [
+    "docs/configuration.md",
+    "docs/differences.md",
+    "docs/install.md",
+    "docs/leaders.md#access-to-the-brokers",
+    "docs/observer.md#sick-brokers",
+    "docs/operations.md",
+    "docs/recovery.md",
+    "docs/runbooks.md",
+];
+
+/// The places in the manual that the program, its packages and its alerts name in vain.
+pub(crate) fn broken_places(files: &Files) -> Vec<Finding> {
+    let place = Regex::new(r"docs/[\w/-]+\.md(#[\w-]+)?").expect("a valid pattern");
+    let is_shipped = |path: &str| {
+        ["src/", "packaging/", "docs/monitoring/"]
+            .iter()
+            .any(|start| path.starts_with(start))
+    };
+    let released = (file!().to_owned(), RELEASED.join("\n").into_bytes());
+    let mut found = Vec::new();
+    for (path, bytes) in files
+        .iter()
+        .filter(|(path, _)| is_shipped(path))
+        .chain([&released])
+    {
+        for (line, text) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
+            let links = place.find_iter(text).map(|link| link.as_str());
+            found.extend(
+                links
+                    .filter(|link| !link_exists(files, "README.md", link))
+                    .map(|link| {
+                        let text =
+                            format!("{link} does not exist: correct it, or keep a pointer there");
+                        Finding {
+                            path: path.clone(),
+                            line,
+                            text,
+                        }
+                    }),
+            );
+        }
+    }
+    found
+}
+
 /// All files and their folders.
 fn entries(files: &Files) -> impl Iterator<Item = &Path> {
     files

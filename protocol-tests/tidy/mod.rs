@@ -176,7 +176,9 @@ fn wording_is_plain_english() {
 
 #[test]
 fn references_in_docs_exist() {
-    assert_none(&docs::broken_references(&tree()));
+    let files = tree();
+    assert_none(&docs::broken_references(&files));
+    assert_none(&docs::broken_places(&files));
 }
 
 #[test]

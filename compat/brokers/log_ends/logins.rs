@@ -39,7 +39,7 @@ fn documented_access_works_and_each_mistake_is_recognised() {
         until_led(site.setup.broker_port, 2, 2);
         site.driver.job(&["send", &address, "full", "1", "2"]);
 
-        let commands = site.block(2).replace("\\\n", "");
+        let commands = site.block(0).replace("\\\n", "");
         let [user, identity, acl] = Vec::from_iter(commands.lines()).try_into().unwrap();
         site.until_note(Some("QueryRejected"));
         site.run(user);
@@ -67,10 +67,10 @@ fn documented_access_works_and_each_mistake_is_recognised() {
 impl Site {
     /// A code block of the documentation, with the values of this cluster.
     fn block(&self, index: usize) -> String {
-        let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/leaders.md"));
+        let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guide/switch.md"));
         let page = page.expect("the page");
         let (_, section) = page
-            .split_once("### Access to the brokers")
+            .split_once("## 2. Give the controllers a login")
             .expect("the section");
         let block = section
             .split("```")
@@ -81,15 +81,18 @@ impl Site {
             .1
             .replace("/etc/kraftd/ca.pem", &format!("{STORES}/ca.pem"))
             .replace("/etc/kraftd/", &self.setup.path("").display().to_string())
-            .replace("HOST:PORT", &self.setup.broker_address())
-            .replace("admin.properties", "/dev/null")
+            .replace("$BROKER_LOGIN", "/dev/null")
+            .replace("$BROKER", &self.setup.broker_address())
+            .replace("=CLIENT", "=INTERNAL")
+            .replace("127.0.0.1:9404", &format!("127.0.0.1:{}", free_port()))
+            .replace("$SECRET", PASSWORD)
             .replace("SECRET", PASSWORD)
     }
 
     fn configure(&mut self) {
         fs::write(self.setup.path("brokers.properties"), self.block(1)).expect("writable");
         self.setup
-            .add_controller_line(&(self.block(0) + AUTHORIZER));
+            .add_controller_line(&(self.block(2) + AUTHORIZER));
         let ([tls, sasl, both], plain) = (self.ports, self.setup.broker_address());
         let scram = "scram-sha-512.sasl.jaas.config=\
             org.apache.kafka.common.security.scram.ScramLoginModule required;";
@@ -105,7 +108,8 @@ impl Site {
     }
 
     fn run(&mut self, command: &str) {
-        let words = Vec::from_iter(command.split_whitespace().map(|it| it.trim_matches('\'')));
+        let words = command.split_whitespace();
+        let words = Vec::from_iter(words.map(|word| word.trim_matches(['\'', '"'])));
         let (_, main) = SCRIPTS
             .iter()
             .find(|it| it.0 == words[0])
