@@ -24,6 +24,7 @@ use super::elections_requested::is_needed;
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Election, applied};
 use super::{Decision, Soft, logs_compared, sick_brokers_moved};
+use crate::laws::Counts;
 use crate::laws::only_sick_listed::Alibis;
 
 /// The time between two checks of the sessions.
@@ -170,6 +171,7 @@ pub(super) fn is_done(
     settings: &Settings,
     (soft, doubts): (&mut Soft, &mut Doubts),
     times: (u64, u64),
+    counts: &mut Counts,
 ) {
     let (now, wakeup) = times;
     if now >= soft.next_session_check {
@@ -208,7 +210,9 @@ pub(super) fn is_done(
             soft.released.clear();
         }
     }
-    logs_compared::is_in_time(image, settings, doubts, now);
+    if logs_compared::is_in_time(image, settings, doubts, now) {
+        *counts.entry(logs_compared::EXCUSED).or_default() += 1;
+    }
 }
 
 fn check_leaders(image: &Image, soft: &Soft, doubts: &mut Doubts, election: Election) {

@@ -10,8 +10,9 @@
 //! | record | the change is that of Java's election if only this replica could lead |
 //!
 //! Without `kraftd.election.compare.ms`, the running replicas are awaited, and a wait can last
-//! longer while a broker loads its logs. With that key, all replicas are awaited. An answer counts
-//! only for its broker epoch and its leader epoch. `overrulings_proven.rs` judges the messages.
+//! longer while a broker loads its logs, or twice as long between two replicas that have answered.
+//! With that key, all replicas are awaited. An answer counts only for its broker epoch and its
+//! leader epoch. `overrulings_proven.rs` judges the messages.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -28,6 +29,8 @@ use super::partitions_changed::{Due, Election, Wish};
 use super::{Decision, Soft};
 use crate::brokers::answers::Answered;
 use crate::laws::overrulings_proven;
+
+pub(crate) const EXCUSED: &str = "excused a second wait for a proof";
 
 /// The controller checks its waits this often.
 const CHECK_MS: u64 = 100;
@@ -394,8 +397,14 @@ pub(super) fn may_wait(doubts: &mut Doubts, found: &Found<'_>, due: &Due) -> boo
     wait.map(|it| it.is_due = true).is_some()
 }
 
-/// The controller is idle.
-pub(super) fn is_in_time(image: &Image, settings: &Settings, doubts: &mut Doubts, now: u64) {
+/// The controller is idle. Returns whether a wait goes on only for a proof.
+pub(super) fn is_in_time(
+    image: &Image,
+    settings: &Settings,
+    doubts: &mut Doubts,
+    now: u64,
+) -> bool {
+    let mut is_excused = false;
     for (key, wait) in &mut doubts.waits {
         wait.unnoticed.take_if(|at| now > *at + CHECK_MS);
         if wait.is_due {
@@ -418,6 +427,10 @@ pub(super) fn is_in_time(image: &Image, settings: &Settings, doubts: &mut Doubts
                 wait.loading_seen
                     .map(|seen| longest.min(seen + limit_ms + CHECK_MS)),
             );
+            if wait.answers.len() > 1 && end < Some(now) {
+                end = Some(since + 2 * limit_ms + CHECK_MS);
+                is_excused = true;
+            }
         }
         law!(
             end.is_none_or(|end| now <= end)
@@ -431,4 +444,5 @@ pub(super) fn is_in_time(image: &Image, settings: &Settings, doubts: &mut Doubts
             "not late: at {now}, {ticket:?} has no reply since {end}"
         );
     }
+    is_excused
 }

@@ -18,7 +18,7 @@ mod doubts;
 mod elections_requested;
 mod heartbeats_answered;
 mod isrs_altered;
-mod logs_compared;
+pub(crate) mod logs_compared;
 mod model;
 mod partitions_changed;
 mod records_permitted;
@@ -142,6 +142,7 @@ impl Ledger {
                 context.settings,
                 (&mut self.soft, &mut self.doubts),
                 times,
+                context.counts,
             );
         }
     }
