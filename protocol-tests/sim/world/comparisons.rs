@@ -9,6 +9,7 @@ use crate::brokers::FIRST;
 use crate::brokers::replica::{Key, Message, Replica, Role};
 use crate::clients::admin;
 use crate::edges::Comparison;
+use crate::laws::controller::logs_compared;
 
 /// The brokers of the only partition, in the order of its replicas. The first one leads.
 type Order = [usize; 3];
@@ -58,6 +59,24 @@ impl World {
         self.start_in_turn(&[first]);
         self.wait(self.settings.compare_ms);
         self.start_in_turn(&[second, third]);
+        self.prove_slowly([first, second, third]);
+    }
+
+    /// All brokers tell their log ends in time, and answer the further questions after the wait.
+    fn prove_slowly(&mut self, [first, second, third]: Order) {
+        self.until_in_sync();
+        let messages = self.acknowledge_more(first);
+        self.crash_in_turn(&[third, second, first]);
+        self.cut_tail(first, 1);
+        self.start_in_turn(&[third, second, first]);
+        self.queries.proofs_from = self.now + self.settings.compare_ms + 100;
+        self.until_in_sync();
+        let log = &self.replica(first).log;
+        law!(
+            log.starts_with(&messages),
+            "{log:?} lacks some of {messages:?}"
+        );
+        self.until_counted(logs_compared::EXCUSED);
     }
 
     fn order(&self) -> Order {

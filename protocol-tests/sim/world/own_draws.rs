@@ -75,6 +75,8 @@ pub(super) struct Queries {
     pub has_refusals: bool,
     /// The address of each of these brokers leads to the other one.
     pub exchanged: [i32; 2],
+    /// No answer to the questions of a proof arrives before this time.
+    pub proofs_from: u64,
     /// The mean time between two causes of doubt; 0: none.
     pub doubt_every: u64,
 }
@@ -99,6 +101,7 @@ impl Queries {
             wears_logs: !seed.is_multiple_of(3),
             fault: Chance(is_random * pick(&mut rng, &[0, 30, 150])),
             exchanged: [0; 2],
+            proofs_from: 0,
             has_refusals: Chance(400).hits(&mut rng),
             doubt_every: rate(
                 &mut rng,

@@ -61,7 +61,10 @@ impl World {
         });
         let is_silent = |it: &Broker| it.id == query.broker.0 && it.health.is_silent;
         let timeout_ms = self.settings.session_timeout_ms / 2;
-        let wait_ms = timeout_ms * u64::from(self.brokers.iter().any(is_silent));
+        let mut wait_ms = timeout_ms * u64::from(self.brokers.iter().any(is_silent));
+        if query.partitions.iter().any(|one| one.questions.is_some()) {
+            wait_ms += self.queries.proofs_from.saturating_sub(self.now);
+        }
         let answered = match broker {
             None => Answered::failure(query, QueryFailure::Failed("no connection".into())),
             Some(_) if is_rejected => {

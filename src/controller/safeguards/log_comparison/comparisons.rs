@@ -13,7 +13,7 @@ use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::rescue::{Candidate, Rescue};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
-use crate::types::proof::Proof;
+use crate::types::proof::{Proof, prove};
 use crate::types::{BrokerNote, Instant, NodeId, Note};
 
 /// The pause between two checks of all waits: this time, and a millisecond for so many waits.
@@ -378,12 +378,17 @@ impl Comparisons {
 
 /// The other replica drops messages, as under Java. Only this line shows how many.
 fn report_longer_log(FoundPartition { topic, index, .. }: FoundPartition<'_>, copies: &Copies<'_>) {
-    let end = |replica: &Replica<'_>| replica.log.map(|log| log.end);
     let (name, choice) = (topic.name(), copies.choice);
-    if choice.log.is_some() && copies.others.iter().any(|other| end(other) > end(&choice)) {
+    let Some(own) = choice.log else { return };
+    let others = copies.others.iter().filter_map(|other| other.log);
+    let mut longer = others.filter(|log| log.end > own.end).peekable();
+    if longer.peek().is_some() {
+        let why = match longer.any(|log| prove(log, own, false).is_err()) {
+            true => "the brokers have not answered all questions about the longer log in time",
+            false => "the longer log has no proof",
+        };
         tracing::warn!(
-            "Electing Kafka's choice {} for {name}-{index}, because the longer log has no proof: \
-             {copies}",
+            "Electing Kafka's choice {} for {name}-{index}, because {why}: {copies}",
             choice.broker
         );
     }

@@ -6,6 +6,7 @@
 //! | the broker | the election waits |
 //! |---|---|
 //! | is active, or starts | until the deadline |
+//! | has answered, and a proof needs more facts | twice as long |
 //! | still starts at the deadline | while the partition could take no `acks=all` write anyway |
 //! | is down, has lost the directory, refuses queries or has stayed unreachable | not at all |
 //!
@@ -193,6 +194,8 @@ impl<'a> Comparator<'a> {
         let is_denied = wait.denied_at.is_some_and(|at| now.since(at) < DENIED_MS);
         let (is_early, is_extended) = (now < wait.deadline, now < wait.extension);
         let awaits_all = self.waits_for_all || wait.deadline == Instant::NEVER;
+        // After a power cut, each login at a broker that has just started can take seconds.
+        let awaits_proof = !wait.is_requested && now < wait.deadline.plus_ms(self.wait_ms);
         let awaits_starting =
             is_early || (is_extended && self.has_time_for_loading(access, found, wait));
         let replicas = partition.replicas().iter().filter_map(|&id| {
@@ -203,7 +206,9 @@ impl<'a> Comparator<'a> {
             let is_worth_waiting = if awaits_all {
                 is_early
             } else if can_lead {
-                (is_early || is_extended) && !access.is_unreachable(view, broker)
+                let has_answered = wait.answer_of(broker).is_some();
+                (is_early || is_extended || (awaits_proof && has_answered))
+                    && !access.is_unreachable(view, broker)
             } else if is_online {
                 awaits_starting && access.is_starting(view, broker.id)
             } else {

@@ -263,6 +263,29 @@ fn wait_for_loading_brokers_ends_after_five_minutes_or_with_enough_replicas() {
 }
 
 #[test]
+fn brokers_that_have_answered_get_a_second_wait_for_the_proof() {
+    let without_details: Brokers = |query| {
+        let has_questions = query.partitions.iter().any(|one| one.questions.is_some());
+        answering(query).filter(|_| !has_questions)
+    };
+    let silent: Brokers = |_| None;
+    for (early, late, leader, end_s) in [
+        (without_details, answering as Brokers, 2, 8),
+        (without_details, without_details, 1, 10),
+        (silent, answering, 1, 5),
+    ] {
+        let mut world = offline();
+        world.config(BROKER, "", UNCLEAN, "true");
+        world.soft.handovers.elect_later();
+        while world.led_by(-1) > 0 {
+            world.advance(if world.now_ms < 7_000 { early } else { late });
+            assert!(world.now_ms < 20_000);
+        }
+        assert_eq!((world.led_by(leader), world.now_ms / 1_000), (5, end_s));
+    }
+}
+
+#[test]
 fn only_a_refusal_ends_the_wait_early_and_outdated_answers_do_not_count() {
     let of_old_process: Brokers = |query| {
         answering(LogQuery {
