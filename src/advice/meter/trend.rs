@@ -40,14 +40,21 @@ struct Slice {
     peak: i64,
 }
 
+/// The time since the lows have last fallen, and what it takes to count as growth.
+#[derive(Default)]
+struct Rise {
+    start: Instant,
+    bytes_min: i64,
+    level_min: i64,
+}
+
 #[derive(Default)]
 pub(super) struct Trend {
     recent: VecDeque<Level>,
     slices: VecDeque<Slice>,
     /// The highest level of each hour.
     highs: VecDeque<Level>,
-    /// The level from which the present rise counts as growth.
-    threshold: i64,
+    rise: Rise,
 }
 
 impl Trend {
@@ -71,7 +78,11 @@ impl Trend {
             // One tooth can last for hours. So a rise must take a tenth of the volume, and exceed
             // each level from which the volume has come back.
             let highest = self.highs.iter().map(|high| high.used).max();
-            self.threshold = (used + total / 10).max(highest.unwrap_or(0) + total / 100);
+            self.rise = Rise {
+                start: at,
+                bytes_min: total / 10,
+                level_min: (used + total / 10).max(highest.unwrap_or(0) + total / 100),
+            };
         }
         self.recent.push_back(level);
         while self.recent.len() > 2 && at.since(self.recent[1].at) >= PRESENT_MS {
@@ -121,9 +132,14 @@ impl Trend {
     pub(super) fn lasting_rate(&self) -> i64 {
         let newest = self.slices.iter().rev().take(RISING + 1);
         let lows = Vec::from_iter(newest.map(|slice| slice.low));
-        let lasts = lows.len() > RISING && lows[0].used >= self.threshold;
+        if lows.len() <= RISING || lows[0].used < self.rise.level_min {
+            return 0;
+        }
+        // The rate itself must explain the rise. A bulk load that has ended does not count.
+        let seconds = (lows[0].at.since(self.rise.start) / 1_000).cast_signed();
+        let lasts = |rate: &i64| rate.saturating_mul(seconds) >= self.rise.bytes_min;
         let rates = lows.windows(2).map(|pair| pair[1].rate_to(pair[0]));
-        rates.min().filter(|_| lasts).unwrap_or(0)
+        rates.min().filter(lasts).unwrap_or(0)
     }
 }
 
@@ -172,6 +188,13 @@ mod tests {
                 .filter(|rates| rates.second > 2 * period.max(360));
             assert_eq!(later.find(|rates| rates.present > 0), None, "{period}");
         }
+    }
+
+    #[test]
+    fn bulk_load_does_not_make_a_slow_rise_last() {
+        let all = rates(4 * HOUR, |second| 70_000 * second.min(100) + 100 * second);
+        let first = all.iter().find(|rates| rates.lasting > 0).unwrap();
+        assert_eq!((first.second, first.lasting), (10_080, 100));
     }
 
     #[test]
