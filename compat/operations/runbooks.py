@@ -294,7 +294,11 @@ def secured_switch():
     print(first.step("5. Check the protections"))
     first.step("Optional", **given)
     until("the new key", lambda: re.search("sick-failover +on +on +on", sh("kraftd protections", None)))
-    assert "Not protected" not in sh("kraftd status", None)
+    acls = f"kafka-acls.sh --bootstrap-server {given['BROKER']} --command-config admin.properties "
+    sh(acls + "--remove --force --allow-principal User:kraftd --operation Read --topic '*'")
+    sh(acls + until("a remedy", lambda: re.search("--add .*", sh("kraftd protections", None)))[0])
+    first.step("5. Check the protections")
+    until("protection", lambda: "Not protected" not in sh("kraftd status", None))
 
     sent = [f"m{it}" for it in range(12)]
     for message in sent:

@@ -114,7 +114,9 @@ pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
         Proof::Outdated => "was outdated",
     };
     let consequence = match found.iter().any(|one| one.election.is_unclean) {
-        true => " An unclean one may so have lost messages: tell the owners of the topics.",
+        true => {
+            " So an unclean rescue may still have lost messages: tell the owners of the topics."
+        }
         false => "",
     };
     let advice = format!(

@@ -111,6 +111,16 @@ impl ClientLogin {
         &self.mechanism
     }
 
+    /// The name that the server authorizes, if the login shows it.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        match &self.credential {
+            Credential::Scram { is_token: true, .. } => None,
+            Credential::Plain { name, .. } | Credential::Scram { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
     /// Starts a login at `host`.
     ///
     /// # Errors

@@ -41,6 +41,10 @@ fn trier(policy: Policy<'_>, login: &PeerSettings, cluster_id: &str) -> Trier {
     }
 }
 
+fn user(login: &PeerSettings) -> Option<&str> {
+    login.security.outgoing.login.as_ref()?.user()
+}
+
 /// The trials keep no image, because they can take long.
 fn start<'a>(
     trier: &Trier,
@@ -96,6 +100,7 @@ pub async fn try_file(
     let without_ids = &without_directory_ids(image);
     Ok(Means {
         policy,
+        user: user(&login),
         trials: &trials,
         without_ids,
     }
@@ -209,6 +214,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         trials.forget_stopped(image);
         let means = Means {
             policy,
+            user: user(login),
             trials: &trials.results,
             without_ids: &without_ids,
         };

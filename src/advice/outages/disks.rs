@@ -90,7 +90,8 @@ fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
         }
         None => {
             finding.advice += "No single topic fills the volume. Enlarge it, move partitions to \
-                               other brokers, or look for other files on it.";
+                               other brokers, or look for other files on it. Replicas that have \
+                               just moved or were deleted keep their space for a minute.";
         }
     }
     finding
@@ -116,6 +117,10 @@ fn add_remedies(subject: &Subject<'_>, broker: i32, size: &TopicSize, finding: &
     let (active, states) = (active.count(), || {
         topic.partitions().map(|(_, state)| state)
     });
+    if states().all(|state| !state.has_replica(broker) || state.removing().contains(&broker)) {
+        return finding.advice +=
+            &format!(", or wait: {name} moves away, and frees its space a minute afterwards.");
+    }
     if states().any(|state| state.has_replica(broker) && !state.isr().contains(&broker)) {
         // Half of a partial copy says nothing about a sensible retention.
         return finding.advice += &format!(". The broker has not copied all of {name} yet.");

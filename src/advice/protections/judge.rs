@@ -15,6 +15,7 @@ use crate::types::ids::DIR_MIGRATING;
 use crate::types::log_end::{QueriedPartition, QueryFailure, Question};
 use crate::types::protection::{Force, Obstacle, Protection, Standing, Trial};
 use crate::types::quote;
+use crate::types::shell::word;
 
 /// A trial reads so many topics, from among the first partitions that the broker leads.
 const TOPICS_TRIED: usize = 8;
@@ -73,6 +74,8 @@ fn lack(force: Force, reason: impl Into<String>, remedy: impl Into<String>) -> C
 /// What one controller knows.
 pub struct Means<'a> {
     pub policy: Policy<'a>,
+    /// Of the login at the brokers, if it has a name.
+    pub user: Option<&'a str>,
     /// By broker. A broker without an entry was not tried yet.
     pub trials: &'a BTreeMap<i32, Trial>,
     /// The result of [`without_directory_ids`].
@@ -252,13 +255,14 @@ impl Means<'_> {
 
     /// A right for clients without a login would be a right for everyone.
     fn allow(&self, right: &str) -> String {
-        match self.policy.value(BROKER_CLIENT_CONFIG) {
-            Some(_) => format!(
-                "For the user of {BROKER_CLIENT_CONFIG}, run kafka-acls.sh --add \
-                 --allow-principal User:NAME {right}"
-            ),
-            None => login_remedy(),
+        if self.policy.value(BROKER_CLIENT_CONFIG).is_none() {
+            return login_remedy();
         }
+        let principal = word(&format!("User:{}", self.user.unwrap_or("NAME")));
+        format!(
+            "Allow that to the user of {BROKER_CLIENT_CONFIG}: run kafka-acls.sh with your \
+             connection flags and --add --allow-principal {principal} {right}"
+        )
     }
 
     /// `who` ends with "has" or "have".

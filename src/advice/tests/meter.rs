@@ -334,6 +334,18 @@ fn deletion_is_offered_only_where_it_helps() {
 }
 
 #[test]
+fn topic_that_moves_away_needs_no_remedy() {
+    let disks = |at: Moment| only_first(at, 95 * GB, &[("b", 80 * GB)]);
+    let mut watch = Watch::new("----");
+    watch.cluster.change("b", |change| {
+        change.removing_replicas = Some(vec![1]);
+    });
+    watch.run(30, &Model { disks, ..CALM });
+    watch.expect("disk-filling", "b moves away");
+    assert!(watch.cluster.commands("disk-filling").is_empty());
+}
+
+#[test]
 fn lasting_growth_is_found_early_unless_a_move_causes_it() {
     let model = Model {
         disks: |at| {

@@ -25,6 +25,7 @@ fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
     let policy = Policy::resolve(&cluster.image, &cluster.quorum);
     Means {
         policy,
+        user: None,
         trials: &trials,
         without_ids: &[],
     }

@@ -362,7 +362,12 @@ fn other_leader(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
 fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let progress = member.voter.and(member.progress);
     let progress = progress.filter(|_| runs(quorum, member))?;
-    let state = match (progress.lag, progress.caught_up_age_ms) {
+    // The leader's figures can be those of the process before a quick restart.
+    let own = member.view.and_then(|view| view.own.as_ref());
+    let is_new = own.is_some_and(|own| own.high_watermark < 0 && !own.is_recovering)
+        && quorum.leader().and_then(View::leader) != Some(member.id);
+    let lag = progress.lag.filter(|_| !is_new);
+    let state = match (lag, progress.caught_up_age_ms) {
         (None, _) => "has not fetched records from this leader".to_owned(),
         (Some(lag @ 1..), None) => {
             format!("lacks {} and has not caught up yet", counted(lag, "record"))

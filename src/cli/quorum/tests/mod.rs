@@ -200,6 +200,22 @@ fn lag_counts_after_five_seconds() {
 }
 
 #[test]
+fn restarted_voter_lags_until_its_own_first_fetch() {
+    let mut survey = Survey::healthy();
+    for (high_watermark, checks, text) in [
+        (-1, &["lag"][..], "Voter 1 has not fetched"),
+        (100, &[], "No problems"),
+    ] {
+        survey.view(1).own = Some(OwnView {
+            is_recovering: false,
+            high_watermark,
+            ..recovering_view()
+        });
+        survey.shows(checks, text);
+    }
+}
+
+#[test]
 fn other_directory_counts_only_if_it_fetched_last() {
     let mut survey = Survey::healthy();
     survey.replication().observers = vec![replica(key(1, 9), 100, 3_000)];
