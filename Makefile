@@ -88,7 +88,7 @@ REPEATED := $(if $(COMPAT)$(T),,secure::mistakes wait_outlasts quorum::rolling l
   commands_answer_with_what scripted_restarts quorum::takeover)
 
 .PHONY: compat
-compat: cargo compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
+compat: cargo space compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
 	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(addprefix --skip ,$(OWN_TARGETS) $(REPEATED)) $(T)
 
 # `make test` runs it in the time that the other tests leave while they wait.
@@ -437,6 +437,11 @@ cargo-mutants:
 java:
 	@command -v javac >/dev/null || { echo "kraftd is tested against real Kafka and needs a JDK 17 or newer: 'javac' is not in PATH." >&2; exit 1; }
 	@command -v mvn >/dev/null || { echo "kraftd is tested against real Kafka and needs Maven to fetch it: 'mvn' is not in PATH." >&2; exit 1; }
+
+# Real brokers report the level of this volume, and kraftd would rightly warn about it.
+.PHONY: space
+space:
+	@df -Pk "$${TMPDIR:-/tmp}" | awk 'NR == 2 { exit $$4 * 10 < $$2 }' || { echo "These tests need a tenth of their volume free: make space, or set TMPDIR to another volume." >&2; exit 1; }
 
 .PHONY: preload
 preload:
