@@ -457,7 +457,7 @@ def outage():
     status = f"kraftd status --bootstrap-controller {controller.address}"
     for node in nodes:
         node.start()
-    until("three brokers", lambda: "3 brokers" in sh(status, None))
+    until("three brokers", lambda: ", 3 brokers" in sh(status, None))
     sh(f"kafka-topics.sh --bootstrap-server {best.broker} --create --topic t --replica-assignment 7:8:9")
     stop(short.process)
     client = Client(best.broker)
@@ -480,11 +480,11 @@ def brokers():
     status = f"kraftd status --bootstrap-controller {controller.address}"
     for node in old:
         node.start()
-    until("two brokers", lambda: "2 brokers" in sh(status, None))
+    until("two brokers", lambda: ", 2 brokers" in sh(status, None))
     topics = f"kafka-topics.sh --bootstrap-server {nodes[7].broker}"
     sh(f"{topics} --create --topic t --partitions 3 --replication-factor 2")
     new.start()
-    until("three brokers", lambda: "3 brokers" in sh(status, None))
+    until("three brokers", lambda: ", 3 brokers" in sh(status, None))
     assert "copies 2 replicas" in new.step("Add a broker", PLAN="add")
     new.step("Add a broker", 1, PLAN="add", **address)
 

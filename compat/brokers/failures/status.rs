@@ -53,7 +53,7 @@ fn status_agrees_with_brokers_and_its_commands_work() {
 
     cluster.stop_broker(3);
     compare(&mut cluster, "scratch-0", "clicks-0 clicks-1");
-    until_summary(&cluster, "Broker 3 was shut down at ");
+    until_summary(&cluster, &["Broker 3 was shut down at "]);
     cluster
         .driver
         .job(&["reassign", &address, "single", "0", "2,3"]);
@@ -63,7 +63,9 @@ fn status_agrees_with_brokers_and_its_commands_work() {
 
     cluster.kill_broker(4);
     cluster.start_broker(3);
-    until_summary(&cluster, "Broker 4 stopped responding at ");
+    // On a starved machine, the session can end before the controller has proof of the crash.
+    let causes = ["Broker 4 crashed at ", "Broker 4 stopped responding at "];
+    until_summary(&cluster, &causes);
     compare(&mut cluster, "lost-0", "clicks-1 clicks-2 strict-0");
     let remedies = status(&cluster, &["--topic", "lost"])["explanations"][0]["remedies"].take();
     assert_eq!(
@@ -77,7 +79,7 @@ fn status_agrees_with_brokers_and_its_commands_work() {
         // The command of `ghost-broker`, which appears only after an hour.
         let command = format!("kafka-cluster.sh unregister --bootstrap-server {address} --id 4");
         execute(&mut cluster, &command.into());
-        until_summary(&cluster, "Broker 4 was unregistered at ");
+        until_summary(&cluster, &["Broker 4 was unregistered at "]);
     }
 }
 
@@ -95,10 +97,11 @@ pub(super) fn eventually(check: impl FnMut() -> Result<(), String>) {
 }
 
 #[track_caller]
-fn until_summary(cluster: &Cluster, start: &str) {
+fn until_summary(cluster: &Cluster, starts: &[&str]) {
     eventually(|| {
         let summary = status(cluster, &[])["summary"].to_string();
-        summary[1..].starts_with(start).then_some(()).ok_or(summary)
+        let is_expected = starts.iter().any(|start| summary[1..].starts_with(start));
+        is_expected.then_some(()).ok_or(summary)
     });
 }
 
