@@ -37,8 +37,8 @@ final class Watch {
     private static final int SECONDS = Integer.getInteger("seconds", 10);
     private static final int BROKERS = 300;
     private static final long PERIOD = TimeUnit.SECONDS.toNanos(2);
-    /** Until each broker has a connection, and its share of the sample. */
-    private static final int WARM_UP_SECONDS = 10;
+    /** Until each broker has had its first trial, a connection, and its share of the sample. */
+    private static final int WARM_UP_SECONDS = 30;
 
     private final Servers.Paths paths;
     private final AtomicInteger queries = new AtomicInteger();
