@@ -286,6 +286,8 @@ impl Reader {
                 fenced: !is_listed(broker_id),
                 end_points: Vec::from_iter(cluster.controllers.get(&NodeId(broker_id)).map(|at| {
                     Endpoint {
+                        // A client does not learn the name of its listener.
+                        name: self.protocol.name().to_owned(),
                         host: at.host.clone(),
                         port: at.port,
                         security_protocol: self.protocol.id(),

@@ -10,7 +10,7 @@ use kraftd::types::{Epoch, Offset, Timestamp};
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use crate::harness::{SCRIPTS, call, connect, is_full, kraftd, run, until_ok};
+use crate::harness::{SCRIPTS, call, connect, free_port, is_full, kraftd, run, until_ok};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPICS_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
@@ -54,6 +54,7 @@ fn status_agrees_with_brokers_and_its_commands_work() {
     cluster.stop_broker(3);
     compare(&mut cluster, "scratch-0", "clicks-0 clicks-1");
     until_summary(&cluster, &["Broker 3 was shut down at "]);
+    until_named_without_controllers(&cluster, "scratch-0 is offline");
     cluster
         .driver
         .job(&["reassign", &address, "single", "0", "2,3"]);
@@ -102,6 +103,21 @@ fn until_summary(cluster: &Cluster, starts: &[&str]) {
         let summary = status(cluster, &[])["summary"].to_string();
         let is_expected = starts.iter().any(|start| summary[1..].starts_with(start));
         is_expected.then_some(()).ok_or(summary)
+    });
+}
+
+/// The user reaches only the brokers.
+#[track_caller]
+fn until_named_without_controllers(cluster: &Cluster, fact: &str) {
+    let mut command = kraftd();
+    command
+        .args(["status", "--topic=scratch"])
+        .arg(format!("--bootstrap-server={}", cluster.address_of(2)))
+        .arg(format!("--bootstrap-controller=localhost:{}", free_port()));
+    eventually(|| {
+        let ended = run(&mut command);
+        let is_named = ended.code == Some(2) && ended.out.contains(fact);
+        is_named.then_some(()).ok_or_else(|| format!("{ended:?}"))
     });
 }
 

@@ -34,6 +34,8 @@ pub(super) fn slow_broker(site: &mut Site) -> String {
     let answered = start.elapsed();
     assert_eq!(found["brokers"], json!([VICTIM]));
     assert_eq!(found["actions"], json!(["stop-broker"]));
+    let found = site.until_finding(Judge::Client, "broker-slow");
+    assert_eq!(found["brokers"], json!([VICTIM]));
     let during = site.median_wait_ms();
 
     let ended = site.command(&format!("can-stop --node {VICTIM} --wait 2m"));
@@ -88,6 +90,8 @@ pub(super) fn full_disk(site: &mut Site) -> String {
     assert!(says(&found, &site.disk(VICTIM).display().to_string()));
     assert!(says(&found, "At the present rate"), "{found}");
     expect_culprit(site, "disk-filling", "clicks");
+    let partial = site.until_finding(Judge::Client, "disk-filling");
+    assert_eq!(partial["topics"][0], "clicks");
 
     // A full disk would stop the broker, so the last bytes are extrapolated.
     until("a nearly full disk", TIMEOUT, || {

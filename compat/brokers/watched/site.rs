@@ -323,6 +323,10 @@ impl Site {
         let text = match judge {
             Judge::Node => self.get("/api/v1/status"),
             Judge::Command => self.command("status --json").out,
+            Judge::Client => {
+                let closed = format!("--bootstrap-controller=localhost:{}", free_port());
+                self.command(&format!("status --json {closed}")).out
+            }
         };
         text.parse().unwrap_or_default()
     }
@@ -366,6 +370,8 @@ pub(super) enum Judge {
     /// The controller or the observer.
     Node,
     Command,
+    /// The command of a user who reaches only the brokers.
+    Client,
 }
 
 pub(super) fn finding<'a>(status: &'a Value, check: &str) -> Option<&'a Value> {
