@@ -1,11 +1,13 @@
 //! Shows the inputs and effects of each process to the laws about its decisions.
 
 use kraftd::node::{self, Answer, Effect};
+use kraftd::raft;
 use kraftd::types::Now;
 use kraftd::types::log_end::Wanted;
 
 use super::World;
 use super::watch::Watch;
+use crate::brokers::FIRST;
 use crate::laws::consensus::{Process, Witness, voter_sets::History};
 use crate::laws::controller::{Cause, Context, Ledger};
 
@@ -50,6 +52,15 @@ impl World {
             if let (node::Event::Broker(sign), Some(_)) = (event, &watch.ledger) {
                 watch.cause = Some(Cause::Sign(sign.clone()));
             }
+            if let (node::Event::Request { request, .. }, Some(_)) = (event, &watch.ledger)
+                && let node::Request::Raft {
+                    request: raft::Request::Fetch(fetch),
+                    ..
+                } = &**request
+                && fetch.replica.id.0 >= FIRST
+            {
+                watch.cause = Some(Cause::Fetch(fetch.replica.id));
+            }
             if let node::Event::Request {
                 ticket, request, ..
             } = event
@@ -77,6 +88,10 @@ impl World {
             (watch.ledger, cause) = (Some(Ledger::new(epoch, end)), Some(Cause::Activation));
         }
         if let Some(ledger) = &mut watch.ledger {
+            // The same call can also finish other work.
+            if let Some(Cause::Fetch(id)) = cause.take_if(|own| matches!(own, Cause::Fetch(_))) {
+                ledger.fetched(id, now);
+            }
             let level = node.raft().kraft_version() as i16;
             let since = self.now.saturating_sub(self.ailments.evidence_ms);
             let work = || Cause::Background(self.laws.listed.alibis(self.brokers.len(), since));

@@ -9,10 +9,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::controller::{Request, Settings};
+use kraftd::controller::{Reply, Request, Settings};
 use kraftd::image::{ConfigResource, Image};
 use kraftd::types::Ticket;
 
+use super::decision::Outcome;
 use super::model::{self, Found, Key, NO_LEADER};
 use crate::shared::true_log::TrueLog;
 
@@ -83,8 +84,10 @@ pub(super) struct Doubts {
     pub rejections: BTreeSet<(i32, i64)>,
     /// Brokers that have denied a right.
     pub deniers: BTreeSet<i32>,
-    /// The last registration request or heartbeat of each broker.
+    /// The last registration request or heartbeat of each broker, or a later fetch while it starts.
     pub signs: BTreeMap<i32, u64>,
+    /// Since when a broker may be starting. A heartbeat that leaves it unfenced ends that.
+    starting: BTreeMap<i32, u64>,
     pub waits: BTreeMap<Key, Wait>,
     /// The choices that the current decision may have deferred, and whether it surely has.
     pub deferred: Vec<(Key, i32, bool)>,
@@ -132,14 +135,34 @@ impl Doubts {
             self.signs.insert(id.0, now);
             self.cut.extend(left_in_sync(image, id.0));
         }
+        let fenced = image.brokers().values().filter(|broker| broker.fenced);
+        self.starting
+            .extend(fenced.map(|broker| (broker.id.0, now)));
     }
 
-    pub(super) fn note_sign(&mut self, request: &Request, now: u64) {
-        match request {
-            Request::BrokerRegistration(request) => self.signs.insert(request.broker_id.0, now),
-            Request::BrokerHeartbeat(request) => self.signs.insert(request.broker_id, now),
-            _ => None,
+    pub(super) fn note_sign(&mut self, request: &Request, outcome: Outcome<'_>, now: u64) {
+        let id = match request {
+            Request::BrokerRegistration(request) => request.broker_id.0,
+            Request::BrokerHeartbeat(request) => request.broker_id,
+            _ => return,
         };
+        self.signs.insert(id, now);
+        match outcome {
+            Some(Ok(Reply::BrokerHeartbeat(reply))) if !reply.is_fenced => {
+                self.starting.remove(&id)
+            }
+            _ => self.starting.insert(id, now),
+        };
+    }
+
+    /// Returns whether only such fetches show a loading broker to an election that waits.
+    pub(super) fn note_fetch(&mut self, id: i32, session_ms: u64, now: u64) -> bool {
+        let Some(since) = self.starting.get(&id) else {
+            return false;
+        };
+        self.signs.insert(id, now);
+        let mut waits = self.waits.values();
+        now > since + session_ms && waits.any(|wait| wait.since.and(wait.loading_seen).is_some())
     }
 
     /// A step of the registration of a new process has led to `image`.

@@ -21,7 +21,7 @@ use kraftd::controller::{Request, Settings};
 use kraftd::image::Image;
 use kraftd::records::rescue::Rescue;
 use kraftd::types::log_end::{LogQuery, NoLogEnd, QueryFailure};
-use kraftd::types::{Ticket, Uuid};
+use kraftd::types::{NodeId, Ticket, Uuid};
 
 use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms, waits_for_all};
 use super::model::{self, Found, NO_LEADER, State};
@@ -31,6 +31,7 @@ use crate::brokers::answers::Answered;
 use crate::laws::overrulings_proven;
 
 pub(crate) const EXCUSED: &str = "excused a second wait for a proof";
+pub(crate) const EXCUSED_BY_FETCHES: &str = "excused a wait for a broker that only fetches";
 
 /// The controller checks its waits this often.
 const CHECK_MS: u64 = 100;
@@ -236,6 +237,14 @@ pub(super) fn queried(it: &mut Decision<'_>, query: &LogQuery) {
         {
             wait.begin(it.now.instant.0);
         }
+    }
+}
+
+/// A broker of Kafka 4.4 can load its logs without a heartbeat.
+pub(super) fn fetched(decision: &mut Decision<'_>, id: NodeId) {
+    let (session_ms, now) = (decision.settings.session_timeout_ms, decision.now.instant.0);
+    if decision.doubts.note_fetch(id.0, session_ms, now) {
+        decision.count(EXCUSED_BY_FETCHES);
     }
 }
 

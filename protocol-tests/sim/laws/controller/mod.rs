@@ -32,7 +32,7 @@ use std::collections::VecDeque;
 use kraftd::controller::safeguards::Sign;
 use kraftd::controller::{Reply, Request, Settings};
 use kraftd::types::log_end::LogQuery;
-use kraftd::types::{ApiError, Epoch, ErrorCode, Now, Offset, Ticket};
+use kraftd::types::{ApiError, Epoch, ErrorCode, NodeId, Now, Offset, Ticket};
 
 use super::only_sick_listed::Alibis;
 use super::{Counts, images_equal};
@@ -45,6 +45,8 @@ pub(crate) enum Cause {
     Request(Ticket, i16, Box<Request>),
     Sign(Box<Sign>),
     Query(Box<LogQuery>),
+    /// A node has fetched the metadata.
+    Fetch(NodeId),
     LogEnds(Box<Answered>),
     /// Periodic work, or a further step of a request.
     Background(Alibis),
@@ -103,6 +105,10 @@ impl Ledger {
 
     pub(crate) fn queried(&mut self, query: Box<LogQuery>, now: Now) {
         self.called(Cause::Query(query), self.end, now, 0);
+    }
+
+    pub(crate) fn fetched(&mut self, id: NodeId, now: Now) {
+        self.called(Cause::Fetch(id), self.end, now, 0);
     }
 
     /// Replies leave in the order of their decisions, after the commit.
@@ -182,7 +188,7 @@ impl Ledger {
                 }
             }
             Cause::Request(ticket, version, request) => {
-                it.doubts.note_sign(&request, it.now.instant.0);
+                it.doubts.note_sign(&request, outcome, it.now.instant.0);
                 records_permitted::of_request(it, &request, outcome);
                 if !check_request(it, soft, (version, &request), outcome) {
                     let waits = logs_compared::requested(it, ticket, &request);
@@ -196,6 +202,7 @@ impl Ledger {
             }
             Cause::Sign(sign) => crashes_fenced::holds(it, soft, &sign),
             Cause::Query(query) => return logs_compared::queried(it, &query),
+            Cause::Fetch(id) => return logs_compared::fetched(it, id),
             Cause::LogEnds(answered) => logs_compared::answered(it, *answered),
             Cause::Background(alibis) => background_work::holds(it, soft, &alibis),
             Cause::End(_) => {}
