@@ -57,15 +57,19 @@ fn best_copy_wins_without_elr() {
     check_table(OLDEST, 4);
 }
 
+/// A loading broker of Kafka 3.9 sends heartbeats. One of 4.4 mostly sends none: its heartbeat
+/// fails if it needs the `metadata.version` before the broker has published its first metadata.
 #[test]
 #[rustfmt::skip]
 fn power_cut_waits_for_brokers_that_load_their_logs() {
-    let [java, own] = play(1, NEWEST, &[
-        Start(ALL), Create("cut", ALL, TWO), Write, Write,
-        Crash(C), Fenced(C), Crash(B), Fenced(B), Crash(A), CutTail(A, "cut", 50),
-        StartLoading(&[B, C]), Start(&[A]), Seconds(60), FinishLoading(&[B, C]), Count("cut"),
-    ]);
-    assert_eq!([java.kept["cut"], own.kept["cut"]], [50, 100]);
+    for release in [NEWEST, OLDEST] {
+        let [java, own] = play(1, release, &[
+            Start(ALL), Create("cut", ALL, TWO), Write, Write,
+            Crash(C), Fenced(C), Crash(B), Fenced(B), Crash(A), CutTail(A, "cut", 50),
+            StartLoading(&[B, C]), Start(&[A]), Seconds(60), FinishLoading(&[B, C]), Count("cut"),
+        ]);
+        assert_eq!([java.kept["cut"], own.kept["cut"]], [50, 100]);
+    }
 }
 
 /// The former leader has the longer logs, but one lacks its start and one has missed a purge.

@@ -47,11 +47,13 @@ impl<'a> Controller<'a> {
         }
     }
 
-    /// The standby controller knows the ports, and nothing else.
-    pub(crate) fn fail_over(&mut self) {
+    /// The standby controller knows the ports and the brokers that fetch, and nothing else.
+    pub(crate) fn fail_over(&mut self, seen: &[NodeId]) {
         let ports = std::mem::take(self.soft.safeguards.ports());
         self.soft = SoftState::new(self.settings, &self.image, self.now, 1);
-        self.soft.safeguards.take_over(ports, self.now.instant);
+        self.soft
+            .safeguards
+            .take_over(ports, seen, self.now.instant);
     }
 
     /// Lets the sessions of the unfenced ones among these brokers run out now, the oldest first.

@@ -241,12 +241,11 @@ impl Play<'_> {
     }
 
     fn fail_over(&mut self) {
-        self.controller.fail_over();
+        let serving = self.brokers.iter().filter(|broker| broker.serves());
+        let seen = Vec::from_iter(serving.map(|broker| NodeId(broker.id)));
+        self.controller.fail_over(&seen);
         for broker in &mut self.brokers {
             broker.is_report_forgotten = true;
-        }
-        for broker in self.brokers.iter().filter(|it| it.serves()) {
-            self.controller.soft.safeguards.fetched(NodeId(broker.id));
         }
     }
 

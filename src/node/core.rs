@@ -220,7 +220,7 @@ impl Node {
                 (listener, request)
             }
         };
-        self.leading.note_fetch(&request);
+        self.leading.note_fetch(&request, now);
         self.vitals.note_request(&request);
         let input = Input::Request {
             ticket,

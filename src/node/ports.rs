@@ -14,13 +14,9 @@ pub(super) fn send_probes(ports: &mut Ports, effects: &mut Vec<Effect>) {
 
 /// Gives the evidence to the soft state of a new active controller.
 pub(super) fn hand_over_ports(ports: Ports, soft: &mut SoftState, raft: &Raft, now: Now) {
-    soft.safeguards.take_over(ports, now.instant);
     let (voters, observers) = raft.replicas(now).unwrap_or_default();
-    for replica in voters
-        .iter()
-        .chain(&observers)
-        .filter(|it| it.last_fetch >= 0)
-    {
-        soft.safeguards.fetched(replica.key.id);
-    }
+    let replicas = voters.iter().chain(&observers);
+    let seen = replicas.filter(|replica| replica.last_fetch >= 0);
+    let seen = Vec::from_iter(seen.map(|replica| replica.key.id));
+    soft.safeguards.take_over(ports, &seen, now.instant);
 }

@@ -102,6 +102,8 @@ pub(crate) struct Troubles {
     pub crashes_at: Option<u64>,
     /// It stays fenced after a start, until this time; 0 once that has come.
     pub recovers_until: u64,
+    /// Until that time it sends no heartbeat, as Kafka 4.4 often does. It still fetches.
+    pub recovers_silently: bool,
     /// No follower reaches it.
     pub is_unreachable: bool,
     /// It reaches no leader.

@@ -27,11 +27,12 @@ pub(crate) enum Outcome {
 impl Broker {
     /// The request that is due on this channel, with its version.
     pub(crate) fn request(&mut self, on: Channel, settings: &Settings) -> Option<(i16, Request)> {
-        let session = self.session.as_ref()?;
+        let (session, troubles) = (self.session.as_ref()?, &self.troubles);
         match on {
             Channel::Lifecycle if session.epoch < 0 || session.registers_again => {
                 Some((4, self.registration(settings)))
             }
+            Channel::Lifecycle if troubles.recovers_silently && troubles.recovers_until > 0 => None,
             Channel::Lifecycle => Some((2, self.heartbeat()?)),
             _ if session.stage == Stage::Starting => None,
             Channel::Partitions => Some((3, self.alter_partition()?)),

@@ -27,39 +27,67 @@ impl World {
             Comparison::LateAcknowledgement => self.acknowledge_after_a_newer_write(order),
             Comparison::Unproven => return self.offer_no_proof(order),
         }
-        self.until_in_sync();
-        let log = &self.replica(order[0]).log;
-        law!(
-            log.starts_with(&messages),
-            "{log:?} lacks some of {messages:?}"
-        );
+        self.until_all_kept(order[0], &messages);
     }
 
-    /// The last leader has lost its tail, and the others load their logs for many usual waits. In
-    /// the second power cut they stay down, and the election must not wait.
+    /// The election waits for brokers that load their logs, and for no others.
     pub(super) fn load_after_a_power_cut(&mut self) {
-        let [first, second, third] = self.order();
-        let messages = self.acknowledge_more(first);
-        self.crash_in_turn(&[third, second, first]);
-        self.cut_tail(first, 1);
-        for at in [second, third] {
-            self.brokers[at].troubles.recovers_until = self.now + 12 * self.settings.compare_ms;
-            self.bring_back(at);
-        }
-        self.wait(2 * self.settings.compare_ms);
-        self.start_in_turn(&[first]);
-        self.until_in_sync();
-        let log = &self.replica(first).log;
-        law!(
-            log.starts_with(&messages),
-            "{log:?} lacks some of {messages:?}"
-        );
+        let order @ [first, second, third] = self.order();
+        self.load_logs(order, false);
         self.crash_in_turn(&[third, second, first]);
         self.wait(self.settings.session_timeout_ms + 500);
         self.start_in_turn(&[first]);
         self.wait(self.settings.compare_ms);
         self.start_in_turn(&[second, third]);
-        self.prove_slowly([first, second, third]);
+        self.prove_slowly(order);
+        self.load_logs(order, true);
+        self.until_counted(logs_compared::EXCUSED_BY_FETCHES);
+        self.fetch_without_a_start(order);
+    }
+
+    /// The last leader has lost its tail, and the others load their logs for many usual waits. If
+    /// they are silent, the controller also fails over, and so misses their registrations.
+    fn load_logs(&mut self, [first, second, third]: Order, is_silent: bool) {
+        let messages = self.acknowledge_more(first);
+        self.crash_in_turn(&[third, second, first]);
+        self.cut_tail(first, 1);
+        let ms = if is_silent { 24 } else { 12 } * self.settings.compare_ms;
+        for at in [second, third] {
+            let troubles = &mut self.brokers[at].troubles;
+            (troubles.recovers_until, troubles.recovers_silently) = (self.now + ms, is_silent);
+            self.bring_back(at);
+        }
+        self.wait(2 * self.settings.compare_ms);
+        let leader = self.leaders().next();
+        if let Some(leader) = leader.filter(|_| is_silent && !self.now.is_multiple_of(3)) {
+            self.resign(leader);
+        }
+        self.start_in_turn(&[first]);
+        self.until_all_kept(first, &messages);
+    }
+
+    /// Two running brokers stop their heartbeats, and still fetch. The election must not wait.
+    fn fetch_without_a_start(&mut self, [first, second, third]: Order) {
+        for at in [third, second] {
+            self.brokers[at].troubles.recovers_until = u64::MAX;
+            self.until_fenced(at, true);
+        }
+        self.crash_in_turn(&[first]);
+        self.start_in_turn(&[first]);
+        self.wait(4 * self.settings.compare_ms);
+        for at in [third, second] {
+            self.brokers[at].troubles.recovers_until = 0;
+        }
+        self.until_in_sync();
+    }
+
+    fn until_all_kept(&mut self, at: usize, messages: &[Message]) {
+        self.until_in_sync();
+        let log = &self.replica(at).log;
+        law!(
+            log.starts_with(messages),
+            "{log:?} lacks some of {messages:?}"
+        );
     }
 
     /// All brokers tell their log ends in time, and answer the further questions after the wait.
@@ -70,12 +98,7 @@ impl World {
         self.cut_tail(first, 1);
         self.start_in_turn(&[third, second, first]);
         self.queries.proofs_from = self.now + self.settings.compare_ms + 100;
-        self.until_in_sync();
-        let log = &self.replica(first).log;
-        law!(
-            log.starts_with(&messages),
-            "{log:?} lacks some of {messages:?}"
-        );
+        self.until_all_kept(first, &messages);
         self.until_counted(logs_compared::EXCUSED);
     }
 

@@ -117,7 +117,7 @@ impl Play<'_> {
     fn apply(&mut self, event: Event, at: usize) {
         let (broker, health) = (&mut self.brokers[at], &mut self.health[at]);
         match event {
-            Event::Failover => self.controller.fail_over(),
+            Event::Failover => self.controller.fail_over(&[]),
             Event::Stop => broker.planned.push_back(Action::Stop),
             Event::Crash | Event::Restart => {
                 broker.process = Process::Down;

@@ -67,7 +67,7 @@ struct Source {
 #[derive(Debug, Default)]
 pub(in crate::controller) struct BrokerAccess {
     brokers: BTreeMap<NodeId, Source>,
-    /// Until these times, fenced brokers count as starting.
+    /// Until these times, fenced brokers count as starting. A fetch renews even an expired entry.
     pub starting: BTreeMap<NodeId, Instant>,
     /// For the shell.
     pub queries: Vec<LogQuery>,
@@ -109,7 +109,7 @@ impl BrokerAccess {
     pub(super) fn retain_registered(&mut self, view: &View<'_>) {
         let epoch = |id| view.image.broker(id).map(|it| it.epoch);
         self.brokers.retain(|id, it| epoch(*id) == Some(it.epoch));
-        self.starting.retain(|_, until| *until > view.now.instant);
+        self.starting.retain(|id, _| epoch(*id).is_some());
     }
 
     /// Whether a process of this fenced broker has lately shown that it wants to run.

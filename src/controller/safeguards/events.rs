@@ -50,9 +50,11 @@ pub(in crate::controller) struct Turn {
 
 /// For the node.
 impl Safeguards {
-    /// Continues with what this node knew as a standby controller.
-    pub fn take_over(&mut self, ports: Ports, now: Instant) {
+    /// Continues with what this node knew as a standby controller. `seen` have fetched since its
+    /// election.
+    pub fn take_over(&mut self, ports: Ports, seen: &[NodeId], now: Instant) {
         self.crashes.take_over(ports, now);
+        seen.iter().for_each(|id| self.crashes.fetched(*id));
     }
 
     /// Has the probes to send, and outlasts the leadership.
@@ -61,8 +63,9 @@ impl Safeguards {
     }
 
     /// A node has fetched the metadata log.
-    pub fn fetched(&mut self, id: NodeId) {
+    pub fn fetched(&mut self, id: NodeId, now: Instant) {
         self.crashes.fetched(id);
+        self.comparisons.fetched(id, now);
     }
 
     /// The queries of elections. The shell passes each answer to [`Self::answer`].

@@ -52,10 +52,10 @@ impl Leading {
         }
     }
 
-    /// After a failover, a broker fetches up to a heartbeat interval before its first heartbeat.
-    pub(in crate::node) fn note_fetch(&mut self, request: &Request) {
+    /// A fetch shows that a broker runs, also before its next heartbeat.
+    pub(in crate::node) fn note_fetch(&mut self, request: &Request, now: Now) {
         if let (Request::Fetch(fetch), Self::Active { soft, .. }) = (request, self) {
-            soft.safeguards.fetched(fetch.replica.id);
+            soft.safeguards.fetched(fetch.replica.id, now.instant);
         }
     }
 

@@ -84,6 +84,7 @@ impl World {
             Trouble::DirectoryFailed => self.fail_directory(at),
             Trouble::SlowRecovery => {
                 troubles.recovers_until = self.now + 5_000;
+                troubles.recovers_silently = self.now.is_multiple_of(2);
                 self.stop_broker(at, -1);
             }
             Trouble::CrashLoop => troubles.crashes_at = Some(self.now),

@@ -170,10 +170,8 @@ fn new_controller_fences_only_a_broker_without_any_sign_of_life() {
         let mut world = five(&[2, 3]);
         let ports = std::mem::take(world.soft.safeguards.ports());
         world.reset_soft();
-        world.rule(|view, soft| soft.safeguards.take_over(ports, view.now.instant));
-        fetching
-            .iter()
-            .for_each(|id| world.soft.safeguards.fetched(NodeId(*id)));
+        let seen = Vec::from_iter(fetching.iter().copied().map(NodeId));
+        world.rule(|view, soft| soft.safeguards.take_over(ports, &seen, view.now.instant));
         world.probes(400, only(refusing));
         assert_eq!(
             world.is_down(refusing),

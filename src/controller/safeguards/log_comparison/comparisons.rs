@@ -36,6 +36,7 @@ pub struct Tally {
 pub(crate) struct Comparisons {
     known: Arc<Known>,
     is_off: bool,
+    session_ms: u64,
     waits: BTreeMap<PartitionKey, Wait>,
     unchecked: VecDeque<PartitionKey>,
     next_sweep: Instant,
@@ -57,20 +58,19 @@ impl Comparisons {
             ..Known::default()
         };
         // The predecessor may have waited for a broker whose next heartbeat is still to come.
-        let (mut access, soon) = (
-            BrokerAccess::default(),
-            now.plus_ms(settings.session_timeout_ms / 2),
-        );
-        let fenced = image
-            .brokers()
-            .values()
-            .filter(|broker| is_inheriting && broker.fenced);
+        let soon = match is_inheriting {
+            true => now.plus_ms(settings.session_timeout_ms / 2),
+            false => now,
+        };
+        let fenced = image.brokers().values().filter(|broker| broker.fenced);
+        let mut access = BrokerAccess::default();
         access
             .starting
             .extend(fenced.map(|broker| (broker.id, soon)));
         Self {
             known: Arc::new(known),
             is_off: false,
+            session_ms: settings.session_timeout_ms,
             waits: BTreeMap::new(),
             unchecked: VecDeque::new(),
             next_sweep: Instant::NEVER,
@@ -121,7 +121,6 @@ impl Comparisons {
         id: NodeId,
         is_clean: bool,
     ) {
-        self.set_starting(view, id, true);
         let known = Arc::make_mut(&mut self.known);
         known
             .shutdowns
@@ -137,6 +136,7 @@ impl Comparisons {
         } else if known.shutdowns.get(&id) == Some(&Shutdown::Unknown) {
             known.shutdowns.remove(&id);
         }
+        self.set_starting(view, id, true);
     }
 
     /// Whether a process of the broker runs, and is not ready to be unfenced yet.
@@ -146,11 +146,18 @@ impl Comparisons {
         id: NodeId,
         starts: bool,
     ) {
-        let until = view.now.instant.plus_ms(view.settings.session_timeout_ms);
+        let until = view.now.instant.plus_ms(self.session_ms);
         match starts {
             true => self.access.starting.insert(id, until),
             false => self.access.starting.remove(&id),
         };
+    }
+
+    /// A broker of Kafka 4.4 often sends no heartbeat while it loads its logs, but still fetches.
+    pub(in crate::controller) fn fetched(&mut self, id: NodeId, now: Instant) {
+        if let Some(until) = self.access.starting.get_mut(&id) {
+            *until = now.plus_ms(self.session_ms);
+        }
     }
 
     /// A heartbeat of an active broker.
