@@ -13,7 +13,6 @@ use kraftd::controller::{Reply, Request, Settings};
 use kraftd::image::{ConfigResource, Image};
 use kraftd::types::Ticket;
 
-use super::decision::Outcome;
 use super::model::{self, Found, Key, NO_LEADER};
 use crate::shared::true_log::TrueLog;
 
@@ -140,17 +139,15 @@ impl Doubts {
             .extend(fenced.map(|broker| (broker.id.0, now)));
     }
 
-    pub(super) fn note_sign(&mut self, request: &Request, outcome: Outcome<'_>, now: u64) {
+    pub(super) fn note_sign(&mut self, request: &Request, reply: Option<&Reply>, now: u64) {
         let id = match request {
             Request::BrokerRegistration(request) => request.broker_id.0,
             Request::BrokerHeartbeat(request) => request.broker_id,
             _ => return,
         };
         self.signs.insert(id, now);
-        match outcome {
-            Some(Ok(Reply::BrokerHeartbeat(reply))) if !reply.is_fenced => {
-                self.starting.remove(&id)
-            }
+        match reply {
+            Some(Reply::BrokerHeartbeat(reply)) if !reply.is_fenced => self.starting.remove(&id),
             _ => self.starting.insert(id, now),
         };
     }

@@ -188,7 +188,8 @@ impl Ledger {
                 }
             }
             Cause::Request(ticket, version, request) => {
-                it.doubts.note_sign(&request, outcome, it.now.instant.0);
+                let reply = outcome.and_then(|result| result.as_ref().ok());
+                it.doubts.note_sign(&request, reply, it.now.instant.0);
                 records_permitted::of_request(it, &request, outcome);
                 if !check_request(it, soft, (version, &request), outcome) {
                     let waits = logs_compared::requested(it, ticket, &request);
