@@ -114,14 +114,17 @@ impl Fate {
                 .is_some_and(|on_hold| self.lost(java) & !on_hold == 0)
     }
 
-    /// The listed situation in which the comparison has done the harm.
-    fn situation(&self, java: &Self) -> Option<Exception> {
-        let without_waits = Self {
+    const fn without_waits(&self) -> Self {
+        Self {
             outage: self.outage - self.compared,
             ..*self
-        };
+        }
+    }
+
+    /// The listed situation in which the comparison has done the harm.
+    fn situation(&self, java: &Self) -> Option<Exception> {
         let lost = self.lost(java);
-        if without_waits.harm(java).is_none() {
+        if self.without_waits().harm(java).is_none() {
             Some(Exception::Wait)
         } else if self.rescuer.is_some() && lost != 0 && lost & !(java.dropped | self.trimmed) == 0
         {
@@ -235,7 +238,7 @@ impl Judge {
     }
 
     /// Whether Java does no better if it fences in the same order as before, but without waiting:
-    /// at some of the crashes, or of the failovers.
+    /// at some of the crashes, or of the failovers. The time of a comparison has its own exception.
     fn is_due_to_timing(
         &self,
         Case {
@@ -250,7 +253,7 @@ impl Judge {
             .filter(|it| has_crash && it & !chances == 0)
             .any(|noticed| {
                 let sooner = stage.play_sooner(&self.java, steps, noticed).partitions[*at];
-                ours.harm(&sooner).is_none()
+                ours.without_waits().harm(&sooner).is_none()
             })
     }
 }

@@ -205,6 +205,24 @@ fn second_failure_during_the_wait_is_a_listed_exception() {
     assert_eq!(fates(2, false, &scene)[0].2, verdict);
 }
 
+/// A Java that fences sooner loses the same message. The wait for a proof by broker 1 costs time.
+#[test]
+fn earlier_fencing_and_a_wait_are_two_listed_exceptions() {
+    let scene = [
+        (Crash, 1),
+        LATER,
+        (Crash, 2),
+        (Crash, 3),
+        (Start, 2),
+        (Crash, 2),
+        (StartWithoutTail, 3),
+        (StartWithoutEpochs, 1),
+    ];
+    let [_, (ours, java, verdict)] = fates_with(3, 2, true, &scene);
+    assert_eq!((ours.kept & 0b11, java.kept & 0b11), (0b01, 0b11));
+    assert!(matches!(verdict, Verdict::Excepted(Harm::LostMessages, _)));
+}
+
 /// The empty broker 2 has led and taken a message. Either history now loses the other's messages.
 #[test]
 fn two_committed_histories_leave_the_choice_to_kafka() {
