@@ -85,7 +85,8 @@ lint: lint-rest ## format and clippy
 OWN_TARGETS := sick::chaos sick::scenes twins:: outages:: watched:: log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
 # Only the full form has time for these; other tests of the short form cover most of their behaviour.
 REPEATED := $(if $(COMPAT)$(T),,secure::mistakes wait_outlasts quorum::rolling log_ends::files state_matches_metadata_shell state_at_offset_matches_java \
-  commands_answer_with_what scripted_restarts quorum::takeover)
+  commands_answer_with_what scripted_restarts quorum::takeover files::snapshots quorum_survives_leader_faults \
+  rejoins_kraftd_voters each_kind_leads_on_sasl controller_joins_kraftd_voters metadata_shell_shows brokers::ladder)
 
 .PHONY: compat
 compat: cargo space compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
@@ -93,7 +94,7 @@ compat: cargo space compat-jars ## kraftd beside real Kafka brokers, controllers
 
 # `make test` runs it in the time that the other tests leave while they wait.
 .PHONY: sim-short
-sim-short: cargo ## the simulation: 80 seeds, and each script once
+sim-short: cargo ## the simulation: 44 seeds, and each script once
 	nice -n 19 cargo test --test sim -- --short
 
 .PHONY: suite-quick
@@ -187,7 +188,7 @@ observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=
 
 .PHONY: adoption
 adoption: cargo java ## one kraftd voter beside Java: it follows, leads, and goes back (KAFKA=3.9.2)
-	cargo test --test compat -- --nocapture quorum::adoption
+	COMPAT=full cargo test --test compat -- --nocapture quorum::adoption
 
 .PHONY: chaos
 chaos: cargo java preload ## voters and Java brokers on sick machines, in random rounds: TIME=900 seconds, from SEED=1; JAVA_VOTER=1

@@ -1,6 +1,6 @@
 //! The slow way to switch, beside Java: observe a broker's directory, rehearse, run a voter that
-//! avoids leading, let it lead, and go back. `ADOPTION_SECONDS` selects the long form: at least
-//! that time, and 30 lost leaders. `KAFKA` selects the release.
+//! avoids leading, let it lead with `COMPAT=full`, and go back. `ADOPTION_SECONDS` selects the long
+//! form: at least that time, and 30 lost leaders. `KAFKA` selects the release.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::Cluster;
 use crate::harness::{
-    BROKER, Kind, Quorum, SMALL_LOG, Server, Voters, free_port, kraftd, now, release, run,
+    BROKER, Kind, Quorum, SMALL_LOG, Server, Voters, free_port, is_full, kraftd, now, release, run,
     run_java, until,
 };
 
@@ -300,9 +300,12 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
 
     eprintln!("{rounds} lost leaders");
     cluster.leave_records_to_kraftd();
-    cluster.lead_and_go_back();
-    cluster.override_the_file();
-    cluster.hand_over_to_slow_voter();
+    // After each start with `prefer`, the voter waits a minute before it leads.
+    if is_full() {
+        cluster.lead_and_go_back();
+        cluster.override_the_file();
+        cluster.hand_over_to_slow_voter();
+    }
     cluster.quorum.stop(OWN);
     cluster.quorum.spawn(OWN, Kind::Java(release()));
     let committed = cluster.quorum.until_caught_up();

@@ -223,7 +223,7 @@ fn cases(args: &Args, began: Instant) -> Box<dyn Iterator<Item = Case> + Send> {
         .map(random)
         .chain(scripts);
     let is_short = args.is_short;
-    Box::new(all.filter(move |(seed, _)| !is_short || seed % 3 == 2))
+    Box::new(all.filter(move |(seed, _)| !is_short || seed % 6 == 2))
 }
 
 /// The counterexamples of recovery, and random faults, must break a law if nodes ignore losses.
