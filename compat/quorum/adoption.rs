@@ -300,7 +300,7 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
 
     eprintln!("{rounds} lost leaders");
     cluster.leave_records_to_kraftd();
-    // After each start with `prefer`, the voter waits a minute before it leads.
+    // Its leaderships are short here, so the voter waits for up to 2 minutes after each start.
     if is_full() {
         cluster.lead_and_go_back();
         cluster.override_the_file();
