@@ -229,7 +229,9 @@ impl Scenario {
     /// Some of the seeds after the fixed ones run a script.
     pub(crate) fn of_seed(seed: u64) -> Option<Self> {
         let ward = Ward::of_seed(seed).map(|it| Self::Edge(Edge::Ward(it)));
-        Mishap::of_seed(seed).map(Self::Mishap).or(ward)
+        // Random faults rarely give a proof that Kafka's choice is outdated.
+        let proofs = (seed % 1_000 == 513).then_some(Self::Edge(Edge::Proofs));
+        Mishap::of_seed(seed).map(Self::Mishap).or(proofs).or(ward)
     }
 
     pub(crate) fn all() -> impl Iterator<Item = Self> {
