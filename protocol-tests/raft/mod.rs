@@ -92,6 +92,7 @@ fn boot(args: &Args) -> (RaftConfig, Boot) {
             .collect(),
         snapshots: args.list("snapshots").into_iter().map(end).collect(),
         control,
+        is_unused: false,
         commit: args.text("commit").map(end),
         recovery: args
             .text("disk")

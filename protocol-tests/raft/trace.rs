@@ -319,6 +319,7 @@ fn plain(output: &Output) -> String {
         Output::TwoLeaders { epoch, leaders } => {
             format!("stop: {} and {} lead epoch {epoch}", leaders[0], leaders[1])
         }
+        Output::OtherRun { voters } => format!("stop: {voters:?} have another run"),
         Output::OtherQuorum { member } => format!("stop: {member} has another quorum"),
         Output::MayStop => "may stop".to_owned(),
     }

@@ -130,6 +130,8 @@ enum Command {
     Recover(recover::RecoverArgs),
     /// Move a stopped quorum to other nodes, such as from combined nodes to controllers and back.
     Move(recover::relocate::MoveArgs),
+    /// Give a stopped node its folder from `move` or `recover`: its new log, and its new file.
+    Apply(recover::apply::ApplyArgs),
     /// Exit with 0 if the local node is ready.
     Health(health::HealthArgs),
     /// Format the log directories of this node.
@@ -215,6 +217,7 @@ pub fn main() -> ExitCode {
         Some(Command::Protections(args)) => report::exit(protections::run(&args)),
         Some(Command::Profile(args)) => report::exit(profile::command::run(&args)),
         Some(Command::Move(args)) => report::exit(recover::relocate::run(&args)),
+        Some(Command::Apply(args)) => report::exit(recover::apply::run(&args)),
         Some(Command::Version) => {
             report::print(|out| write!(out, "{}", command().render_version()))
         }

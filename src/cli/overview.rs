@@ -30,7 +30,8 @@ fsck /var/lib/kafka
 Back up and repair:
 backup --bootstrap-controller ctl-1:9093 metadata.tgz
 recover metadata.tgz --to /var/lib/kraftd/new
-move copy-1 copy-2 copy-3 --to new --voters 11@ctl-1:9093,12@ctl-2:9093,13@ctl-3:9093
+move old/1 --config old/1/server.properties --to new --voters 11@ctl-1:9093
+apply new/node-11 /etc/kraftd/server.properties
 elect --bootstrap-server kafka-1:9092 --topic orders
 As kafka-storage.sh:
 format -c server.properties -t q1Sh-9_ISia_zwGINzRvyQ --standalone

@@ -5,6 +5,7 @@ use std::path::Path;
 use super::properties::{self, Charset};
 
 /// One setting as it is written.
+#[derive(Clone)]
 pub struct Line {
     /// Of its first line, from 1.
     pub number: usize,
@@ -12,7 +13,7 @@ pub struct Line {
     pub value: String,
 }
 
-fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), String> {
+pub(super) fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), String> {
     let name = path.display();
     let bytes =
         properties::read(path).map_err(|error| format!("{name} cannot be read: {error}"))?;

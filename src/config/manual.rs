@@ -43,8 +43,8 @@ const LISTS: [(Reader, &str, &str); 3] = [
     (
         Reader::Validation,
         "Keys shared with brokers",
-        "kraftd validates and describes the configurations of groups and topics with these keys.\n\
-         Give them the same values as on the brokers:",
+        "kraftd validates and describes the configurations of groups and topics with these keys,\n\
+         and times its tests of a sick broker. Give them the same values as on the brokers:",
     ),
     (
         Reader::Java,

@@ -22,6 +22,7 @@ mod limits;
 mod lines;
 mod listeners;
 mod model;
+pub mod moved;
 pub(crate) mod own_host;
 mod pairs;
 mod policies;

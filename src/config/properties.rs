@@ -44,7 +44,7 @@ impl fmt::Display for Malformed {
 
 /// The byte order mark that some editors write at the start of a file. Java reads it as a part of
 /// the first key.
-const MARK: &[u8] = b"\xef\xbb\xbf";
+pub(super) const MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Whether a file begins with the byte order mark of UTF-16, or with two ASCII characters in it.
 fn is_utf16(bytes: &[u8]) -> bool {

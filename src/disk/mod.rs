@@ -218,6 +218,8 @@ pub struct Recovered {
     pub births: Vec<(Epoch, Timestamp)>,
     /// The time of the newest record; 0 without one.
     pub written: Timestamp,
+    /// The log is only the snapshot that `move` or `recover` has written.
+    pub is_unused: bool,
     /// Bytes of the torn tail that was removed.
     pub torn_bytes: u64,
 }
@@ -236,6 +238,7 @@ impl Recovered {
             former_voters: self.former_voters.clone(),
             written: self.written,
             commit: self.commit,
+            is_unused: self.is_unused,
             recovery,
         }
     }

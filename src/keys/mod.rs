@@ -87,7 +87,7 @@ static SERVER_KEYS: LazyLock<BTreeMap<&'static str, Key>> = LazyLock::new(|| {
             group_bound(name, "max"),
         ]
     });
-    for name in of_groups.chain([REMOTE_STORAGE.to_owned()]) {
+    for name in of_groups.chain([REMOTE_STORAGE, REPLICA_LAG].map(str::to_owned)) {
         if let Some(key) = keys.get_mut(name.as_str()) {
             key.reader = Reader::Validation;
         }
@@ -97,6 +97,9 @@ static SERVER_KEYS: LazyLock<BTreeMap<&'static str, Key>> = LazyLock::new(|| {
 
 /// The server key without which no topic may enable remote storage.
 pub const REMOTE_STORAGE: &str = "remote.log.storage.system.enable";
+
+/// The time after which a leader drops a follower that lags.
+pub const REPLICA_LAG: &str = "replica.lag.time.max.ms";
 
 /// The name of the server key that gives a group key its default. Not all of them exist.
 #[must_use]

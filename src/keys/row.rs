@@ -135,7 +135,8 @@ pub enum Reader {
     Controller,
     /// kraftd, as the default of a topic configuration.
     Topics,
-    /// Brokers, and kraftd to validate and describe the configurations of groups and topics.
+    /// Brokers, and kraftd to validate and describe the configurations of groups and topics, or
+    /// to time its tests of a sick broker.
     Validation,
     /// kraftd, for listeners with TLS.
     Tls,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::disk::{DiskQueue, ReadRange, Reading};
-use super::histories::{self, other_quorum};
+use super::histories::{self, other_quorum, other_run};
 use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request, RequestMeta};
 use super::leader::activation::Activation;
 use super::leader::audit::AuditLog;
@@ -417,6 +417,7 @@ impl Node {
                 Output::OtherQuorum { member } => {
                     return self.halt(other_quorum(member), None, effects);
                 }
+                Output::OtherRun { voters } => return self.halt(other_run(&voters), None, effects),
                 Output::MayStop => {
                     effects.push(Effect::Disk(Command::Close));
                     effects.push(Effect::Stopped);

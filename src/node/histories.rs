@@ -49,3 +49,14 @@ pub(super) fn other_quorum(member: NodeId) -> String {
          and follow `kraftd quorum`. Otherwise stop node {member}, and start this node again"
     )
 }
+
+pub(super) fn other_run(voters: &[NodeId]) -> String {
+    format!(
+        "The directory of this node is from another run of `kraftd move` or `kraftd recover` than \
+         the logs of these voters: {}. Two runs can erase each other's changes. If those voters \
+         serve your cluster, give this node its folder from their run with `kraftd apply`; if \
+         that folder is lost, see docs/guide/voters.md#replace-a-voter. If they still run on the \
+         directories that you want to replace, stop them and apply their folders first",
+        crate::types::format::list(voters)
+    )
+}

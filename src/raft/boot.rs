@@ -31,6 +31,8 @@ pub struct Boot {
     pub written: Timestamp,
     /// The high watermark that was stored last. The log reaches it.
     pub commit: Option<OffsetAndEpoch>,
+    /// The log is only the snapshot that `move` or `recover` has written.
+    pub is_unused: bool,
     /// `None` for a node that never becomes a voter: it has no promise to recover.
     pub recovery: Option<RecoveryOptions>,
 }

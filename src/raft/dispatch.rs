@@ -79,7 +79,7 @@ impl Raft {
                 listener,
                 request,
             } => self.request(ticket, listener, request, step),
-            Input::WakeUp if self.is_frozen() => self.expire_calls(step),
+            Input::WakeUp if self.stands_aside() => self.expire_calls(step),
             Input::WakeUp => self.check_timers(step),
             Input::Written(token) => self.written(token, step),
             Input::Propose(proposal) => self.propose(proposal, step),

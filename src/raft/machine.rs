@@ -135,6 +135,9 @@ impl Raft {
             shutdown: None,
             invariants: Invariants::default(),
         };
+        if boot.is_unused {
+            raft.begin_run_check();
+        }
         raft.resume(boot.quorum_state.unwrap_or_default(), now);
         raft.note_newcomer();
         raft
@@ -196,7 +199,7 @@ impl Raft {
             .shutdown
             .as_ref()
             .map_or(Instant::NEVER, |it| it.deadline);
-        if self.is_frozen() {
+        if self.stands_aside() {
             return self.calls.deadline().min(shutdown);
         }
         let handover = |it: &Leader| it.handover_deadline(&self.log, &self.config);
@@ -302,6 +305,8 @@ impl Raft {
             }
             if self.is_frozen() {
                 self.request_marks(step);
+            } else if self.awaits_run() {
+                self.request_runs(step);
             } else if self.is_state_saved() {
                 self.send_probes(step);
                 self.send_requests(step);
@@ -343,7 +348,7 @@ impl Raft {
     pub(super) fn is_eligible(&self) -> bool {
         self.recovery.supports(self.log.position())
             && !self.is_stopping()
-            && !self.is_frozen()
+            && !self.stands_aside()
             && self.epoch.has_next()
             && (self.voters.find(self.config.node).is_some() || self.is_removal_uncommitted())
     }

@@ -389,6 +389,8 @@ pub struct OwnView {
     pub hint: LeaderHint,
     /// -1 while unknown.
     pub high_watermark: i64,
+    /// `None` for offset 0, and in the view of an older kraftd.
+    pub log_start: Option<Offset>,
     pub log_end: i64,
     /// Epoch of its last record.
     pub last_epoch: Epoch,

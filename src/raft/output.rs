@@ -91,6 +91,11 @@ pub enum Output {
     OtherQuorum {
         member: NodeId,
     },
+    /// The directory of this voter is unused, and these voters leave its run of `move` or
+    /// `recover` no majority. The process must stop, without the outputs after this one.
+    OtherRun {
+        voters: Vec<NodeId>,
+    },
     /// The process may exit after [`super::Input::Shutdown`].
     MayStop,
 }

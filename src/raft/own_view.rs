@@ -78,6 +78,7 @@ impl Raft {
             wall: step.now.wall,
             hint: self.hint(listener),
             high_watermark: self.log.high_watermark().map_or(-1, |offset| offset.0),
+            log_start: Some(self.log.start()).filter(|start| start.0 > 0),
             log_end: self.log.end().0,
             last_epoch: self.log.last_epoch(),
             voters: voters.collect(),

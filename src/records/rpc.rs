@@ -187,6 +187,8 @@ message! {
         readings: Bytes, 0+, tag 13;
         /// The protections that it would have as the leader.
         protections: Vec<ViewedProtection>, 0+, tag 14;
+        /// The first offset of its log.
+        log_start_offset: i64, 0+, tag 15;
     }
 
     /// A protection in [`OwnView`].

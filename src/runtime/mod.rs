@@ -54,6 +54,7 @@ use self::shell::Shell;
 use self::signals::Signals;
 use self::thread::CoreThread;
 use crate::config::Config;
+use crate::config::moved::AUTHORIZER;
 use crate::controller::Settings;
 use crate::image::Image;
 use crate::node::{Event, Node};
@@ -67,7 +68,7 @@ use crate::types::Offset;
 pub use self::client::{Client, ClientConfig, ClientOptions, HTTP_KEY};
 pub use self::logins::{Logins, secure};
 pub use self::meter::Measurement;
-pub use self::parts::settings_in;
+pub use self::parts::{check_authorizer, settings_in};
 pub use self::protections::try_file;
 pub use self::signals::exit_on_stop;
 pub use self::snapshot::load_whole as load_snapshot;
@@ -180,6 +181,10 @@ impl Start<'_> {
             .map(|(name, address)| (name.to_owned(), address.port()))
             .collect();
         let image = load_image(config, &opened, &thread).await?;
+        if opened.recovered.is_unused {
+            let is_set = config.originals.contains_key(AUTHORIZER);
+            check_authorizer(&image.image, is_set)?;
+        }
         let parts = parts::build(config, &opened, image, &ports, clock, Some(self.recovery))?;
         parts::log_start(config, &opened, &parts);
         let settings = Arc::new(parts.settings.clone());

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use super::clock::Clock;
+use crate::config::moved::AUTHORIZER;
 use crate::config::{self, Config, own_host};
 use crate::controller::Settings;
 use crate::controller::brokers::register_controller::{self, Registration};
@@ -99,6 +100,23 @@ fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> Resul
             base64url(directory)
         )),
         _ => Ok(()),
+    }
+}
+
+/// A new file for a voter of a new quorum easily lacks the authorizer. ACLs prove that the old
+/// controllers had one. `is_set` tells whether the file has the key, even with an empty value.
+///
+/// # Errors
+/// The voter would allow every request, and its file does not ask for that.
+pub fn check_authorizer(image: &Image, is_set: bool) -> Result<(), String> {
+    match is_set || image.acls().by_id().is_empty() {
+        true => Ok(()),
+        false => Err(format!(
+            "The metadata has ACLs, but the file of this voter does not set {AUTHORIZER}, so any \
+             user could delete topics. Set that key, super.users and \
+             allow.everyone.if.no.acl.found as on the old controllers. To run without an \
+             authorizer, set {AUTHORIZER} to an empty value"
+        )),
     }
 }
 

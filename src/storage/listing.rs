@@ -7,6 +7,7 @@ use super::fault::{IoContext as _, Result};
 use super::formats::commit_file::COMMIT_FILE;
 use super::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use super::formats::meta_properties::META_PROPERTIES_FILE;
+use super::formats::origin_file::ORIGIN_FILE;
 use super::formats::partition_metadata::PARTITION_METADATA_FILE;
 use super::formats::quorum_state::QUORUM_STATE_FILE;
 use super::formats::vote_file::{GUARD_FILE, VOTE_FILE};
@@ -18,7 +19,8 @@ use crate::types::{Epoch, Offset, OffsetAndEpoch};
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
 
 /// The small files of Java and kraftd.
-const SMALL_FILES: [&str; 7] = [
+const SMALL_FILES: [&str; 8] = [
+    ORIGIN_FILE,
     GUARD_FILE,
     VOTE_FILE,
     VOTERS_FILE,
@@ -30,6 +32,9 @@ const SMALL_FILES: [&str; 7] = [
 
 /// The name of a directory of [`Listing::set_aside`], before its number.
 pub(crate) const SET_ASIDE: &str = "damaged-";
+
+/// The name of a directory with a log that `apply` has replaced, before its number.
+pub(crate) const REPLACED: &str = "replaced-";
 
 /// The directories that a path on the command line refers to.
 #[derive(Clone, Debug)]
@@ -124,7 +129,7 @@ pub(crate) fn list(dir: &Path) -> Result<Listing> {
             listing.leftovers.push(path);
         } else if name.starts_with(SET_ASIDE) {
             listing.set_aside.push(path);
-        } else if !SMALL_FILES.contains(&&*name) {
+        } else if !SMALL_FILES.contains(&&*name) && !name.starts_with(REPLACED) {
             listing.strays.push(path);
         }
     }

@@ -6,7 +6,6 @@ use super::verified::{self, Phase};
 use crate::image::gap::Gap;
 use crate::observe::changes::Changes;
 use crate::observe::past::Past;
-use crate::raft::VoterNode;
 use crate::storage::MetaProperties;
 use crate::storage::backup::rebuild::{Content, Quorum};
 use crate::types::{Failure, NodeId, OffsetAndEpoch, Timestamp};
@@ -25,6 +24,8 @@ pub(crate) struct Plan {
     pub(crate) id: OffsetAndEpoch,
     pub(crate) now: Timestamp,
     pub(crate) target: PathBuf,
+    /// Even a single voter gets a folder below the target.
+    pub(crate) has_folders: bool,
 }
 
 /// Logs compare by their last epoch, then by their end.
@@ -39,6 +40,10 @@ impl Plan {
             id: self.id,
             time: self.now,
             quorum: &self.new,
+            source: Some(OffsetAndEpoch {
+                offset: self.kept.provenance.offset,
+                epoch: self.kept.provenance.epoch,
+            }),
             records: &|sink| {
                 self.gap.emit(
                     &self.kept.image,
@@ -47,7 +52,7 @@ impl Plan {
             },
         };
         for voter in &self.new.voters {
-            let (dir, key) = (self.directory(voter), voter.key);
+            let (dir, key) = (self.directory(voter.key.id), voter.key);
             let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
             content.write(&dir, &identity)?;
             verified::check(&dir, phase)?;
@@ -55,10 +60,10 @@ impl Plan {
         Ok(())
     }
 
-    pub(crate) fn directory(&self, voter: &VoterNode) -> PathBuf {
-        match self.new.voters.len() {
-            1 => self.target.clone(),
-            _ => self.target.join(format!("node-{}", voter.key.id)),
+    pub(crate) fn directory(&self, id: NodeId) -> PathBuf {
+        match self.has_folders || self.new.voters.len() > 1 {
+            true => self.target.join(format!("node-{id}")),
+            false => self.target.clone(),
         }
     }
 

@@ -1,7 +1,12 @@
 //! `kraftd recover`: the directories of a new quorum from any copy of the metadata, which it only
 //! reads.
 
+pub(super) mod apply;
+mod copies;
+mod folder;
+mod node_files;
 mod plan;
+mod ports;
 mod print;
 pub(super) mod relocate;
 mod voters;

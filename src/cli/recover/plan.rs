@@ -111,6 +111,7 @@ pub(super) fn prepare(args: &Request<'_>) -> Result<Plan, Failure> {
         new: Quorum { voters, ..old },
         owner: owner.filter(|_| args.from.is_none() && args.original.is_dir()),
         target: args.to.to_owned(),
+        has_folders: false,
         cluster_id,
         kept,
         other,

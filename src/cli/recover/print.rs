@@ -1,16 +1,19 @@
 //! A recovery as text and JSON.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use serde_json::json;
 
 use crate::config::HostPort;
+use crate::config::moved::{SERVERS, VOTERS};
 use crate::observe::iso_time;
 use crate::raft::VoterNode;
 use crate::storage::backup::rebuild::Quorum;
 use crate::tools::recovery::Plan;
 use crate::tools::verified;
-use crate::types::OneLine;
+use crate::types::format::{self, form};
+use crate::types::{NodeId, OneLine};
 
 fn address(voter: &VoterNode) -> Option<String> {
     let (_, host, port) = voter.endpoints.first().cloned()?;
@@ -52,7 +55,7 @@ impl Plan {
             writeln!(
                 out,
                 "Directory:  {} for node {}",
-                self.directory(voter).display(),
+                self.directory(voter.key.id).display(),
                 voter.key.id
             )?;
         }
@@ -102,7 +105,7 @@ impl Plan {
         let voter = |it: &VoterNode| json!({"id": it.key.id.0, "address": address(it)});
         let new_voters = self.new.voters.iter().map(|it| {
             let mut entry = voter(it);
-            entry["directory"] = self.directory(it).to_string_lossy().into();
+            entry["directory"] = self.directory(it.key.id).to_string_lossy().into();
             entry
         });
         let (loss, mut lost) = (self.loss(), Vec::new());
@@ -127,23 +130,6 @@ impl Plan {
     }
 
     pub(super) fn print_next_steps(&self, out: &mut dyn Write) -> io::Result<()> {
-        let key = match self.new.is_static() {
-            true => "controller.quorum.voters",
-            false => "controller.quorum.bootstrap.servers",
-        };
-        if let Some(id) = self.combined_node() {
-            return writeln!(
-                out,
-                "\nWritten and verified. Next:\n\
-                 1. Stop all other brokers.\n\
-                 2. Give each voter its directory, owned by the user that runs the controller.\n\
-                 3. On node {id}, set process.roles=broker, and remove the controller listener\n   \
-                 from listeners and advertised.listeners. Move __cluster_metadata-0 out of its\n   \
-                 log directory, and keep everything else there.\n\
-                 4. List only the new voters in {key} of all nodes.\n\
-                 5. Start the controllers, then the brokers."
-            );
-        }
         if let Some((path, _)) = self.loss() {
             writeln!(
                 out,
@@ -157,13 +143,72 @@ impl Plan {
                 "\nWARNING: the source lacks records, see the notes above. A broker may have them."
             )?;
         }
-        writeln!(
-            out,
-            "\nWritten and verified. Next:\n\
-             1. Stop all brokers and old controllers. Never start the old directories again.\n\
-             2. Give each voter its directory, owned by the user that runs the controller.\n\
-             3. List the new voters in {key} of all nodes.\n\
-             4. Start the controllers, then the brokers."
-        )
+        writeln!(out, "\nWritten and verified. Next:")?;
+        let stop = "Stop all brokers and old controllers.".to_owned();
+        print_steps([stop].into_iter().chain(self.steps_by_hand()), out)
     }
+
+    /// What to do with folders that have no `server.properties`.
+    pub(super) fn steps_by_hand(&self) -> Vec<String> {
+        let ids =
+            |quorum: &Quorum| BTreeSet::from_iter(quorum.voters.iter().map(|voter| voter.key.id));
+        let (old, new) = (ids(&self.old), ids(&self.new));
+        let brokers = BTreeSet::from_iter(self.kept.image.brokers().keys().copied());
+        let on = |ids: BTreeSet<NodeId>, what: &str| {
+            let noun = form(ids.len(), "node", "nodes");
+            (!ids.is_empty()).then(|| format!("On {noun} {}, {what}", format::list(&ids)))
+        };
+        let key = match self.new.is_static() {
+            true => VOTERS,
+            false => SERVERS,
+        };
+        let former = &(&old - &new) & &brokers;
+        let steps = [
+            on(
+                &(&new - &old) - &brokers,
+                &format!(
+                    "write a file with process.roles=controller. Carry over these settings of an \
+                     old voter, or they fall back to their defaults: {CARRIED_OVER}."
+                ),
+            ),
+            on(
+                &(&new - &old) & &brokers,
+                "set process.roles=broker,controller, and add the controller listener.",
+            ),
+            on(
+                former.clone(),
+                "set process.roles=broker, and remove the controller listener from listeners and \
+                 advertised.listeners.",
+            ),
+            Some(format!(
+                "In the files of all nodes, list only the new voters in {key}."
+            )),
+            on(
+                new,
+                "run `kraftd apply DIRECTORY FILE` with the node's new directory and its file.",
+            ),
+            on(
+                former,
+                "run that command too, with any of the new directories.",
+            ),
+            Some(START.to_owned()),
+        ];
+        steps.into_iter().flatten().collect()
+    }
+}
+
+/// What a controller's file most often lacks.
+const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.if.no.acl.found, the \
+    security of the controller listener, delegation.token.secret.key, default.replication.factor, \
+    num.partitions, min.insync.replicas, delete.topic.enable, unclean.leader.election.enable, and \
+    the other keys in docs/configuration.md";
+
+pub(super) const START: &str = "Start the voters, then the other brokers.";
+
+pub(super) fn print_steps(
+    steps: impl IntoIterator<Item = String>,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let mut numbered = (1..).zip(steps);
+    numbered.try_for_each(|(number, step)| writeln!(out, "{number}. {step}"))
 }

@@ -15,7 +15,7 @@ use crate::types::NodeId;
 type Entry = (NodeId, Option<HostPort>);
 
 /// The options that change the voters.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(super) struct VoterArgs {
     /// The new voters, separated by commas; by default the old ones. An old voter needs no address.
     #[arg(long, value_name = "ID[@HOST:PORT]", value_delimiter = ',', value_parser = parse_voter)]
@@ -25,7 +25,7 @@ pub(super) struct VoterArgs {
     set_endpoint: Vec<Entry>,
     /// The first of controller.listener.names, if it changes or the voters have several.
     #[arg(long, value_name = "NAME")]
-    listener: Option<String>,
+    pub(super) listener: Option<String>,
 }
 
 fn parse_voter(text: &str) -> Result<Entry, &'static str> {

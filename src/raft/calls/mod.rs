@@ -52,6 +52,8 @@ pub(super) enum Probe {
     Split,
     /// Whether a bootstrap server belongs to another quorum of the cluster.
     OtherQuorum,
+    /// Whether a voter has the same run of `move` or `recover`.
+    Run,
 }
 
 /// An open request.

@@ -4,7 +4,7 @@
 //! role. So lost responses, failures and new voters need no special handling.
 
 use super::backoff::Setback;
-use super::{Call, CallKind};
+use super::{Call, CallKind, Probe};
 use crate::raft::machine::Raft;
 use crate::raft::messages::{
     CallFault, EndQuorumEpochRequest, LeaderHint, PeerRequest, PeerResponse, RaftError, Request,
@@ -113,6 +113,9 @@ impl Raft {
         let Some(call) = self.calls.end(id) else {
             return;
         };
+        if call.kind == CallKind::Probe(Probe::Run) {
+            return self.run_answered(call.peer, &outcome, step);
+        }
         if let Some(mut follower) = self.as_follower() {
             follower.fetch_ended(call, &outcome, step.now.instant);
         }

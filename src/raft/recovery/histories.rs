@@ -364,18 +364,18 @@ impl Raft {
         }
     }
 
-    /// The response of a frozen node, unless the request only reads its state.
+    /// The response of a node that stands aside, unless the request only reads its state.
     pub(in crate::raft) fn refusal(&self, request: &Request) -> Option<Response> {
         let only_reads = matches!(
             request,
             Request::DescribeQuorum(_) | Request::DescribeOwnView
         );
-        (self.is_frozen() && !only_reads).then(|| Response::busy(request))
+        (self.stands_aside() && !only_reads).then(|| Response::busy(request))
     }
 
     pub(in crate::raft) fn add_mark(&self, response: &mut Response, listener: &str, step: &Step) {
         let own = match response {
-            _ if self.split().is_none() => return,
+            _ if self.split().is_none() && !self.awaits_run() => return,
             Response::Vote(it) => &mut it.own,
             Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it) => &mut it.own,
             _ => return,

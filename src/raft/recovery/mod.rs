@@ -30,6 +30,7 @@ pub(super) mod loss;
 mod probes;
 pub(super) mod proven_loss;
 mod rounds;
+mod runs;
 pub(super) mod state;
 pub(super) mod survey;
 
@@ -50,6 +51,11 @@ impl Raft {
     /// What this node is recovering from.
     pub fn loss(&self) -> Option<Loss> {
         self.recovery.loss
+    }
+
+    /// Whether this node neither votes, leads, fetches nor serves: see `histories.rs` and `runs.rs`.
+    pub(super) fn stands_aside(&self) -> bool {
+        self.is_frozen() || self.awaits_run()
     }
 
     /// The survey on which the votes of this recovering node rest.
@@ -116,7 +122,7 @@ impl Raft {
 
     /// Applies the rule to the evidence. The election state is not being written.
     pub(super) fn check_recovery(&mut self, step: &mut Step) {
-        if self.is_frozen() {
+        if self.stands_aside() {
             return;
         }
         let now = step.now.instant;

@@ -198,7 +198,8 @@ impl Raft {
         if response.own.is_none() || response.hint.epoch >= self.epoch {
             self.accept_response(call, response.error, &response.hint, step);
         }
-        let counts = response.own.iter().all(|it| self.shares_choice(it));
+        let counts = response.error.code() != ErrorCode::BrokerNotAvailable
+            && response.own.iter().all(|it| self.shares_choice(it));
         let (own, rounds) = (self.log.stamp(), &mut self.recovery.rounds);
         match response.error.code() {
             // The request is repeated in the new epoch.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::clocks::Clocks;
 use super::loss::{Loss, Position, RecoveryOptions};
+use super::runs::RunCheck;
 use super::survey::{Obstacle, Round, Survey};
 use crate::raft::calls::Probe;
 use crate::raft::log::Log;
@@ -18,6 +19,8 @@ pub(in crate::raft) struct Recovery {
     pub(in crate::raft) loss: Option<Loss>,
     /// See `histories.rs`.
     pub(in crate::raft) split: Option<Split>,
+    /// See `runs.rs`.
+    pub(super) run_check: Option<RunCheck>,
     /// See [`crate::raft::QuorumState::history_of`].
     pub(in crate::raft) history_of: Option<NodeId>,
     /// See [`crate::raft::Input::Holders`].

@@ -52,6 +52,7 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
         wall: Timestamp(0),
         hint: hint(5, None),
         high_watermark: -1,
+        log_start: None,
         log_end,
         last_epoch: Epoch(5),
         voters: [1, 2, 3].map(voter).into(),

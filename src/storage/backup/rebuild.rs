@@ -1,6 +1,6 @@
 //! Writes a log directory that consists of one snapshot, for backups and for a new quorum.
 
-use std::fs::{DirBuilder, File};
+use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
@@ -9,9 +9,10 @@ use crate::raft::{ControlRecord, QuorumState, VoterNode};
 use crate::records::VersionedRecord;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::storage::formats::origin_file::Run;
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
-use crate::storage::fs::atomic;
+use crate::storage::fs::{File, atomic};
 use crate::storage::listing::PARTITION_DIR;
 use crate::storage::log::segment;
 use crate::storage::reader::scan::wire_records;
@@ -103,21 +104,33 @@ pub struct Content<'a> {
     /// The time of the newest record.
     pub time: Timestamp,
     pub quorum: &'a Quorum,
+    /// See [`Run::source`]. `None` in a backup, which begins no new log.
+    pub source: Option<OffsetAndEpoch>,
     pub records: &'a dyn Fn(Sink<'_>),
 }
 
 impl Content<'_> {
     /// Writes the directory `root` durably. Only this user can enter what it creates.
     pub fn write(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
-        let (dir, quorum) = (root.join(PARTITION_DIR), self.quorum);
+        let dir = root.join(PARTITION_DIR);
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(&dir)
             .context("create", &dir)?;
+        self.fill(root, identity)
+    }
+
+    /// Writes the files into `root`, whose partition's directory is empty.
+    pub fn fill(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
+        let (dir, quorum) = (root.join(PARTITION_DIR), self.quorum);
+        if let Some(source) = self.source {
+            let start = self.id;
+            Run { start, source }.write(&dir)?;
+        }
         self.write_snapshot(&dir)?;
         let log = segment::log_path(&dir, self.id.offset);
-        File::create_new(&log).context("create", &log)?;
+        File::create(&log).context("create", &log)?;
         partition_metadata::write(&dir.join(PARTITION_METADATA_FILE))?;
         // Without this file, the voters would wait for each other to recover their votes.
         let state = QuorumState {

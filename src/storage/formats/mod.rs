@@ -3,6 +3,7 @@
 pub(crate) mod commit_file;
 pub(super) mod epoch_checkpoint;
 pub mod meta_properties;
+pub mod origin_file;
 pub(super) mod partition_metadata;
 pub mod quorum_state;
 mod slots;

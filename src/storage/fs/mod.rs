@@ -10,7 +10,8 @@ mod paths;
 pub(crate) use self::file::{File, Name};
 pub use self::mounted::{FileSystem, Handle, Kind, Metadata, Mode, Mounted, Site, Space, mount};
 pub(crate) use self::mounted::{is_mounted, mounted_id};
+pub use self::paths::create_dir_all;
 pub(crate) use self::paths::{
-    check_writable, copy, create_dir, create_dir_all, exists, hard_link, is_dir, is_file, metadata,
-    modified, read, read_dir, remove_file, rename, write,
+    check_writable, copy, create_dir, exists, hard_link, is_dir, is_file, metadata, modified, read,
+    read_dir, remove_file, rename, write,
 };

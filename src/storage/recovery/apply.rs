@@ -79,6 +79,7 @@ impl Plan {
             births: found.births,
             former_voters: self.former_voters,
             written: written.unwrap_or_default(),
+            is_unused: self.run.is_some_and(|run| run.start.offset == log.end()),
             torn_bytes,
         };
         Ok((log, recovered))

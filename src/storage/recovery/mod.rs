@@ -41,6 +41,7 @@ use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::commit_file::{self, COMMIT_FILE, CommitMark};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::formats::meta_properties::META_PROPERTIES_FILE;
+use super::formats::origin_file::Run;
 use super::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use super::formats::quorum_state::QUORUM_STATE_FILE;
 use super::formats::vote_file::VOTE_FILE;
@@ -172,6 +173,8 @@ pub(crate) struct Plan {
     node_id: Option<NodeId>,
     /// The content of `kraftd-voters`, while the node lacks records.
     former_voters: Vec<VoterNode>,
+    /// The content of `kraftd-origin`, while the log has no records.
+    run: Option<Run>,
 }
 
 /// Reads the directory and plans its recovery.
@@ -199,6 +202,7 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
         has_partition_metadata,
         node_id: context.node_id,
         former_voters: Vec::new(),
+        run: None,
         restart_at: None,
         leftovers: source.listing.leftovers.clone(),
         rejected: Vec::new(),
@@ -220,6 +224,9 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
     if Mark::from(plan.vote.state.loss) == Mark::Lost {
         let read = voters_file::read(&plan.path(VOTERS_FILE));
         plan.former_voters = valid(&mut of_vote, "file", read)?.unwrap_or_default();
+    }
+    if plan.log.batches == 0 {
+        plan.run = valid(&mut of_vote, "file", Run::read(dir))?.flatten();
     }
     let (described, newest_id) = (plan.findings.len(), newest.as_ref().map(|(id, _)| *id));
     plan.select_files(newest)?;

@@ -11,7 +11,7 @@ use super::{notes, report, split};
 use crate::raft::{LeaderHint, LeaderNote, Mark, OwnView, RoleName, VoterView};
 use crate::records::rpc;
 use crate::records::wire::{Format, Reader, Wire as _};
-use crate::types::{BrokerNote, Epoch, NodeId, NoteKind, ReplicaKey, Timestamp, Uuid};
+use crate::types::{BrokerNote, Epoch, NodeId, NoteKind, Offset, ReplicaKey, Timestamp, Uuid};
 
 /// "kr" in ASCII. Kafka numbers its tags from 0.
 pub(super) const TAG: i32 = 0x6b72;
@@ -101,6 +101,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         epoch: view.hint.epoch.0,
         leader: node(leader, Uuid::nil(), &view.hint.endpoint, None),
         high_watermark: view.high_watermark,
+        log_start_offset: view.log_start.unwrap_or_default().0,
         log_end_offset: view.log_end,
         last_epoch: view.last_epoch.0,
         mark: view.mark as i8,
@@ -175,6 +176,7 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
             endpoint: leader.endpoint,
         },
         high_watermark: message.high_watermark,
+        log_start: Some(Offset(message.log_start_offset)).filter(|start| start.0 > 0),
         log_end: message.log_end_offset,
         last_epoch: Epoch(message.last_epoch),
         mark: match message.mark {

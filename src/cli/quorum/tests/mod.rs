@@ -265,6 +265,7 @@ fn recovering_view() -> OwnView {
         is_recovering: true,
         hint: LeaderHint::default(),
         high_watermark: -1,
+        log_start: None,
         log_end: 0,
         voters: Vec::new(),
     }

@@ -14,7 +14,7 @@ const PAUSES_MAX: u64 = 10;
 /// After this time, a leader drops a follower that lags. The controller's file stands for those of
 /// the brokers. This is also the first pause.
 pub(super) fn lag_ms(view: &View<'_>) -> u64 {
-    let value = view.settings.static_configs.get("replica.lag.time.max.ms");
+    let value = view.settings.static_configs.get(crate::keys::REPLICA_LAG);
     let value = value.and_then(|it| it.trim().parse::<u32>().ok());
     value.map_or(30_000, u64::from)
 }

@@ -1,0 +1,364 @@
+//! `kraftd apply`: gives one node its folder from `move` or `recover`.
+//!
+//! All checks come before the first change. The log is replaced before the file, because an old
+//! file is harmless on the new log. The command can be repeated, also after an interruption.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+
+use super::folder::{Folder, is_unused};
+use super::node_files::write_private;
+use crate::cli::progress::phase;
+use crate::cli::{path, report};
+use crate::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
+use crate::observe::origin::Origin;
+use crate::observe::past::Past;
+use crate::runtime::check_authorizer;
+use crate::storage::MetaProperties;
+use crate::storage::backup::replace::{Owner, create_private, free_name, keep_old, replace_log};
+use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use crate::storage::formats::origin_file::Run;
+use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
+use crate::storage::fs::atomic;
+use crate::storage::fs::lock::{self, DirLock};
+use crate::storage::listing::{PARTITION_DIR, REPLACED};
+use crate::types::format::list;
+use crate::types::{Failure, NodeId};
+
+/// Arguments of `apply`.
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ApplyArgs {
+    /// The node's folder, such as NEW_DIR/node-11.
+    #[arg(value_name = "FOLDER", value_parser = path::parser())]
+    folder: PathBuf,
+    /// The node's server.properties. If the folder has a file, that one takes this place.
+    #[arg(value_name = "FILE", value_parser = path::parser())]
+    config: PathBuf,
+    /// Go on although the node has changes that the folder lacks, or a broker still runs.
+    #[arg(long)]
+    accept_loss: bool,
+}
+
+/// The node as it is now, with the file that it will have.
+struct Node<'a> {
+    id: NodeId,
+    file: &'a NodeFile,
+    /// Its metadata log directory.
+    dir: PathBuf,
+    identity: Option<MetaProperties>,
+    /// `None` if its log is missing or unreadable.
+    past: Option<Past>,
+}
+
+pub(in crate::cli) fn run(args: &ApplyArgs) -> Result<ExitCode, Failure> {
+    let folder = Folder::read(&args.folder)?;
+    let present = args.config.exists().then(|| NodeFile::read(&args.config));
+    let present = present.transpose()?.map(NodeFile::resolved);
+    let node = Node::read(&folder, present.as_ref(), &args.config)?;
+    node.check_file(&folder)?;
+    node.check_identity(&folder)?;
+    let owner = node.owner()?;
+    let is_in_use = node.dir.exists() && lock::is_held(&node.dir)?;
+    let has_log = node.has_log_of(&folder);
+    // The operator may have edited the file since the first time.
+    let keys = [ROLES, VOTERS, SERVERS];
+    let is_kept = |new: &NodeFile, old: &NodeFile| match has_log {
+        true => keys.iter().all(|key| old.get(key) == new.get(key)),
+        false => old.bytes() == new.bytes(),
+    };
+    let new = folder.file.as_ref();
+    let new = new.filter(|new| !present.as_ref().is_some_and(|old| is_kept(new, old)));
+    let id = node.id;
+    if is_in_use && has_log && new.is_none() {
+        let line = format!("Node {id} runs with this folder already. Nothing was changed.");
+        return Ok(report::print(|out| writeln!(out, "{line}")));
+    }
+    if is_in_use {
+        return Err(format!("{} is in use: stop node {id} first", node.dir.display()).into());
+    }
+    if !has_log && !args.accept_loss {
+        node.check_loss(&folder)?;
+    }
+    let staged = new
+        .map(|new| Staged::write(&args.config, new, owner))
+        .transpose()?;
+    let mut lines = node.write(&folder, has_log, owner)?;
+    lines.extend(staged.map(Staged::finish).transpose()?);
+    lines.push(format!(
+        "Start node {id} once all nodes have their folders."
+    ));
+    Ok(report::print(|out| writeln!(out, "{}", lines.join("\n"))))
+}
+
+impl<'a> Node<'a> {
+    fn read(
+        folder: &'a Folder<'_>,
+        present: Option<&'a NodeFile>,
+        path: &Path,
+    ) -> Result<Self, Failure> {
+        let name = path.display();
+        let file = folder.file.as_ref().or(present).ok_or_else(|| {
+            format!("{name} does not exist, and the folder has no file: name the node's server.properties")
+        })?;
+        let id = file.id()?;
+        if let Some(other) = present
+            .map(NodeFile::id)
+            .transpose()?
+            .filter(|other| *other != id)
+        {
+            return Err(format!(
+                "{name} is the file of node {other}, but the folder is for node {id}: name another \
+                 folder or path. If no node uses that file, move it away"
+            )
+            .into());
+        }
+        let dir = file.directories().into_iter().next().unwrap_or_default();
+        if !dir.is_absolute() && !dir.exists() || dir.to_string_lossy().contains("${") {
+            return Err(format!(
+                "the directory {} of node {id} is unknown here: run this command in the node's \
+                 working directory, and with its variables",
+                dir.display()
+            )
+            .into());
+        }
+        let identity = MetaProperties::read(&dir.join(META_PROPERTIES_FILE))?;
+        let load = || Origin::Files(dir.clone()).load(None, &mut phase("Reading"));
+        let past = dir.join(PARTITION_DIR).exists().then(load).transpose();
+        let past = past.unwrap_or_else(|why| {
+            report::note(&format!("the present log cannot be compared: {}", why.text));
+            None
+        });
+        Ok(Self {
+            id,
+            file,
+            dir,
+            identity,
+            past,
+        })
+    }
+
+    /// The file must give the node the role that it has in the new quorum.
+    fn check_file(&self, folder: &Folder<'_>) -> Result<(), String> {
+        let (id, name) = (self.id, self.file.path.display());
+        let voters = Vec::from_iter(folder.quorum.voters.iter().map(|voter| voter.key.id));
+        let is_voter = folder.voter(id).is_some();
+        if is_voter != self.file.is_controller() {
+            let wanted = if is_voter { "add" } else { "remove" };
+            return Err(format!(
+                "the new voters are {}, and {name} is the file of node {id}: name another file, \
+                 or {wanted} the controller role in {ROLES}",
+                list(voters)
+            ));
+        }
+        if is_voter && folder.identity.node_id != Some(id) {
+            let other = folder.path.display();
+            return Err(format!(
+                "{other} is not the folder of voter {id}: name its own"
+            ));
+        }
+        let listed = Vec::from_iter(self.file.static_voters().into_keys());
+        let has_reference = self
+            .file
+            .get(VOTERS)
+            .is_some_and(|text| text.contains("${"));
+        if folder.quorum.is_static() && listed != voters && !has_reference {
+            return Err(format!(
+                "list the new voters {} in {VOTERS} of {name} first",
+                list(voters)
+            ));
+        }
+        match is_voter {
+            true => check_authorizer(&folder.past.image, self.file.get(AUTHORIZER).is_some()),
+            false => Ok(()),
+        }
+    }
+
+    fn check_identity(&self, folder: &Folder<'_>) -> Result<(), String> {
+        let (id, dir) = (self.id, self.dir.display());
+        let Some(own) = &self.identity else {
+            return match self.file.is_controller()
+                && (folder.file.is_none() || !self.file.is_broker())
+            {
+                true => Ok(()),
+                false => Err(format!(
+                    "{dir} has no {META_PROPERTIES_FILE}: run this command on the machine of \
+                     broker {id}, with its disks"
+                )),
+            };
+        };
+        if own.node_id != Some(id) || own.cluster_id != folder.identity.cluster_id {
+            return Err(format!(
+                "{dir} belongs to another node or cluster than node {id} of the folder: compare \
+                 both {META_PROPERTIES_FILE}, and give this node a directory of its own"
+            ));
+        }
+        let is_named = folder.quorum.is_static()
+            || folder
+                .voter(id)
+                .is_none_or(|key| own.directory_id == Some(key.directory));
+        match is_named || !self.file.is_broker() {
+            true => Ok(()),
+            false => Err(format!(
+                "broker {id} must keep the id of {dir}, but the new quorum knows it by another \
+                 one. Run `kraftd move` again, also with the directories of the brokers. After \
+                 `kraftd recover`, make a node that is no broker the voter"
+            )),
+        }
+    }
+
+    /// The owner of the new files. Those of another user would be unreadable for the node.
+    fn owner(&self) -> Result<Option<Owner>, String> {
+        let owner = Owner::of(&self.dir.join(META_PROPERTIES_FILE));
+        let own = rustix::process::geteuid();
+        match owner.filter(|owner| self.identity.is_some() && owner.user != own.as_raw()) {
+            Some(other) if !own.is_root() => Err(format!(
+                "{} belongs to the user {}: run this command as that user, or as root",
+                self.dir.display(),
+                other.user
+            )),
+            _ => Ok(owner),
+        }
+    }
+
+    /// Whether its log is that of the folder, or continues it. With its old file, a former voter
+    /// can have led a quorum of its own on that log.
+    fn has_log_of(&self, folder: &Folder<'_>) -> bool {
+        let is_fork = |past: &Past| {
+            let was_controller = past.image.controllers().contains_key(&self.id);
+            was_controller && folder.quorum.is_static() && !self.file.is_controller()
+        };
+        Run::read(&self.dir.join(PARTITION_DIR)).is_ok_and(|run| run == Some(folder.run))
+            && !self.past.as_ref().is_some_and(is_fork)
+    }
+
+    fn check_loss(&self, folder: &Folder<'_>) -> Result<(), Failure> {
+        let id = self.id;
+        if let Some(lost) = self
+            .past
+            .as_ref()
+            .and_then(|past| folder.lacks(&self.dir, past))
+        {
+            return Err(format!(
+                "node {id} has {lost}, which the folder lacks. To keep them, stop all nodes, and \
+                 run `kraftd move` or `kraftd recover` again with a new copy of {}. If this node \
+                 works in the new quorum already, do nothing. --accept-loss gives the changes up",
+                self.dir.display()
+            )
+            .into());
+        }
+        if self.file.is_controller()
+            && let Some((broker, address)) = folder.running_broker(id, self.file)?
+        {
+            return Err(format!(
+                "broker {broker} still listens at {address}, and would delete the topics that the \
+                 new quorum lacks: stop all brokers first. If that port belongs to a proxy or to \
+                 another cluster, add --accept-loss"
+            )
+            .into());
+        }
+        Ok(())
+    }
+
+    /// Returns what it has done.
+    fn write(
+        &self,
+        folder: &Folder<'_>,
+        has_log: bool,
+        owner: Option<Owner>,
+    ) -> Result<Vec<String>, Failure> {
+        let (dir, mut lines) = (&self.dir, Vec::new());
+        create_private(dir, owner)?;
+        let _lock = DirLock::acquire(dir)?;
+        let has_run = has_log
+            && !self
+                .past
+                .as_ref()
+                .is_some_and(|past| is_unused(past, folder.run));
+        if has_log {
+            lines.push(format!("{} has the new log already.", dir.display()));
+        } else {
+            replace_log(dir, &folder.path.join(PARTITION_DIR), owner)?;
+            lines.push(format!("{} has the new log.", dir.display()));
+        }
+        // With its old file, a broker of Kafka 3.9 holds elections, and then ignores every leader
+        // of an earlier epoch. It is no voter, so no vote of it counts.
+        if has_log && !self.file.is_controller() {
+            atomic::remove(&dir.join(PARTITION_DIR).join(QUORUM_STATE_FILE))?;
+        }
+        // Partitions name the directory of a broker by its id.
+        if self.identity.is_none() || !(self.file.is_broker() || has_run) {
+            let path = dir.join(META_PROPERTIES_FILE);
+            folder.identity.write(&path)?;
+            Owner::give(owner, &path)?;
+        }
+        let kept = keep_old(dir)?.into_iter();
+        lines.extend(kept.map(|path| format!("The old log is in {}.", path.display())));
+        Ok(lines)
+    }
+}
+
+/// The new file of a node, beside the place that it will take. Dropping deletes it.
+struct Staged {
+    temporary: PathBuf,
+    /// Without links, so that a link keeps pointing to the file.
+    place: PathBuf,
+}
+
+impl Staged {
+    /// The file keeps the owner and the mode of the present one.
+    fn write(path: &Path, file: &NodeFile, owner: Option<Owner>) -> Result<Self, Failure> {
+        let place = path.canonicalize().or_else(|_| std::path::absolute(path));
+        let place = place.map_err(|error| format!("{}: {error}", path.display()))?;
+        let dir = place.parent().unwrap_or(&place);
+        create_private(dir, owner)?;
+        let staged = Self {
+            temporary: beside(&place, "new-"),
+            place: place.clone(),
+        };
+        write_private(&staged.temporary, &file.bytes())?;
+        let present = place.metadata().ok();
+        let owner = present.as_ref().map_or(owner, |_| Owner::of(&place));
+        Owner::give(owner, &staged.temporary)?;
+        if let Some(present) = present {
+            // Another user than root can at least keep the group.
+            let _ = std::os::unix::fs::chown(&staged.temporary, None, Some(present.gid()));
+            let set = fs::set_permissions(&staged.temporary, present.permissions());
+            set.map_err(|error| format!("{}: {error}", staged.temporary.display()))?;
+        }
+        Ok(staged)
+    }
+
+    /// Returns what it has done.
+    fn finish(self) -> Result<String, Failure> {
+        let (name, old) = (self.place.display(), beside(&self.place, REPLACED));
+        let kept = self
+            .place
+            .exists()
+            .then(|| fs::copy(&self.place, &old))
+            .transpose();
+        let renamed = kept.and_then(|kept| fs::rename(&self.temporary, &self.place).map(|()| kept));
+        let kept = renamed.map_err(|error| format!("cannot replace {name}: {error}"))?;
+        atomic::sync_parent(&self.place)?;
+        Ok(match kept {
+            Some(_) => format!("{name} is the new file. The old one is {}.", old.display()),
+            None => format!("{name} is the new file."),
+        })
+    }
+}
+
+impl Drop for Staged {
+    fn drop(&mut self) {
+        // A finished one no longer has this name.
+        let _ = fs::remove_file(&self.temporary);
+    }
+}
+
+/// A free name in the directory of `file`, such as `server.properties.replaced-1`.
+fn beside(file: &Path, kind: &str) -> PathBuf {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    free_name(file.parent().unwrap_or(file), &format!("{name}.{kind}"))
+}

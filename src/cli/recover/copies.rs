@@ -1,0 +1,156 @@
+//! The copies from which `kraftd move` takes the metadata. Unlike a recovery, a move must lose
+//! nothing, so it needs evidence that one copy has all committed records.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::ports;
+use crate::cli::progress::phase;
+use crate::cli::report;
+use crate::observe::iso_time;
+use crate::observe::origin::Origin;
+use crate::storage::MetaProperties;
+use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use crate::storage::fs::lock;
+use crate::storage::listing::Location;
+use crate::tools::recovery::{Plan, recency};
+use crate::types::format::{form, list};
+use crate::types::{Failure, Offset, PortState, ReplicaKey, majority};
+
+/// One of the directories that the user has named.
+pub(super) struct Copy<'a> {
+    path: &'a Path,
+    pub(super) owner: ReplicaKey,
+    /// The last offset that its files show as committed.
+    committed: Option<Offset>,
+}
+
+/// Returns all copies, and the path of the one with the newest log.
+pub(super) fn read(paths: &[PathBuf], may_run: bool) -> Result<(Vec<Copy<'_>>, &Path), Failure> {
+    let (mut copies, mut newest) = (Vec::new(), None);
+    for path in paths {
+        let owner = owner(path, may_run)?;
+        let past = Origin::Files(path.clone()).load(None, &mut phase("Reading"))?;
+        let committed = past.provenance.committed;
+        copies.push(Copy {
+            path,
+            owner,
+            committed,
+        });
+        newest = newest.max(Some((recency(&past), path)));
+    }
+    let (_, source) = newest.ok_or("name the directories of the stopped nodes")?;
+    Ok((copies, source))
+}
+
+fn owner(source: &Path, may_run: bool) -> Result<ReplicaKey, String> {
+    let (name, root) = (
+        source.display(),
+        Location::of(source).root.filter(|_| source.is_dir()),
+    );
+    if !may_run
+        && root
+            .as_ref()
+            .is_some_and(|root| lock::is_held(root).unwrap_or(false))
+    {
+        return Err(format!(
+            "{name} is in use: stop all nodes first; --dry-run works meanwhile"
+        ));
+    }
+    let identity =
+        root.and_then(|root| MetaProperties::read(&root.join(META_PROPERTIES_FILE)).ok()?);
+    let key = identity.and_then(|identity| {
+        let directory = identity.directory_id.unwrap_or_default();
+        Some(ReplicaKey {
+            id: identity.node_id?,
+            directory,
+        })
+    });
+    key.ok_or_else(|| format!("{name} is no log directory with a valid {META_PROPERTIES_FILE}"))
+}
+
+/// A committed record is on a majority of the voters, so the newest log of any majority has it.
+pub(super) fn check_complete(
+    plan: &Plan,
+    source: &Path,
+    copies: &[Copy<'_>],
+) -> Result<(), String> {
+    if plan.kept.lacks_records {
+        let notes = plan.kept.notes.join("; ");
+        return Err(format!("{} lacks records: {notes}", source.display()));
+    }
+    let voters = &plan.old.voters;
+    for copy in copies.iter().filter(|_| !voters.is_empty()) {
+        let (name, source) = (copy.path.display(), source.display());
+        if copy.committed > Some(plan.kept.provenance.offset) {
+            return Err(format!(
+                "{source} lacks committed records of {name}, so the two have different histories: \
+                 compare them with `kraftd diff`"
+            ));
+        }
+        let is_broker = plan.kept.image.broker(copy.owner.id).is_some();
+        if !is_broker && !voters.iter().any(|voter| voter.key.names(copy.owner)) {
+            return Err(format!(
+                "{name} is no voter in the quorum of {source}, which has the newest epoch: compare \
+                 them with `kraftd diff`, and leave the wrong one out"
+            ));
+        }
+    }
+    let missing = voters
+        .iter()
+        .filter(|voter| !copies.iter().any(|copy| voter.key.names(copy.owner)));
+    let missing = Vec::from_iter(missing.map(|voter| voter.key.id));
+    match voters.len() - missing.len() >= majority(voters.len()) {
+        true => Ok(()),
+        false if voters.is_empty() => Err(format!("{} does not name its voters", source.display())),
+        false => Err(format!(
+            "{} may lack committed records of {} {}: also name the directories of all other \
+             voters. If those are lost, use `kraftd recover`",
+            source.display(),
+            form(missing.len(), "voter", "voters"),
+            list(missing)
+        )),
+    }
+}
+
+/// A running voter would commit more, and a running broker would delete what the copy lacks.
+pub(super) fn check_stopped(plan: &Plan) -> Result<(), Failure> {
+    let (image, voters) = (&plan.kept.image, &plan.old.voters);
+    let controllers = image.controllers().values();
+    let controllers = controllers.flat_map(|node| ports::registered(node.id, &node.endpoints));
+    let all = ports::of_brokers(image).chain(controllers);
+    let mut unknown = BTreeSet::from_iter(voters.iter().map(|voter| voter.key.id));
+    unknown.extend(image.brokers().keys());
+    for (id, address, state) in ports::probe(all.chain(ports::of_voters(voters)))? {
+        match state {
+            PortState::Accepts => {
+                return Err(format!(
+                    "node {id} still listens at {address}: stop all nodes, and copy their \
+                     directories again. If only a proxy listens there, use `kraftd recover`"
+                )
+                .into());
+            }
+            PortState::Refuses => unknown.retain(|other| *other != id),
+            PortState::Unknown => {}
+        }
+    }
+    if !unknown.is_empty() {
+        let ids = list(&unknown);
+        report::note(&format!(
+            "make sure that these nodes have stopped; no port shows it: {ids}"
+        ));
+    }
+    // No refusal: the operator may have killed a node.
+    let active = image.brokers().values().filter(|node| node.is_active());
+    let active = Vec::from_iter(active.map(|node| node.id));
+    if !active.is_empty() {
+        report::note(&format!(
+            "warning: the newest copy ends at {}, and shows no stop of {} {}. If you copied the \
+             directories before the nodes stopped, copy them again, and repeat this command",
+            iso_time(plan.kept.provenance.time),
+            form(active.len(), "broker", "brokers"),
+            list(&active)
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,277 @@
+//! The `server.properties` that `kraftd move` reads, checks and writes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use super::copies::Copy;
+use super::folder::NODE_FILE;
+use super::ports;
+use crate::cli::report;
+use crate::config::Finding;
+use crate::config::moved::{self, AUTHORIZER, Checked, Derived, Files, NodeFile, Override, Target};
+use crate::runtime;
+use crate::storage::MetaProperties;
+use crate::storage::backup::rebuild::Quorum;
+use crate::storage::backup::replace::{copy_log, create_private};
+use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use crate::storage::listing::PARTITION_DIR;
+use crate::tools::recovery::Plan;
+use crate::types::format::list;
+use crate::types::{Failure, NodeId, OneLine};
+
+pub(super) fn read(paths: &[PathBuf]) -> Result<Files, String> {
+    let mut files = Files::new();
+    for path in paths {
+        if path.is_dir() {
+            let name = path.display();
+            return Err(format!(
+                "{name} is a directory: name the directories before --config"
+            ));
+        }
+        let file = NodeFile::read(path)?;
+        let id = file.id()?;
+        if let Some(other) = files.insert(id, file).filter(|other| other.path != *path) {
+            let (first, second) = (other.path.display(), path.display());
+            return Err(format!("{first} and {second} are both files of node {id}"));
+        }
+    }
+    Ok(files)
+}
+
+/// The present quorum, as far as the files show it.
+pub(super) fn quorum(files: &Files) -> Quorum {
+    let mut voters = BTreeMap::new();
+    let mut is_static = false;
+    for (id, file) in files.iter().filter(|(_, file)| file.is_controller()) {
+        let name = file
+            .controller_listeners()
+            .into_iter()
+            .next()
+            .unwrap_or_default();
+        let listed = file.static_voters();
+        is_static |= !listed.is_empty();
+        let listed = listed.into_iter().map(|(id, address)| (id, Some(address)));
+        for (id, address) in listed.chain([(*id, file.controller_address())]) {
+            let mut voter = Quorum::voter(id);
+            voter
+                .endpoints
+                .extend(address.map(|at| (name.clone(), at.host, at.port)));
+            voters.insert(id, voter);
+        }
+    }
+    Quorum {
+        kraft_version: u16::from(!is_static),
+        voters: voters.into_values().collect(),
+        ..Quorum::default()
+    }
+}
+
+/// The checked files of all nodes that have a role after the move.
+pub(super) struct NewFiles<'a> {
+    old: &'a Files,
+    nodes: Vec<Derived<'a>>,
+    /// The controllers with a finding that may be true only on this machine.
+    doubts: BTreeMap<NodeId, Vec<Finding>>,
+}
+
+impl<'a> NewFiles<'a> {
+    /// Also compares the files with the metadata.
+    pub(super) fn of_plan(
+        old: &'a Files,
+        plan: &Plan,
+        overrides: &[Override],
+    ) -> Result<Self, String> {
+        let image = &plan.kept.image;
+        let is_voter = |id: NodeId| plan.new.voters.iter().any(|voter| voter.key.id == id);
+        let mut missing = Vec::from_iter(image.brokers().keys().copied());
+        missing.retain(|id| !old.get(id).is_some_and(NodeFile::is_broker));
+        if let Some(id) = missing.iter().find(|id| is_voter(**id)) {
+            return Err(format!(
+                "voter {id} is a broker: also name its file with --config"
+            ));
+        }
+        let was_voter = |id: &NodeId| plan.old.voters.iter().any(|voter| voter.key.id == *id);
+        if !old
+            .iter()
+            .any(|(id, file)| file.is_controller() && was_voter(id))
+        {
+            return Err(
+                "no file is that of an old voter: name the present files with --config".into(),
+            );
+        }
+        let new = Self::derive(old, &plan.new, overrides)?;
+        for node in new.nodes.iter().filter(|node| node.file.is_controller()) {
+            runtime::check_authorizer(image, node.file.get(AUTHORIZER).is_some())
+                .map_err(|why| format!("node {}: {why}. --override sets a key", node.id))?;
+        }
+        if !missing.is_empty() {
+            report::note(&format!(
+                "warning: --config lacks the files of these brokers, so they get no folder: {}. \
+                 If they still exist, repeat this command with their files",
+                list(missing)
+            ));
+        }
+        Ok(new)
+    }
+
+    pub(super) fn derive(
+        old: &'a Files,
+        new: &Quorum,
+        overrides: &[Override],
+    ) -> Result<Self, String> {
+        let present = quorum(old).voters;
+        let mut voters = BTreeMap::new();
+        for id in new.voters.iter().map(|voter| voter.key.id) {
+            let mut known = ports::of_voters(&new.voters).chain(ports::of_voters(&present));
+            voters.extend([known.find(|(owner, _)| *owner == id).ok_or_else(|| {
+                format!("voter {id} has no known address: write {id}@HOST:PORT in --voters")
+            })?]);
+        }
+        let target = Target {
+            voters,
+            is_static: new.is_static(),
+            overrides,
+        };
+        let (nodes, mut doubts) = (moved::derive(old, &target)?, BTreeMap::new());
+        for node in &nodes {
+            let found = match moved::check(node).map_err(|errors| refusal(node, &errors))? {
+                Checked::Broker => None,
+                Checked::Controller(config) => runtime::secure(&config).err(),
+                Checked::Unresolved(findings) => Some(findings),
+            };
+            doubts.extend(found.map(|findings| (node.id, findings)));
+        }
+        moved::check_apart(&nodes)?;
+        Ok(Self { old, nodes, doubts })
+    }
+
+    pub(super) fn ids(&self) -> BTreeSet<NodeId> {
+        BTreeSet::from_iter(self.nodes.iter().map(|node| node.id))
+    }
+
+    pub(super) fn write(&self, plan: &Plan) -> Result<(), Failure> {
+        for node in &self.nodes {
+            let dir = plan.directory(node.id);
+            create_private(&dir, None)?;
+            write_private(&dir.join(NODE_FILE), &node.file.bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Gives each broker the log of a voter, so that no file starts it as an empty cluster.
+    pub(super) fn copy_logs(&self, plan: &Plan, copies: &[Copy<'_>]) -> Result<(), Failure> {
+        let first = plan.new.voters.first().ok_or("the quorum has no voter")?;
+        let log = plan.directory(first.key.id).join(PARTITION_DIR);
+        for node in self.nodes.iter().filter(|node| !node.file.is_controller()) {
+            let dir = plan.directory(node.id);
+            copy_log(&log, &dir.join(PARTITION_DIR), None)?;
+            let owner = copies
+                .iter()
+                .map(|copy| copy.owner)
+                .find(|key| key.id == node.id);
+            let identity = MetaProperties {
+                version: 1,
+                cluster_id: Some(plan.cluster_id.clone()),
+                node_id: Some(node.id),
+                directory_id: owner.map(|key| key.directory).filter(|id| !id.is_nil()),
+            };
+            identity.write(&dir.join(META_PROPERTIES_FILE))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut unread = BTreeSet::new();
+        for node in &self.nodes {
+            let voter = node.voter.filter(|voter| voter.path != node.base.path);
+            let paths = [Some(node.base), voter].into_iter().flatten();
+            let paths = Vec::from_iter(paths.map(|file| file.path.display().to_string()));
+            writeln!(
+                out,
+                "Node {}, from {}:",
+                node.id,
+                OneLine(&paths.join(" and "))
+            )?;
+            for change in node.changes() {
+                writeln!(out, "  {}", OneLine(&change))?;
+            }
+            match node.dropped() {
+                keys if !node.file.is_broker() => unread.extend(keys),
+                keys if keys.is_empty() => {}
+                keys => writeln!(out, "  without {}", OneLine(&list(keys)))?,
+            }
+            for finding in self
+                .doubts
+                .get(&node.id)
+                .into_iter()
+                .flatten()
+                .filter(|finding| finding.refuses())
+            {
+                writeln!(
+                    out,
+                    "  fails on this machine: {}",
+                    OneLine(&finding.to_string())
+                )?;
+            }
+        }
+        if !unread.is_empty() {
+            let keys = OneLine(&list(unread)).to_string();
+            writeln!(
+                out,
+                "\nThe controllers inherit all other keys, except: {keys}"
+            )?;
+        }
+        let differences = moved::differences(self.old);
+        if !differences.is_empty() {
+            writeln!(
+                out,
+                "\nThe old voters differ, and each passes on its own value:"
+            )?;
+        }
+        differences
+            .iter()
+            .try_for_each(|line| writeln!(out, "  {}", OneLine(line)))
+    }
+
+    pub(super) fn verdict(&self) -> String {
+        let mut missing = Vec::from_iter(quorum(self.old).voters.iter().map(|voter| voter.key.id));
+        missing.retain(|id| !self.old.contains_key(id));
+        match (self.doubts.is_empty(), missing.is_empty()) {
+            (true, true) => "The new files pass all checks on this machine.".to_owned(),
+            (true, false) => format!(
+                "--config lacks the files of these voters: {}.",
+                list(missing)
+            ),
+            (false, _) => format!(
+                "It is unknown whether these controllers can start: {}. Each needs its key stores \
+                 and other files. Run --dry-run on its machine, as its user and with its \
+                 KAFKA_OPTS.",
+                list(self.doubts.keys())
+            ),
+        }
+    }
+}
+
+fn refusal(node: &Derived<'_>, errors: &[Finding]) -> String {
+    let lines = String::from_iter(errors.iter().map(|finding| format!("\n  {finding}")));
+    format!(
+        "node {} could not start with the file derived from {}. Change the copy of that file, or \
+         a voter's key with --override:{lines}",
+        node.id,
+        node.base.path.display()
+    )
+}
+
+/// Creates a durable file that only this user can read.
+pub(super) fn write_private(path: &Path, bytes: &[u8]) -> Result<(), String> {
+    let file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path);
+    let written = file.and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
+    written.map_err(|error| format!("cannot write {}: {error}", path.display()))
+}

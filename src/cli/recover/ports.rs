@@ -1,0 +1,35 @@
+//! Which nodes of a copy of the metadata still listen.
+
+use crate::cli::network;
+use crate::config::HostPort;
+use crate::image::{Endpoint, Image};
+use crate::raft::VoterNode;
+use crate::server::brokers::port_states;
+use crate::types::{Failure, NodeId, PortState};
+
+pub(super) type Port = (NodeId, HostPort);
+
+pub(super) fn registered(id: NodeId, endpoints: &[Endpoint]) -> impl Iterator<Item = Port> {
+    endpoints.iter().map(move |endpoint| {
+        let (host, port) = (endpoint.host.clone(), endpoint.port);
+        (id, HostPort { host, port })
+    })
+}
+
+pub(super) fn of_brokers(image: &Image) -> impl Iterator<Item = Port> {
+    let brokers = image.brokers().values();
+    brokers.flat_map(|node| registered(node.id, &node.endpoints))
+}
+
+pub(super) fn of_voters(voters: &[VoterNode]) -> impl Iterator<Item = Port> {
+    voters.iter().flat_map(|voter| {
+        let endpoints = voter.endpoints.iter().cloned();
+        endpoints.map(|(_, host, port)| (voter.key.id, HostPort { host, port }))
+    })
+}
+
+pub(super) fn probe(
+    ports: impl Iterator<Item = Port>,
+) -> Result<Vec<(NodeId, HostPort, PortState)>, Failure> {
+    network::block_on(port_states(ports.collect()))
+}

@@ -1,0 +1,127 @@
+//! The file of a broker that becomes a voter. One file now serves both roles, so each key has one
+//! value. The controller's settings must stay, and the broker's must not change unnoticed.
+
+use std::collections::BTreeSet;
+
+use super::{
+    AUTHORIZER, CONTROLLER_NAMES, EARLY, NodeFile, PROVIDERS, ROLES, inherited, listener_prefixes,
+    shown,
+};
+use crate::keys::{self, LISTENER_PREFIX, Reader};
+
+const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+
+/// The keys that decide who may do what. A missing value is a choice, too.
+const ACCESS: [&str; 4] = [
+    AUTHORIZER,
+    "super.users",
+    "allow.everyone.if.no.acl.found",
+    "principal.builder.class",
+];
+
+/// The keys with these starts name files of one machine, or belong to those files.
+const STORES: [&str; 2] = ["ssl.key", "ssl.truststore."];
+
+/// `decided` has the keys for which the operator gives a value.
+pub(super) fn combined(
+    broker: &NodeFile,
+    voter: &NodeFile,
+    decided: &BTreeSet<&str>,
+) -> Result<NodeFile, String> {
+    let mut file = broker.clone();
+    file.set(ROLES, "broker,controller");
+    for key in [PROTOCOL_MAP, PROVIDERS] {
+        join_lists(&mut file, voter, key);
+    }
+    if broker.get(EARLY).is_some() {
+        file.set_list(
+            EARLY,
+            &[broker.list(EARLY), voter.controller_listeners()].concat(),
+        );
+    }
+    let mut conflicts = BTreeSet::from(ACCESS);
+    conflicts.retain(|key| broker.effective(key) != voter.effective(key));
+    if broker.controller_listeners().first() != voter.controller_listeners().first() {
+        conflicts.insert(CONTROLLER_NAMES);
+    }
+    for key in inherited(voter) {
+        match keys::find_prefixed(key).map(|known| known.reader) {
+            Some(Reader::Tls | Reader::Sasl | Reader::Java) => {}
+            _ if [PROTOCOL_MAP, PROVIDERS].contains(&key) => {}
+            _ if key == CONTROLLER_NAMES || broker.get(key).is_none() => file.inherit(key, voter),
+            _ if broker.get(key) == voter.get(key) => {}
+            _ => drop(conflicts.insert(key)),
+        }
+    }
+    for prefix in listener_prefixes(voter) {
+        secure(&mut file, broker, voter, &prefix);
+    }
+    let describe = |key: &&str| {
+        format!(
+            "\n  the broker has {}, and the controller has {}",
+            shown(key, broker),
+            shown(key, voter)
+        )
+    };
+    match String::from_iter(conflicts.difference(decided).map(describe)) {
+        lines if lines.is_empty() => Ok(file),
+        lines => Err(format!(
+            "{} and {} differ, but a combined node has one value for both roles. Choose it with \
+             --override KEY=VALUE:{lines}",
+            broker.path.display(),
+            voter.path.display()
+        )),
+    }
+}
+
+/// Adds the entries whose name, the part before a colon, the broker lacks.
+fn join_lists(file: &mut NodeFile, voter: &NodeFile, key: &str) {
+    let name = |entry: &str| {
+        entry
+            .split(':')
+            .next()
+            .unwrap_or_default()
+            .trim()
+            .to_uppercase()
+    };
+    let mut entries = keys::split_list(file.effective(key).unwrap_or_default());
+    let (known, mut added) = (
+        Vec::from_iter(entries.iter().map(|entry| name(entry))),
+        voter.list(key),
+    );
+    added.retain(|entry| !known.contains(&name(entry)));
+    if !added.is_empty() {
+        entries.extend(added);
+        file.set_list(key, &entries);
+    }
+}
+
+/// Gives one controller listener the TLS and SASL settings that it had, below its own prefix. A
+/// broker keeps its own stores, with which it has reached the controllers so far.
+fn secure(file: &mut NodeFile, broker: &NodeFile, voter: &NodeFile, prefix: &str) {
+    let (own, wanted) = (security_keys(broker, prefix), security_keys(voter, prefix));
+    for name in own.union(&wanted) {
+        let is_own_store = |start: &&str| {
+            name.starts_with(start) && own.iter().any(|other| other.starts_with(start))
+        };
+        let prefixed = format!("{prefix}{name}");
+        let value = voter.get(&prefixed).or_else(|| voter.effective(name));
+        let present = broker.get(&prefixed).or_else(|| broker.effective(name));
+        if let Some(value) = value.filter(|value| Some(*value) != present)
+            && !STORES.iter().any(is_own_store)
+        {
+            file.set(&prefixed, value);
+        }
+    }
+}
+
+/// The keys for TLS and SASL that apply to the listener with this prefix, without the prefix.
+fn security_keys<'a>(file: &'a NodeFile, prefix: &str) -> BTreeSet<&'a str> {
+    let is_security = |key: &&str| {
+        let reader = keys::find_prefixed(key).map(|known| known.reader);
+        matches!(reader, Some(Reader::Tls | Reader::Sasl)) && !key.starts_with("sasl.mechanism.")
+    };
+    let names = file.keys().filter(is_security);
+    let names = names.map(|key| key.strip_prefix(prefix).unwrap_or(key));
+    BTreeSet::from_iter(names.filter(|name| !name.starts_with(LISTENER_PREFIX)))
+}

@@ -1,0 +1,293 @@
+//! A node's file as it is written: with its comments, its escapes and its `${...}`.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use super::{ADVERTISED, CONTROLLER_NAMES, LISTENERS, ROLES, VOTERS};
+use crate::config::lines::{Line, bytes_and_lines};
+use crate::config::model::HostPort;
+use crate::config::properties::MARK;
+use crate::config::{read_texts, voters};
+use crate::keys::{self, split_list, trim};
+use crate::types::NodeId;
+
+/// The lines of one setting, or one other line.
+#[derive(Clone)]
+struct Part {
+    setting: Option<Line>,
+    /// With the last line end.
+    bytes: Vec<u8>,
+}
+
+impl Part {
+    fn sets(&self, key: &str) -> bool {
+        self.setting.as_ref().is_some_and(|line| line.key == key)
+    }
+
+    /// Whether the next line of the file belongs to this setting.
+    fn continues(&self) -> bool {
+        let text = self.bytes.strip_suffix(b"\n").unwrap_or(&self.bytes);
+        let text = text.strip_suffix(b"\r").unwrap_or(text);
+        let slashes = text.iter().rev().take_while(|byte| **byte == b'\\');
+        self.setting.is_some() && slashes.count() % 2 == 1
+    }
+}
+
+/// A `server.properties` of any role. It has secrets, and so no `Debug`.
+#[derive(Clone)]
+pub struct NodeFile {
+    /// The file that was read, or from which this one is derived.
+    pub path: PathBuf,
+    parts: Vec<Part>,
+}
+
+impl NodeFile {
+    /// # Errors
+    /// The file is unreadable or malformed.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let (mut bytes, lines) = bytes_and_lines(path)?;
+        if !bytes.ends_with(b"\n") {
+            bytes.push(b'\n');
+        }
+        let (mut file, mut lines) = (Self::empty(path), lines.into_iter().peekable());
+        let is_end = |first: &u8, next: &u8| *first == b'\n' || *first == b'\r' && *next != b'\n';
+        let texts = bytes.strip_prefix(MARK).unwrap_or(&bytes);
+        for (number, text) in (1..).zip(texts.chunk_by(|first, next| !is_end(first, next))) {
+            match file.parts.last_mut().filter(|part| part.continues()) {
+                Some(part) => part.bytes.extend(text),
+                None => file.parts.push(Part {
+                    setting: lines.next_if(|line| line.number <= number),
+                    bytes: text.to_vec(),
+                }),
+            }
+        }
+        // An empty line ends a value, so that a further setting can follow.
+        if let Some(part) = file.parts.last_mut().filter(|part| part.continues()) {
+            part.bytes.push(b'\n');
+        }
+        Ok(file)
+    }
+
+    pub(super) fn empty(path: &Path) -> Self {
+        Self {
+            path: path.to_owned(),
+            parts: Vec::new(),
+        }
+    }
+
+    /// With the values that the providers give on this machine, if all of them work here.
+    #[must_use]
+    pub fn resolved(mut self) -> Self {
+        let (texts, _) = read_texts(Some(&self.path), &[]).unwrap_or_default();
+        for line in self.parts.iter_mut().flat_map(|part| &mut part.setting) {
+            if let Some(text) = texts.get(&line.key) {
+                line.value.clone_from(text);
+            }
+        }
+        self
+    }
+
+    pub fn bytes(&self) -> Vec<u8> {
+        Vec::from_iter(self.parts.iter().flat_map(|part| &part.bytes).copied())
+    }
+
+    fn settings(&self) -> impl DoubleEndedIterator<Item = &Line> {
+        self.parts.iter().flat_map(|part| &part.setting)
+    }
+
+    /// In the order of the file.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
+        self.settings().map(|line| line.key.as_str())
+    }
+
+    pub fn texts(&self) -> BTreeMap<String, String> {
+        let pairs = self.settings();
+        BTreeMap::from_iter(pairs.map(|line| (line.key.clone(), line.value.clone())))
+    }
+
+    /// As in Java, the last value counts.
+    pub fn get(&self, key: &str) -> Option<&str> {
+        let line = self.settings().rfind(|line| line.key == key)?;
+        Some(trim(&line.value))
+    }
+
+    /// The value, or else the default of the key.
+    pub(super) fn effective(&self, key: &str) -> Option<&str> {
+        self.get(key).or_else(|| keys::find(key)?.default)
+    }
+
+    pub(super) fn list(&self, key: &str) -> Vec<String> {
+        split_list(self.get(key).unwrap_or_default())
+    }
+
+    pub(super) fn remove(&mut self, key: &str) {
+        self.parts.retain(|part| !part.sets(key));
+    }
+
+    /// Takes the place of the key's first line, or comes last.
+    fn put(&mut self, key: &str, part: Part) {
+        let at = self.parts.iter().position(|part| part.sets(key));
+        self.remove(key);
+        self.parts.insert(at.unwrap_or(self.parts.len()), part);
+    }
+
+    pub(super) fn set(&mut self, key: &str, value: &str) {
+        let bytes = format!("{}={}\n", escape(key, "=: #!"), escape(value, "")).into_bytes();
+        let (key, value) = (key.to_owned(), value.to_owned());
+        let setting = Some(Line {
+            number: 0,
+            key: key.clone(),
+            value,
+        });
+        self.put(&key, Part { setting, bytes });
+    }
+
+    /// An empty list removes the key.
+    pub(super) fn set_list(&mut self, key: &str, entries: &[String]) {
+        match entries {
+            [] => self.remove(key),
+            _ if entries == self.list(key) => {}
+            _ => self.set(key, &entries.join(",")),
+        }
+    }
+
+    /// Copies the lines of a setting as they are.
+    pub(super) fn inherit(&mut self, key: &str, source: &Self) {
+        if let Some(part) = source.parts.iter().rfind(|part| part.sets(key)) {
+            self.put(key, part.clone());
+        }
+    }
+
+    /// # Errors
+    /// The file does not show which node it is for.
+    pub fn id(&self) -> Result<NodeId, String> {
+        let id = self.get("node.id").or_else(|| self.get("broker.id"));
+        let id = id.and_then(|text| text.parse().ok()).map(NodeId);
+        let has_role = self.is_broker() || self.is_controller();
+        id.filter(|id| id.0 >= 0 && has_role).ok_or_else(|| {
+            format!(
+                "{} has no plain node.id and {ROLES}: name a node's server.properties, and write \
+                 both values into it if they come from elsewhere",
+                self.path.display()
+            )
+        })
+    }
+
+    pub fn is_broker(&self) -> bool {
+        self.list(ROLES).iter().any(|role| role == "broker")
+    }
+
+    pub fn is_controller(&self) -> bool {
+        self.list(ROLES).iter().any(|role| role == "controller")
+    }
+
+    /// The directory with the metadata log comes first.
+    pub fn directories(&self) -> Vec<PathBuf> {
+        let logs = self.get("log.dirs").or_else(|| self.effective("log.dir"));
+        let own = self.get("metadata.log.dir").map(str::to_owned);
+        let all = own.into_iter().chain(split_list(logs.unwrap_or_default()));
+        Vec::from_iter(all.map(PathBuf::from))
+    }
+
+    /// In capitals. Peers use the first.
+    pub fn controller_listeners(&self) -> Vec<String> {
+        let names = self.list(CONTROLLER_NAMES);
+        Vec::from_iter(names.iter().map(|name| name.to_uppercase()))
+    }
+
+    /// The entries of `controller.quorum.voters`; none if they cannot be read.
+    pub fn static_voters(&self) -> BTreeMap<NodeId, HostPort> {
+        voters::parse(&self.list(VOTERS)).unwrap_or_default()
+    }
+
+    /// Where its peers reach this controller, if the file shows that.
+    pub fn controller_address(&self) -> Option<HostPort> {
+        self.static_voters().remove(&self.id().ok()?).or_else(|| {
+            let name = self.controller_listeners().into_iter().next()?;
+            let mut all = [ADVERTISED, LISTENERS]
+                .into_iter()
+                .flat_map(|key| self.endpoints(key));
+            all.find(|endpoint| endpoint.is(&name))?.address()
+        })
+    }
+
+    /// Without the entries that are a `${...}` as a whole.
+    pub(super) fn endpoints(&self, key: &str) -> Vec<Endpoint> {
+        Vec::from_iter(
+            self.list(key)
+                .iter()
+                .filter_map(|text| Endpoint::parse(text)),
+        )
+    }
+
+    /// The names under which other nodes know the machine.
+    pub(super) fn hosts(&self) -> Vec<String> {
+        let endpoints = [ADVERTISED, LISTENERS].map(|key| self.endpoints(key));
+        let addresses = endpoints.iter().flatten().filter_map(Endpoint::address);
+        let addresses = addresses.chain(self.controller_address());
+        Vec::from_iter(addresses.map(|address| address.host))
+    }
+}
+
+/// `NAME://host:port`. Host and port can be a `${...}`.
+pub(super) struct Endpoint {
+    pub(super) name: String,
+    pub(super) host: String,
+    pub(super) port: String,
+}
+
+impl Endpoint {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (name, address) = text.split_once("://")?;
+        let colon = match address.ends_with('}') {
+            true => address.rfind(":${"),
+            false => address.rfind(':'),
+        }?;
+        Some(Self {
+            name: name.to_owned(),
+            host: address[..colon].trim_matches(['[', ']']).to_owned(),
+            port: address[colon + 1..].to_owned(),
+        })
+    }
+
+    pub(super) fn is(&self, name: &str) -> bool {
+        self.name.eq_ignore_ascii_case(name)
+    }
+
+    /// Whether the host means the same on every machine.
+    pub(super) fn is_portable(&self) -> bool {
+        ["", voters::WILDCARD, "::"].contains(&self.host.as_str()) || self.host.contains("${")
+    }
+
+    fn address(&self) -> Option<HostPort> {
+        let port = self.port.parse().ok().filter(|_| !self.is_portable())?;
+        let host = self.host.clone();
+        Some(HostPort { host, port })
+    }
+
+    pub(super) fn text(&self) -> String {
+        let Self { name, host, port } = self;
+        match host.contains(':') && !host.contains("${") {
+            true => format!("{name}://[{host}]:{port}"),
+            false => format!("{name}://{host}:{port}"),
+        }
+    }
+}
+
+/// In ASCII, so that the text is the same in each encoding of the file.
+fn escape(text: &str, special: &str) -> String {
+    let mut escaped = String::new();
+    for (at, unit) in text.encode_utf16().enumerate() {
+        match u8::try_from(unit).map(char::from) {
+            Ok(letter)
+                if letter == '\\' || special.contains(letter) || (at, letter) == (0, ' ') =>
+            {
+                escaped.extend(['\\', letter]);
+            }
+            Ok(letter @ ' '..='~') => escaped.push(letter),
+            _ => drop(write!(escaped, "\\u{unit:04x}")),
+        }
+    }
+    escaped
+}

@@ -1,0 +1,95 @@
+//! The `kraftd-origin` file: the run of `move` or `recover` that has written a metadata log.
+//!
+//! It is written once. Java ignores it.
+
+use std::path::Path;
+
+use crate::storage::fault::{FaultKind, Result, StorageFault};
+use crate::storage::fs::atomic;
+use crate::types::{Epoch, Offset, OffsetAndEpoch};
+
+/// Its name in the partition's directory.
+pub(crate) const ORIGIN_FILE: &str = "kraftd-origin";
+
+/// Far more than its one line.
+const BYTES_MAX: u64 = 1024;
+
+/// One run of `move` or `recover`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Run {
+    /// The snapshot with which the new log begins.
+    pub start: OffsetAndEpoch,
+    /// The last record of the log from which the metadata comes.
+    pub source: OffsetAndEpoch,
+}
+
+impl Run {
+    /// Reads the file in the partition's directory `dir`; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// `Damaged` unless the file is exactly what [`Self::write`] writes.
+    pub(crate) fn read(dir: &Path) -> Result<Option<Self>> {
+        let path = dir.join(ORIGIN_FILE);
+        let Some(bytes) = atomic::read_small(&path, BYTES_MAX)? else {
+            return Ok(None);
+        };
+        let run = str::from_utf8(&bytes).ok().and_then(Self::parse);
+        let run = run.filter(|run| run.line().as_bytes() == bytes);
+        run.map(Some).ok_or_else(|| {
+            let sentence = format!("{} is damaged", path.display());
+            StorageFault::new(FaultKind::Damaged, &path, sentence).with_help(
+                "copy the folder from `kraftd move` or `kraftd recover` again. If this node has \
+                 run on it already, delete the file.",
+            )
+        })
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let mut words = text.split_whitespace().skip(2);
+        let mut position = || {
+            Some(OffsetAndEpoch {
+                offset: Offset(words.next()?.parse().ok()?),
+                epoch: Epoch(words.next()?.parse().ok()?),
+            })
+        };
+        Some(Self {
+            start: position()?,
+            source: position()?,
+        })
+    }
+
+    fn line(self) -> String {
+        let Self { start, source } = self;
+        let text = format!(
+            "v1 {} {} {} {}",
+            start.offset.0, start.epoch.0, source.offset.0, source.epoch.0
+        );
+        format!("{:08x} {text}\n", crc32c::crc32c(text.as_bytes()))
+    }
+
+    pub(crate) fn write(self, dir: &Path) -> Result<()> {
+        atomic::replace(&dir.join(ORIGIN_FILE), self.line().as_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recorded_sample_is_read_and_each_damage_refused() {
+        let sample = Path::new("fixtures/kraftd/origin-v1");
+        let run = Run::read(sample).unwrap().unwrap();
+        assert!(run.start.epoch > Epoch::JUMP && run.source.epoch < Epoch::JUMP);
+        let (dir, bytes) = (tempfile::tempdir().unwrap(), run.line().into_bytes());
+        assert_eq!(Run::read(dir.path()).unwrap(), None);
+        for at in 0..bytes.len() {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 1;
+            for damaged in [&flipped, &bytes[..at]] {
+                std::fs::write(dir.path().join(ORIGIN_FILE), damaged).unwrap();
+                assert_eq!(Run::read(dir.path()).unwrap_err().kind, FaultKind::Damaged);
+            }
+        }
+    }
+}
