@@ -11,6 +11,7 @@ mod invalid_requests;
 mod launcher;
 mod loggers;
 mod losses;
+mod moves;
 mod observer;
 mod profiles;
 mod recorded_loss;

@@ -220,7 +220,7 @@ fn only_the_move_off_a_combined_node_has_no_warning() {
             0,
             &format!("recover {source} --to new{at} --voters 1001@a:3"),
         );
-        let found = ["process.roles=broker", "is lost"].map(|it| report.contains(it));
+        let found = ["All metadata is kept", "is lost"].map(|it| report.contains(it));
         assert_eq!(found, [at == 0, at > 0], "{report}");
     }
 }

@@ -133,7 +133,7 @@ fn write(
     }
     let at = past.provenance;
     let content = Content {
-        source: None,
+        run: None,
         id: OffsetAndEpoch {
             offset: at.offset.next(),
             epoch: at.epoch,

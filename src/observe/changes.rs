@@ -101,6 +101,15 @@ impl Changes<'_> {
         })
     }
 
+    pub(crate) fn any(&self, is_wanted: impl Fn(&Change) -> bool) -> bool {
+        // An error ends the search.
+        let mut sink = |change| match is_wanted(&change) {
+            true => Err(io::ErrorKind::Other.into()),
+            false => Ok(()),
+        };
+        self.each(&mut sink).is_err()
+    }
+
     /// Passes every difference to `sink`, sorted by type and then by name.
     pub(crate) fn each(&self, sink: Sink<'_>) -> io::Result<()> {
         let (before, after) = (self.before.0.settled(), self.after.0.settled());

@@ -4,10 +4,12 @@ use std::path::{Path, PathBuf};
 
 use super::verified::{self, Phase};
 use crate::image::gap::Gap;
+use crate::observe::change::Change;
 use crate::observe::changes::Changes;
 use crate::observe::past::Past;
 use crate::storage::MetaProperties;
 use crate::storage::backup::rebuild::{Content, Quorum};
+use crate::storage::formats::origin_file::Run;
 use crate::types::{Failure, NodeId, OffsetAndEpoch, Timestamp};
 
 /// A recovery, complete before the first write.
@@ -33,6 +35,19 @@ pub(crate) fn recency(past: &Past) -> impl Ord + use<> {
     (past.provenance.epoch, past.provenance.offset)
 }
 
+/// Of its last record.
+pub(crate) const fn position(past: &Past) -> OffsetAndEpoch {
+    OffsetAndEpoch {
+        offset: past.provenance.offset,
+        epoch: past.provenance.epoch,
+    }
+}
+
+/// Controllers register again in a new quorum, and producer ids skip ahead.
+pub(crate) const fn matters(change: &Change) -> bool {
+    !matches!(change, Change::Controller(..) | Change::ProducerIds(_))
+}
+
 impl Plan {
     /// Writes and verifies the directories of all voters.
     pub(crate) fn write(&self, phase: Phase) -> Result<(), Failure> {
@@ -40,9 +55,10 @@ impl Plan {
             id: self.id,
             time: self.now,
             quorum: &self.new,
-            source: Some(OffsetAndEpoch {
-                offset: self.kept.provenance.offset,
-                epoch: self.kept.provenance.epoch,
+            run: Some(Run {
+                start: self.id,
+                source: position(&self.kept),
+                is_behind: self.loss().is_some_and(|(_, changes)| changes.any(matters)),
             }),
             records: &|sink| {
                 self.gap.emit(

@@ -38,7 +38,7 @@ pub(in crate::cli) struct ApplyArgs {
     /// The node's server.properties. If the folder has a file, that one takes this place.
     #[arg(value_name = "FILE", value_parser = path::parser())]
     config: PathBuf,
-    /// Go on although the node has changes that the folder lacks, or a broker still runs.
+    /// Go on although the folder lacks later changes, or a broker still runs.
     #[arg(long)]
     accept_loss: bool,
 }
@@ -101,9 +101,10 @@ impl<'a> Node<'a> {
         path: &Path,
     ) -> Result<Self, Failure> {
         let name = path.display();
-        let file = folder.file.as_ref().or(present).ok_or_else(|| {
-            format!("{name} does not exist, and the folder has no file: name the node's server.properties")
-        })?;
+        let file =
+            folder.file.as_ref().or(present).ok_or_else(|| {
+                format!("{name} does not exist: name the node's server.properties")
+            })?;
         let id = file.id()?;
         if let Some(other) = present
             .map(NodeFile::id)
@@ -243,12 +244,21 @@ impl<'a> Node<'a> {
             .and_then(|past| folder.lacks(&self.dir, past))
         {
             return Err(format!(
-                "node {id} has {lost}, which the folder lacks. To keep them, stop all nodes, and \
-                 run `kraftd move` or `kraftd recover` again with a new copy of {}. If this node \
-                 works in the new quorum already, do nothing. --accept-loss gives the changes up",
+                "node {id} has {lost}, which the folder lacks. If this node works in the new \
+                 quorum already, do nothing. Otherwise stop all nodes, and run `kraftd move` or \
+                 `kraftd recover` again with a new copy of {}. --accept-loss gives up what the \
+                 folder lacks",
                 self.dir.display()
             )
             .into());
+        }
+        if folder.run.is_behind {
+            return Err(
+                "`kraftd recover` has found a newer copy than the source of this folder: \
+                        run it again with that copy as the source. --accept-loss gives up the \
+                        changes that it has listed"
+                    .into(),
+            );
         }
         if self.file.is_controller()
             && let Some((broker, address)) = folder.running_broker(id, self.file)?

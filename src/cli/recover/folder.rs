@@ -1,11 +1,11 @@
 //! The folder that `move` or `recover` has written for one node, and what its use would lose.
 
-use std::io;
 use std::path::Path;
 
 use super::ports;
 use crate::cli::progress::phase;
 use crate::config::moved::NodeFile;
+use crate::observe::change::Change;
 use crate::observe::changes::Changes;
 use crate::observe::iso_time;
 use crate::observe::origin::Origin;
@@ -15,8 +15,9 @@ use crate::storage::backup::rebuild::Quorum;
 use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use crate::storage::formats::origin_file::Run;
 use crate::storage::listing::PARTITION_DIR;
+use crate::tools::recovery::{matters, position};
 use crate::tools::verified;
-use crate::types::format::examples;
+use crate::types::format::{examples, form};
 use crate::types::{Failure, NodeId, OffsetAndEpoch, PortState, ReplicaKey};
 
 /// The name of the node's new file in its folder.
@@ -68,38 +69,32 @@ impl<'a> Folder<'a> {
         keys.find(|key| key.id == id)
     }
 
-    /// What the log in `dir` has, and the source of this folder lacks. A log that is further ahead
-    /// only by records without effect loses nothing.
+    /// What the log in `dir` has, and this folder lacks. Logs of two histories have no order, so
+    /// their topics count in any case.
     pub(super) fn lacks(&self, dir: &Path, present: &Past) -> Option<String> {
-        let run = Run::read(&dir.join(PARTITION_DIR)).ok().flatten();
-        let position = match run.filter(|run| is_unused(present, *run)) {
-            Some(run) => run.source,
-            None => OffsetAndEpoch {
-                offset: present.provenance.offset,
-                epoch: present.provenance.epoch,
-            },
-        };
-        let source = self.run.source;
-        if (position.epoch, position.offset) <= (source.epoch, source.offset) {
-            return None;
-        }
-        let at = Some(At(Target::Offset(source.offset)));
-        let then = Origin::Files(dir.into()).load(at, &mut phase("Reading"));
-        if then.is_ok_and(|then| then.provenance.epoch == source.epoch && are_equal(&then, present))
-        {
-            return None;
-        }
         let mut topics = Vec::from_iter(present.image.topics());
         topics.retain(|topic| self.past.image.topic_by_id(topic.id()).is_none());
         let names = Vec::from_iter(topics.iter().take(5).map(|topic| topic.name()));
-        let time = iso_time(present.provenance.time);
-        Some(match topics.len() {
-            0 => format!("changes up to {time}"),
-            count => format!(
-                "changes up to {time}, with the topics {}",
+        match topics.len() {
+            0 => self
+                .is_behind(dir, present)
+                .then(|| format!("changes up to {}", iso_time(present.provenance.time))),
+            count => Some(format!(
+                "the {} {}",
+                form(count, "topic", "topics"),
                 examples(&names, count)
-            ),
-        })
+            )),
+        }
+    }
+
+    /// A log that is further ahead only by records without effect has nothing more.
+    fn is_behind(&self, dir: &Path, present: &Past) -> bool {
+        let rank = |end: OffsetAndEpoch| (end.epoch, end.offset);
+        let source = self.run.source;
+        let run = Run::read(&dir.join(PARTITION_DIR)).ok().flatten();
+        let idle = run.filter(|run| is_idle(dir, present, *run));
+        rank(idle.map_or_else(|| position(present), |run| run.source)) > rank(source)
+            && has_changed(dir, source, present, matters)
     }
 
     /// A broker that listens although no other voter does. It then has the old metadata, and
@@ -127,14 +122,38 @@ pub(super) fn is_unused(past: &Past, run: Run) -> bool {
     past.provenance.offset.next() == run.start.offset
 }
 
-fn are_equal(before: &Past, after: &Past) -> bool {
-    let changes = Changes {
-        before: (&before.image, before.provenance),
-        after: (&after.image, after.provenance),
-        show_secrets: false,
+/// Whether no broker has joined the quorum of `run`, and no administrator has changed anything.
+/// Such a quorum only fences the absent brokers.
+fn is_idle(dir: &Path, present: &Past, run: Run) -> bool {
+    let mut brokers = present.image.brokers().values();
+    let start = OffsetAndEpoch {
+        offset: run.start.offset.prev(),
+        epoch: run.start.epoch,
     };
-    // The first difference ends the search.
-    changes
-        .each(&mut |_| Err(io::ErrorKind::Other.into()))
-        .is_ok()
+    let counts = |change: &Change| {
+        matters(change) && !matches!(change, Change::Broker(..) | Change::Partition(_))
+    };
+    brokers.all(|broker| broker.epoch.0 < run.start.offset.0)
+        && !has_changed(dir, start, present, counts)
+}
+
+/// Whether the log has a change that counts after the record `last`, or lacks that record.
+fn has_changed(
+    dir: &Path,
+    last: OffsetAndEpoch,
+    present: &Past,
+    counts: impl Fn(&Change) -> bool,
+) -> bool {
+    let at = Some(At(Target::Offset(last.offset)));
+    let then = Origin::Files(dir.into()).load(at, &mut phase("Reading"));
+    then.ok()
+        .filter(|then| position(then) == last)
+        .is_none_or(|then| {
+            let changes = Changes {
+                before: (&then.image, then.provenance),
+                after: (&present.image, present.provenance),
+                show_secrets: false,
+            };
+            changes.any(counts)
+        })
 }

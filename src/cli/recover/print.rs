@@ -198,10 +198,10 @@ impl Plan {
 }
 
 /// What a controller's file most often lacks.
-const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.if.no.acl.found, the \
-    security of the controller listener, delegation.token.secret.key, default.replication.factor, \
-    num.partitions, min.insync.replicas, delete.topic.enable, unclean.leader.election.enable, and \
-    the other keys in docs/configuration.md";
+const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.if.no.acl.found, \
+    the security of the controller listener, delegation.token.secret.key, num.partitions, \
+    default.replication.factor, min.insync.replicas, delete.topic.enable, \
+    unclean.leader.election.enable, and the other keys in docs/configuration.md";
 
 pub(super) const START: &str = "Start the voters, then the other brokers.";
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Derived, LISTENERS, NodeFile};
+use super::derive::Derived;
+use super::file::NodeFile;
+use super::names::LISTENERS;
 use crate::config::providers::Environment;
 use crate::config::{Config, Finding, Purpose, assemble};
 

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    AUTHORIZER, CONTROLLER_NAMES, EARLY, NodeFile, PROVIDERS, ROLES, inherited, listener_prefixes,
-    shown,
-};
+use super::file::NodeFile;
+use super::inherit::{inherited, listener_prefixes};
+use super::names::{AUTHORIZER, CONTROLLER_NAMES, EARLY, PROVIDERS, ROLES};
 use crate::keys::{self, LISTENER_PREFIX, Reader};
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
@@ -59,8 +58,8 @@ pub(super) fn combined(
     let describe = |key: &&str| {
         format!(
             "\n  the broker has {}, and the controller has {}",
-            shown(key, broker),
-            shown(key, voter)
+            broker.shown(key),
+            voter.shown(key)
         )
     };
     match String::from_iter(conflicts.difference(decided).map(describe)) {

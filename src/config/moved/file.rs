@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use super::{ADVERTISED, CONTROLLER_NAMES, LISTENERS, ROLES, VOTERS};
+use super::names::{ADVERTISED, CONTROLLER_NAMES, LISTENERS, ROLES, VOTERS};
+use crate::config::finding::shown_value;
 use crate::config::lines::{Line, bytes_and_lines};
 use crate::config::model::HostPort;
 use crate::config::properties::MARK;
@@ -110,6 +111,14 @@ impl NodeFile {
     pub fn get(&self, key: &str) -> Option<&str> {
         let line = self.settings().rfind(|line| line.key == key)?;
         Some(trim(&line.value))
+    }
+
+    /// The setting for a message, without a secret.
+    pub(super) fn shown(&self, key: &str) -> String {
+        match self.get(key).map(|value| shown_value(key, value)) {
+            Some(value) => format!("{key}={}", value.as_deref().unwrap_or("[hidden]")),
+            None => format!("no {key}"),
+        }
     }
 
     /// The value, or else the default of the key.

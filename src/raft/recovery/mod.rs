@@ -53,7 +53,7 @@ impl Raft {
         self.recovery.loss
     }
 
-    /// Whether this node neither votes, leads, fetches nor serves: see `histories.rs` and `runs.rs`.
+    /// Whether this node neither votes, fetches nor serves: see `histories.rs` and `runs.rs`.
     pub(super) fn stands_aside(&self) -> bool {
         self.is_frozen() || self.awaits_run()
     }

@@ -12,8 +12,7 @@
 //! A deliberate recovery gives its directories to a majority, and so passes. An empty voter may
 //! have lost an earlier run, so it counts only if all voters have answered, and none has one.
 
-use std::collections::BTreeMap;
-
+use super::state::{Kinship, RunCheck};
 use crate::raft::calls::{CallKind, Probe};
 use crate::raft::machine::Raft;
 use crate::raft::messages::{CallFault, PeerResponse, RaftError, Response, VoteResponse};
@@ -26,31 +25,6 @@ use crate::types::{Epoch, Instant, NodeId};
 const REPEAT_MS: u64 = 100;
 /// The time between two log lines about the wait.
 const REPORT_MS: u64 = 5_000;
-
-/// The log of another voter, compared with the snapshot of this one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kinship {
-    /// It is of the same run or of a later one, so this node cannot erase it.
-    Fits,
-    Empty,
-    /// It is earlier, or its quorum has no place for this directory.
-    Other,
-}
-
-/// What a waiting voter has learned.
-#[derive(Debug, Default)]
-pub(in crate::raft) struct RunCheck {
-    /// The last answer of each voter.
-    answers: BTreeMap<NodeId, Kinship>,
-    reported: Option<Instant>,
-}
-
-impl RunCheck {
-    fn with(&self, wanted: Kinship) -> Vec<NodeId> {
-        let found = self.answers.iter().filter(|(_, kind)| **kind == wanted);
-        found.map(|(id, _)| *id).collect()
-    }
-}
 
 impl Raft {
     pub(in crate::raft) const fn awaits_run(&self) -> bool {

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::clocks::Clocks;
 use super::loss::{Loss, Position, RecoveryOptions};
-use super::runs::RunCheck;
 use super::survey::{Obstacle, Round, Survey};
 use crate::raft::calls::Probe;
 use crate::raft::log::Log;
@@ -174,5 +173,30 @@ impl FirstStart {
     pub(super) fn note(&mut self, request: &VoteRequest) {
         self.found_records |= request.last_offset > Offset::ZERO;
         self.empty.insert(request.candidate.id);
+    }
+}
+
+/// The log of another voter, compared with the snapshot of this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kinship {
+    /// It is of the same run or of a later one, so this node cannot erase it.
+    Fits,
+    Empty,
+    /// It is earlier, or its quorum has no place for this directory.
+    Other,
+}
+
+/// What a voter on an unused directory has learned; see `runs.rs`.
+#[derive(Debug, Default)]
+pub(super) struct RunCheck {
+    /// The last answer of each voter.
+    pub(super) answers: BTreeMap<NodeId, Kinship>,
+    pub(super) reported: Option<Instant>,
+}
+
+impl RunCheck {
+    pub(super) fn with(&self, wanted: Kinship) -> Vec<NodeId> {
+        let found = self.answers.iter().filter(|(_, kind)| **kind == wanted);
+        found.map(|(id, _)| *id).collect()
     }
 }

@@ -104,8 +104,8 @@ pub struct Content<'a> {
     /// The time of the newest record.
     pub time: Timestamp,
     pub quorum: &'a Quorum,
-    /// See [`Run::source`]. `None` in a backup, which begins no new log.
-    pub source: Option<OffsetAndEpoch>,
+    /// `None` in a backup, which begins no new log.
+    pub run: Option<Run>,
     pub records: &'a dyn Fn(Sink<'_>),
 }
 
@@ -124,10 +124,7 @@ impl Content<'_> {
     /// Writes the files into `root`, whose partition's directory is empty.
     pub fn fill(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
         let (dir, quorum) = (root.join(PARTITION_DIR), self.quorum);
-        if let Some(source) = self.source {
-            let start = self.id;
-            Run { start, source }.write(&dir)?;
-        }
+        self.run.map_or(Ok(()), |run| run.write(&dir))?;
         self.write_snapshot(&dir)?;
         let log = segment::log_path(&dir, self.id.offset);
         File::create(&log).context("create", &log)?;

@@ -21,6 +21,8 @@ pub struct Run {
     pub start: OffsetAndEpoch,
     /// The last record of the log from which the metadata comes.
     pub source: OffsetAndEpoch,
+    /// A compared copy had changes that the source lacks.
+    pub is_behind: bool,
 }
 
 impl Run {
@@ -55,13 +57,15 @@ impl Run {
         Some(Self {
             start: position()?,
             source: position()?,
+            is_behind: text.ends_with(" behind\n"),
         })
     }
 
     fn line(self) -> String {
-        let Self { start, source } = self;
+        let (start, source) = (self.start, self.source);
+        let rank = if self.is_behind { "behind" } else { "newest" };
         let text = format!(
-            "v1 {} {} {} {}",
+            "v1 {} {} {} {} {rank}",
             start.offset.0, start.epoch.0, source.offset.0, source.epoch.0
         );
         format!("{:08x} {text}\n", crc32c::crc32c(text.as_bytes()))

@@ -1,4 +1,10 @@
+//! Three combined nodes move to controllers, and back.
+
+use super::derive::DEFAULT_DIRECTORY;
+use super::names::ADVERTISED;
 use super::*;
+use crate::keys;
+use crate::types::NodeId;
 
 const COMBINED: &str = "\
 # Node ID

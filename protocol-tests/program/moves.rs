@@ -1,0 +1,321 @@
+//! `move` with files, `apply`, and the first start on their directories. `make slips` runs Java.
+
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+
+use tempfile::TempDir;
+
+use crate::harness::controller::{AUTHORIZER, Kraftd};
+use crate::harness::fixture::{content, copy};
+use crate::harness::node::{HOST, Node};
+use crate::harness::ports::free_port;
+use crate::harness::process::{Ended, Server, WAIT_MAX, poll, run};
+use crate::harness::program::{kraftd, serve};
+use crate::harness::requests::{heartbeat, registration};
+
+const ACCESS: &str = "super.users=User:ANONYMOUS";
+const ACTIVE: &str = "active controller in epoch";
+const PARTITION: &str = "__cluster_metadata-0";
+
+/// The stopped combined node 1, with an ACL, and a copy of it in `old`. kraftd has written its log.
+struct Site {
+    node: Node,
+    broker_port: u16,
+    /// Of the new voters 11 to 13.
+    ports: [u16; 3],
+    dir: TempDir,
+}
+
+impl Site {
+    fn new() -> Self {
+        let (controller, broker_port) = (Kraftd::start(&[AUTHORIZER, ACCESS]), free_port());
+        let mut request = registration(1);
+        request.listeners[0].port = broker_port;
+        let epoch = controller.call(4, &request).broker_epoch;
+        assert!(!controller.call(1, &heartbeat(1, epoch)).is_fenced);
+        controller.allow("User:reader", 3, (2, "orders"));
+        let site = Self {
+            node: controller.stop(),
+            broker_port,
+            ports: [0; 3].map(|_| free_port()),
+            dir: tempfile::tempdir().unwrap(),
+        };
+        site.write_old_file();
+        copy(&site.node.path(""), &site.path("old"));
+        site
+    }
+
+    fn write_old_file(&self) {
+        let (client, own) = (self.broker_port, self.node.port);
+        self.node.configure(&format!(
+            "process.roles=broker,controller\n{AUTHORIZER}\n{ACCESS}\n\
+             listeners=PLAINTEXT://localhost:{client},CONTROLLER://localhost:{own}\n"
+        ));
+    }
+
+    /// The old quorum goes on, and commits a change.
+    fn run_again(&mut self) {
+        let node = std::mem::replace(&mut self.node, Node::new());
+        node.configure(&format!("{AUTHORIZER}\n{ACCESS}"));
+        let controller = Kraftd::start_until(node, ACTIVE);
+        controller.allow("User:late", 3, (2, "orders"));
+        self.node = controller.stop();
+        self.write_old_file();
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn kraftd(&self, words: &str) -> Ended {
+        run(kraftd(&[])
+            .current_dir(&self.dir)
+            .args(words.split_whitespace()))
+    }
+
+    fn voters(&self) -> String {
+        let voters = (11..)
+            .zip(self.ports)
+            .map(|(id, port)| format!("{id}@{HOST}:{port}"));
+        format!("--voters {}", Vec::from_iter(voters).join(","))
+    }
+
+    fn options(&self) -> String {
+        let dir = |id| {
+            format!(
+                " --override {id}:log.dirs={}/data-{id}",
+                self.dir.path().display()
+            )
+        };
+        self.voters() + &String::from_iter((11..=13).map(dir))
+    }
+
+    fn write(&self, to: &str) -> Ended {
+        let options = self.options();
+        self.kraftd(&format!(
+            "move old --config old/server.properties {options} --to {to}"
+        ))
+    }
+
+    fn apply(&self, folder: &str, id: i32, flags: &str) -> Ended {
+        let file = match id {
+            1 => self.node.config.clone(),
+            _ => format!("etc/{id}.properties"),
+        };
+        self.kraftd(&format!("apply {folder}/node-{id} {file} {flags}"))
+    }
+
+    fn start(&self, id: i32) -> Server {
+        serve(kraftd(&[]).arg(self.path(&format!("etc/{id}.properties"))))
+    }
+
+    fn until_registered(&self, id: i32) {
+        let port = self.ports[0];
+        let words = format!("state --bootstrap-controller {HOST}:{port} cluster/controllers/{id}");
+        poll(WAIT_MAX, || {
+            self.kraftd(&words).code.filter(|code| *code == 0)
+        })
+        .unwrap();
+    }
+
+    fn identity(&self) -> Vec<u8> {
+        fs::read(self.node.path("meta.properties")).unwrap()
+    }
+}
+
+fn mode(path: PathBuf) -> u32 {
+    path.metadata().unwrap().permissions().mode() & 0o777
+}
+
+#[test]
+fn dry_run_checks_the_files_alone_and_writes_nothing() {
+    let site = Site::new();
+    let before = content(site.path(""));
+    let words = format!(
+        "move --config old/server.properties {} --dry-run",
+        site.options()
+    );
+    let ended = site.kraftd(&words);
+    assert!(
+        ended.assert(0, "").out.contains("pass all checks"),
+        "{ended:?}"
+    );
+    let secured = "--override listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT";
+    let ended = site.kraftd(&format!("{words} {secured}"));
+    assert!(
+        ended.assert(0, "").out.contains("It is unknown whether"),
+        "{ended:?}"
+    );
+    site.kraftd(&format!("{words} --override num.partitions=0"))
+        .assert(1, "num.partitions");
+    site.kraftd(&words.replace("--dry-run", "--to new"))
+        .assert(2, "DIR");
+    assert!(content(site.path("")) == before);
+}
+
+#[test]
+fn broker_keeps_its_identity_and_gets_the_new_log_and_file() {
+    let site = Site::new();
+    site.write("new").assert(0, "shows no stop of broker 1");
+    assert_eq!(mode(site.path("new/node-1/server.properties")), 0o600);
+    let (identity, old_mode) = (site.identity(), mode(site.node.path("server.properties")));
+    // An interrupted run has left half a log.
+    fs::create_dir(site.node.path("__cluster_metadata-1")).unwrap();
+    for _ in 0..2 {
+        site.apply("new", 1, "").assert(0, "");
+        let file = fs::read(&site.node.config).unwrap();
+        assert_eq!(
+            file,
+            fs::read(site.path("new/node-1/server.properties")).unwrap()
+        );
+        site.write_old_file();
+    }
+    assert_eq!(site.identity(), identity);
+    assert_eq!(mode(site.node.path("server.properties")), old_mode);
+    assert!(!site.node.path("__cluster_metadata-1").exists());
+    let log = |dir: PathBuf| Vec::from_iter(content(dir).into_values());
+    assert!(
+        log(site.node.path(PARTITION).join("replaced-2")) == log(site.path("old").join(PARTITION))
+    );
+    let state = site.kraftd(&format!("diff new/node-11 {}", site.node.root()));
+    assert!(state.out.starts_with("no difference"), "{state:?}");
+}
+
+#[test]
+fn node_with_later_changes_is_refused() {
+    let mut site = Site::new();
+    site.write("new").assert(0, "");
+    site.run_again();
+    let before = content(site.node.path(""));
+    site.apply("new", 1, "").assert(1, "which the folder lacks");
+    assert!(content(site.node.path("")) == before);
+    site.apply("new", 1, "--accept-loss").assert(0, "");
+}
+
+#[test]
+fn recovery_from_an_older_copy_needs_consent() {
+    let mut site = Site::new();
+    site.run_again();
+    let words = format!(
+        "recover old --to new --compare {} {}",
+        site.node.root(),
+        site.voters()
+    );
+    site.kraftd(&words).assert(0, "");
+    let voter = Node::on(site.ports[0]);
+    voter.configure_as(11, AUTHORIZER);
+    let words = format!("apply new/node-11 {}", voter.config);
+    site.kraftd(&words).assert(1, "has found a newer copy");
+    site.kraftd(&format!("{words} --accept-loss")).assert(0, "");
+}
+
+#[test]
+fn quorum_that_no_broker_has_joined_gives_way_to_a_later_move() {
+    let mut site = Site::new();
+    site.write("first").assert(0, "");
+    let mut voters = [11, 12].map(|id| {
+        site.apply("first", id, "").assert(0, "");
+        site.start(id)
+    });
+    site.until_registered(12);
+    voters.iter_mut().for_each(Server::kill);
+    site.run_again();
+    fs::remove_dir_all(site.path("old")).unwrap();
+    copy(&site.node.path(""), &site.path("old"));
+    site.write("second").assert(0, "");
+    for id in [1, 11, 12, 13] {
+        site.apply("second", id, "").assert(0, "");
+    }
+}
+
+#[test]
+fn folder_of_another_node_or_place_is_refused() {
+    let site = Site::new();
+    site.write("new").assert(0, "");
+    let (before, file) = (content(site.node.path("")), &site.node.config);
+    for (words, text) in [
+        (format!("new {file}"), "NEW_DIR/node-11"),
+        (format!("old {file}"), "no complete folder"),
+        (format!("new/node-11 {file}"), "is the file of node 1"),
+    ] {
+        site.kraftd(&format!("apply {words}")).assert(1, text);
+    }
+    let broker = TcpListener::bind(("localhost", site.broker_port)).unwrap();
+    site.apply("new", 11, "")
+        .assert(1, "broker 1 still listens");
+    drop(broker);
+    let snapshots = content(site.path("new/node-1").join(PARTITION));
+    let (name, bytes) = snapshots
+        .iter()
+        .find(|(_, bytes)| bytes.len() > 500)
+        .unwrap();
+    let path = site.path("new/node-1").join(PARTITION).join(name);
+    fs::write(path, &bytes[..bytes.len() / 2]).unwrap();
+    site.apply("new", 1, "").assert(1, "invalid");
+    assert!(content(site.node.path("")) == before);
+}
+
+#[test]
+fn voter_without_the_authorizer_does_not_open_access() {
+    let site = Site::new();
+    let voters = site.voters();
+    let ended = site.kraftd(&format!("move old {voters} --to new"));
+    assert!(ended.assert(0, "").out.contains("authorizer.class.name"));
+    let voter = Node::on(site.ports[0]);
+    voter.configure_as(11, "");
+    let words = format!("apply new/node-11 {}", voter.config);
+    site.kraftd(&words).assert(1, "The metadata has ACLs");
+    copy(&site.path("new/node-11"), &voter.path(""));
+    run(&mut voter.start()).assert(1, "The metadata has ACLs");
+    voter.configure_as(11, "authorizer.class.name=");
+    voter.run_until("kraftd started");
+
+    let file = site.path("old/server.properties");
+    fs::write(
+        &file,
+        fs::read_to_string(&file).unwrap().replace(AUTHORIZER, ""),
+    )
+    .unwrap();
+    site.write("other").assert(1, "The metadata has ACLs");
+}
+
+#[test]
+fn voter_of_a_second_run_exits_and_the_way_back_keeps_the_directory() {
+    let site = Site::new();
+    for folder in ["first", "second"] {
+        site.write(folder).assert(0, "");
+    }
+    for (folder, id) in [("first", 1), ("first", 11), ("first", 12), ("second", 13)] {
+        site.apply(folder, id, "").assert(0, "");
+    }
+    let mut voters = [11, 12].map(|id| site.start(id));
+    let mut late = site.start(13);
+    late.until_says("from another run");
+    assert_eq!(late.until_ends().code(), Some(1));
+    site.apply("second", 11, "").assert(1, "is in use");
+    site.apply("first", 13, "").assert(0, "");
+    let mut late = site.start(13);
+    site.until_registered(13);
+    let ended = site.apply("first", 13, "");
+    assert!(ended.assert(0, "").out.contains("Nothing was changed"));
+    voters.iter_mut().chain([&mut late]).for_each(Server::kill);
+
+    let (identity, port) = (site.identity(), site.node.port);
+    let back = |copies: &str| {
+        let files = format!("{} etc/11.properties etc/12.properties", site.node.config);
+        site.kraftd(&format!(
+            "move {copies} --config {files} --voters 1@localhost:{port} --to back"
+        ))
+    };
+    back("data-11 data-12 data-13").assert(1, "also name the directories of these brokers: 1");
+    back(&format!("data-11 data-12 data-13 {}", site.node.root())).assert(0, "");
+    site.apply("back", 1, "").assert(0, "");
+    assert_eq!(site.identity(), identity);
+    // The forward move would undo everything since.
+    site.apply("first", 1, "")
+        .assert(1, "which the folder lacks");
+    site.node.configure(&format!("{AUTHORIZER}\n{ACCESS}"));
+    site.node.run_until(ACTIVE);
+}

@@ -1,0 +1,264 @@
+//! The new file of each node: its roles, its listeners and the voters.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::str::FromStr;
+
+use super::combine;
+use super::file::{Endpoint, NodeFile};
+use super::inherit::inherited;
+use super::names::{
+    ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY, LISTENERS, ROLES, SERVERS, VOTERS,
+};
+use crate::config::model::HostPort;
+use crate::types::NodeId;
+
+/// As in the package's file.
+pub(super) const DEFAULT_DIRECTORY: &str = "/var/lib/kraftd/data";
+
+/// `[ID:]KEY=VALUE`: a setting for all new voters, or for one.
+#[derive(Clone, Debug)]
+pub struct Override {
+    node: Option<NodeId>,
+    key: String,
+    value: String,
+}
+
+impl FromStr for Override {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const FORM: &str = "write KEY=VALUE or ID:KEY=VALUE, as in 11:log.dirs=/data";
+        let (name, value) = text.split_once('=').ok_or(FORM)?;
+        let (node, key) = match name.split_once(':') {
+            Some((id, key)) => (Some(NodeId(id.trim().parse().or(Err(FORM))?)), key.trim()),
+            None => (None, name.trim()),
+        };
+        if key.is_empty() {
+            return Err(FORM);
+        }
+        if [ROLES, "node.id", "broker.id", VOTERS].contains(&key) {
+            return Err("--voters decides this key");
+        }
+        let (key, value) = (key.to_owned(), value.to_owned());
+        Ok(Self { node, key, value })
+    }
+}
+
+/// The new quorum.
+pub struct Target<'a> {
+    pub voters: BTreeMap<NodeId, HostPort>,
+    pub is_static: bool,
+    pub overrides: &'a [Override],
+}
+
+impl Target<'_> {
+    /// Those for one node come last, and so win.
+    fn overrides_of(&self, id: NodeId) -> impl Iterator<Item = &Override> {
+        let with = |node| self.overrides.iter().filter(move |one| one.node == node);
+        with(None).chain(with(Some(id)))
+    }
+
+    fn list_voters(&self, file: &mut NodeFile) {
+        let (key, other) = match self.is_static {
+            true => (VOTERS, SERVERS),
+            false => (SERVERS, VOTERS),
+        };
+        let entries = self
+            .voters
+            .iter()
+            .map(|(id, address)| match self.is_static {
+                true => format!("{id}@{address}"),
+                false => address.to_string(),
+            });
+        file.set_list(key, &Vec::from_iter(entries));
+        file.remove(other);
+    }
+}
+
+/// The present files, by node.
+pub type Files = BTreeMap<NodeId, NodeFile>;
+
+/// The new file of one node.
+pub struct Derived<'a> {
+    pub id: NodeId,
+    pub file: NodeFile,
+    /// Its present file, or that of the voter from which a new controller inherits.
+    pub base: &'a NodeFile,
+    /// The file of the voter whose controller role it takes over.
+    pub voter: Option<&'a NodeFile>,
+}
+
+impl Derived<'_> {
+    /// `key=value` of each setting that the base lacks, without secrets.
+    pub fn changes(&self) -> Vec<String> {
+        let keys = self.file.keys();
+        let changed = keys.filter(|key| self.file.get(key) != self.base.get(key));
+        Vec::from_iter(changed.map(|key| self.file.shown(key)))
+    }
+
+    /// The keys of the base that the new file lacks.
+    pub fn dropped(&self) -> BTreeSet<&str> {
+        BTreeSet::from_iter(self.base.keys().filter(|key| self.file.get(key).is_none()))
+    }
+}
+
+/// The files of the new voters and of all brokers.
+///
+/// # Errors
+/// A file lacks what its new role needs, or two files contradict each other.
+pub fn derive<'a>(files: &'a Files, target: &Target<'_>) -> Result<Vec<Derived<'a>>, String> {
+    let mut named = target.overrides.iter().filter_map(|one| one.node);
+    if let Some(id) = named.find(|id| !target.voters.contains_key(id)) {
+        return Err(format!("--override names node {id}, which is no new voter"));
+    }
+    files.values().try_for_each(check_listeners)?;
+    let (mut derived, mut taken) = (Vec::new(), Vec::new());
+    for (&id, address) in &target.voters {
+        let voter = predecessor(files, id, address, &mut taken)?;
+        let own = files.get(&id);
+        let mut file = match own {
+            Some(own) if own.is_controller() => own.clone(),
+            Some(own) => {
+                let decided = target.overrides_of(id).map(|one| one.key.as_str());
+                combine::combined(own, voter, &decided.collect())?
+            }
+            None => controller(id, voter),
+        };
+        listen(&mut file, voter, address);
+        target.list_voters(&mut file);
+        (target.overrides_of(id)).for_each(|one| file.set(&one.key, &one.value));
+        let (base, voter) = (own.unwrap_or(voter), Some(voter));
+        derived.push(Derived {
+            id,
+            file,
+            base,
+            voter,
+        });
+    }
+    for (&id, base) in files {
+        if base.is_broker() && !target.voters.contains_key(&id) {
+            let mut file = broker(base);
+            target.list_voters(&mut file);
+            let voter = None;
+            derived.push(Derived {
+                id,
+                file,
+                base,
+                voter,
+            });
+        }
+    }
+    Ok(derived)
+}
+
+/// Each inherited key whose value differs among the old voters, with their values.
+pub fn differences(files: &Files) -> Vec<String> {
+    let voters = Vec::from_iter(files.iter().filter(|(_, file)| file.is_controller()));
+    let mut keys = BTreeSet::from_iter(voters.iter().flat_map(|(_, file)| inherited(file)));
+    keys.retain(|key| {
+        BTreeSet::from_iter(voters.iter().map(|(_, file)| file.effective(key))).len() > 1
+    });
+    let describe = |key: &&str| {
+        let values = (voters.iter()).map(|(id, file)| format!("node {id} has {}", file.shown(key)));
+        Vec::from_iter(values).join("; ")
+    };
+    Vec::from_iter(keys.iter().map(describe))
+}
+
+fn check_listeners(file: &NodeFile) -> Result<(), String> {
+    let is_plain = |text: &String| Endpoint::parse(text).is_some();
+    let (names, own) = (file.controller_listeners(), file.endpoints(LISTENERS));
+    let listens = |name: &String| own.iter().any(|endpoint| endpoint.is(name));
+    let all = [LISTENERS, ADVERTISED].map(|key| file.list(key)).concat();
+    let is_complete = !file.is_controller() || names.iter().all(listens);
+    match !names.is_empty() && all.iter().all(is_plain) && is_complete {
+        true => Ok(()),
+        false => Err(format!(
+            "{} does not show its listeners: write {CONTROLLER_NAMES}, {LISTENERS} and \
+             {ADVERTISED} into it as the node uses them, with each entry as NAME://host:port",
+            file.path.display()
+        )),
+    }
+}
+
+/// The old voter with the same id, or else on the same machine, because key stores belong to one
+/// machine. Among equals, each has one successor in turn.
+fn predecessor<'a>(
+    files: &'a Files,
+    id: NodeId,
+    address: &HostPort,
+    taken: &mut Vec<NodeId>,
+) -> Result<&'a NodeFile, String> {
+    let voters = files.iter().filter(|(_, file)| file.is_controller());
+    let found = voters.min_by_key(|(old, file)| {
+        let successors = taken.iter().filter(|other| other == old).count();
+        (
+            **old != id,
+            !file.hosts().contains(&address.host),
+            successors,
+        )
+    });
+    let (old, file) = found.ok_or(
+        "no file has the controller role: also name the files of the old voters with --config",
+    )?;
+    taken.push(*old);
+    Ok(file)
+}
+
+fn controller(id: NodeId, voter: &NodeFile) -> NodeFile {
+    let mut file = NodeFile::empty(&voter.path);
+    file.set(ROLES, "controller");
+    file.set("node.id", &id.to_string());
+    file.set("log.dirs", DEFAULT_DIRECTORY);
+    inherited(voter).for_each(|key| file.inherit(key, voter));
+    file
+}
+
+fn broker(old: &NodeFile) -> NodeFile {
+    let mut file = old.clone();
+    file.set_list(ROLES, &["broker".to_owned()]);
+    for key in [LISTENERS, ADVERTISED, EARLY] {
+        file.set_list(key, &of_broker(old, key));
+    }
+    file.remove(AUTO_JOIN);
+    file
+}
+
+/// The entries of a list of listeners that are not those of the controller.
+fn of_broker(file: &NodeFile, key: &str) -> Vec<String> {
+    let (names, mut entries) = (file.controller_listeners(), file.list(key));
+    let name = |entry: &str| entry.split("://").next().unwrap_or_default().to_uppercase();
+    entries.retain(|entry| !names.contains(&name(entry)));
+    entries
+}
+
+/// Gives a voter the controller listeners of its predecessor. The first one gets `address`, and
+/// further ones keep their ports.
+fn listen(file: &mut NodeFile, voter: &NodeFile, address: &HostPort) {
+    let (mut bound, mut advertised) = (of_broker(file, LISTENERS), of_broker(file, ADVERTISED));
+    if file.is_broker() && bound.is_empty() {
+        bound.extend(file.effective(LISTENERS).map(str::to_owned));
+    }
+    // With only the controller in that key, a broker would advertise nothing.
+    let may_advertise = !file.is_broker() || !advertised.is_empty();
+    let is_same_host = (voter.controller_address()).is_some_and(|old| old.host == address.host);
+    let names = voter.controller_listeners();
+    for mut endpoint in voter.endpoints(LISTENERS) {
+        let Some(at) = names.iter().position(|name| endpoint.is(name)) else {
+            continue;
+        };
+        if at == 0 {
+            endpoint.port = address.port.to_string();
+        }
+        if !endpoint.is_portable() && !is_same_host {
+            endpoint.host.clone_from(&address.host);
+        }
+        bound.push(endpoint.text());
+        if endpoint.host != address.host && may_advertise {
+            endpoint.host.clone_from(&address.host);
+            advertised.push(endpoint.text());
+        }
+    }
+    file.set_list(LISTENERS, &bound);
+    file.set_list(ADVERTISED, &advertised);
+}

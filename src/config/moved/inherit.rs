@@ -1,0 +1,42 @@
+//! The keys that a new voter takes over from an old one.
+
+use super::file::NodeFile;
+use super::names::{ADVERTISED, EARLY, LISTENERS, PROVIDERS, ROLES, SERVERS, VOTERS};
+use crate::keys::{self, LISTENER_PREFIX, Reader};
+
+/// The id, roles, directories, listeners and voters of one node.
+const OWN_KEYS: [&str; 14] = [
+    ROLES,
+    "node.id",
+    "broker.id",
+    "log.dirs",
+    "log.dir",
+    "metadata.log.dir",
+    LISTENERS,
+    ADVERTISED,
+    EARLY,
+    "inter.broker.listener.name",
+    "security.inter.broker.protocol",
+    "sasl.mechanism.inter.broker.protocol",
+    VOTERS,
+    SERVERS,
+];
+
+/// The keys of an old voter that its controller role reads, and that hold for other nodes too.
+pub(super) fn inherited(voter: &NodeFile) -> impl Iterator<Item = &str> {
+    let prefixes = listener_prefixes(voter);
+    voter.keys().filter(move |key| {
+        let is_read = match keys::find_prefixed(key) {
+            Some(known) => known.reader != Reader::Brokers,
+            None => key.starts_with(PROVIDERS) || key.starts_with("kraftd."),
+        };
+        let is_of_other_listener = key.starts_with(LISTENER_PREFIX)
+            && !prefixes.iter().any(|prefix| key.starts_with(prefix));
+        is_read && !is_of_other_listener && !OWN_KEYS.contains(key)
+    })
+}
+
+pub(super) fn listener_prefixes(file: &NodeFile) -> Vec<String> {
+    let names = file.controller_listeners().into_iter();
+    Vec::from_iter(names.map(|name| format!("{LISTENER_PREFIX}{}.", name.to_lowercase())))
+}
