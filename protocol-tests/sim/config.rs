@@ -255,7 +255,7 @@ impl Config {
         }
         if matches!(
             kind,
-            Kind::Script(Scenario::TwoHistories | Scenario::Edge(_))
+            Kind::Script(Scenario::TwoHistories | Scenario::TwoRuns | Scenario::Edge(_))
         ) {
             config.use_defaults(rng);
         }

@@ -25,6 +25,7 @@ pub(crate) enum Scenario {
     Takeover(Takeover),
     TwoHistories,
     Edge(Edge),
+    TwoRuns,
 }
 
 /// A voter prefers to lead; see `world/takeovers.rs`.
@@ -247,6 +248,7 @@ impl Scenario {
             .chain(Takeover::ALL.map(Self::Takeover))
             .chain([Self::TwoHistories])
             .chain(Edge::ALL.map(Self::Edge))
+            .chain([Self::TwoRuns])
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.
@@ -302,6 +304,7 @@ impl Scenario {
             Self::Failover(failover) => failover.name(),
             Self::Sick(episode) => episode.name(),
             Self::TwoHistories => "two histories stay apart until the operator chooses",
+            Self::TwoRuns => "directories from two runs of a move never mix",
             Self::Takeover(scene) => scene.name(),
             Self::Edge(edge) => edge.name(),
         }
@@ -328,6 +331,7 @@ impl Scenario {
             | Self::Sick(_)
             | Self::Takeover(_)
             | Self::Edge(_)
+            | Self::TwoRuns
             | Self::TwoHistories => 3,
         }
     }

@@ -1,8 +1,9 @@
 //! A static quorum grows from one voter, or all voters but one are formatted again. The empty ones
 //! start first. The laws of `world` assume one history, so these stories have their own small
-//! network, without messages and downloads of snapshots.
+//! network, without messages.
 
 mod forks;
+pub(crate) mod runs;
 mod stakes;
 mod standalone;
 mod voters;

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use kraftd::controller::{Request, Settings};
 use kraftd::disk::Command;
 use kraftd::image::Image;
-use kraftd::node::{self, Answer, Effect, Event, PeerAnswer};
+use kraftd::node::{self, Answer, Effect, Event, Loaded, PeerAnswer};
 use kraftd::raft::{self, CallFault, PeerRequest, RecoveryOptions};
 use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::{CallId, NodeId, Now, Offset, SplitMix, Ticket, Timestamp};
+use kraftd::types::{CallId, NodeId, Now, Offset, OffsetAndEpoch, SplitMix, Ticket, Timestamp};
 
 use crate::brokers::broker::Broker;
 use crate::config::Config;
 use crate::host::{Host, LISTENER, resolve};
-use crate::laws::{histories_apart, liveness};
+use crate::laws::{histories_apart, liveness, runs_apart};
 use crate::process::{Clock, Process, Start};
 
 const CLOCK: Clock = Clock { base: 1, drift: 0 };
@@ -33,6 +33,11 @@ pub(super) struct Voters {
     pub advertises_in_vain: bool,
     /// The node that may stop its process, and whether it has.
     pub may_halt: Option<(usize, bool)>,
+    /// The nodes whose run of a move has no majority, and whether one has stopped its process.
+    pub may_leave: Vec<usize>,
+    pub has_left: bool,
+    /// Only after a move.
+    pub commits: Option<runs_apart::Law>,
     /// Each message to the first voter takes so much longer.
     pub lag_ms: u64,
     pub excused: Vec<&'static str>,
@@ -55,6 +60,9 @@ impl Voters {
             brokers: Vec::new(),
             advertises_in_vain: false,
             may_halt: None,
+            may_leave: Vec::new(),
+            has_left: false,
+            commits: None,
             lag_ms: 0,
             excused: Vec::new(),
             now: 0,
@@ -89,6 +97,17 @@ impl Voters {
             .open(&host.disk.memory, false)
             .expect("a usable directory");
         host.lives += 1;
+        // Only a move leaves a log that needs its snapshot.
+        let newest = opened.recovered.snapshots.last().copied();
+        let image = match newest.filter(|_| self.commits.is_some()) {
+            Some(id) => {
+                if opened.recovered.log_start == id.offset {
+                    self.law.begins_at(at, id);
+                }
+                (load(host, id).expect("a valid snapshot").image, id.offset)
+            }
+            None => (Image::empty(), Offset::ZERO),
+        };
         let mut raft = host.raft_config(&self.config, self.rng.next_u64());
         if self.advertises_in_vain {
             raft.endpoints[0].1 = USELESS_HOST.into();
@@ -105,7 +124,7 @@ impl Voters {
             },
             snapshots: self.config.snapshots,
             only_observes: false,
-            image: (Image::empty(), Offset::ZERO),
+            image,
         };
         let process = host.process.insert(Box::new(Process::new(start, opened)));
         self.law.starts(at, process.node.raft().is_frozen());
@@ -224,16 +243,24 @@ impl Voters {
         ticket
     }
 
+    pub(super) const fn wall(&self) -> Timestamp {
+        Timestamp(1_800_000_000_000 + self.now as i64)
+    }
+
     fn input(&mut self, at: usize, event: Event) {
+        let wall = self.wall();
         let Some(process) = &mut self.hosts[at].process else {
             return;
         };
         let now = Now {
             instant: CLOCK.local(self.now),
-            wall: Timestamp(1_800_000_000_000 + self.now as i64),
+            wall,
         };
         let mut effects = Vec::new();
         process.node.step(now, event, &mut effects);
+        if let Some(law) = &mut self.commits {
+            law.check(at, process.node.raft());
+        }
         for mut effect in effects {
             self.law.effect(at, &effect);
             if self.advertises_in_vain {
@@ -271,6 +298,11 @@ impl Voters {
                 let outcome = Ok(PeerAnswer::Raft(response));
                 self.deliver(to, life, Event::Answered { call, outcome });
             }
+            Effect::LoadSnapshot(id) => {
+                let loaded = load(&self.hosts[at], id).map(Box::new);
+                self.deliver(at, life, Event::SnapshotLoaded(loaded));
+            }
+            Effect::Halt { .. } if self.may_leave.contains(&at) => self.has_left = true,
             Effect::Halt { reason, .. } => {
                 liveness::halts(
                     at,
@@ -320,6 +352,11 @@ impl Voters {
         done.into_iter()
             .for_each(|it| self.input(at, Event::Disk(it)));
     }
+}
+
+fn load(host: &Host<()>, id: OffsetAndEpoch) -> Result<Loaded, String> {
+    let _mounted = host.disk.memory.mount();
+    kraftd::runtime::load_snapshot(&crate::disk::partition(), id, false)
 }
 
 /// Java's brokers and voters connect to the address that a leader names. Afterwards the request

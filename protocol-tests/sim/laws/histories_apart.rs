@@ -7,7 +7,7 @@ use kraftd::disk::Command;
 use kraftd::node::{Answer, Effect};
 use kraftd::raft::{PeerRequest, RaftError, Request, Response};
 use kraftd::records::batch::Batch;
-use kraftd::types::{Epoch, Offset};
+use kraftd::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// A voter has started with the choice. A holder whose log ends in the same epoch as the chosen
 /// one keeps its log. No voter keeps the other history.
@@ -45,6 +45,11 @@ impl Law {
         );
     }
 
+    /// The log of this node is now the snapshot of a move, which begins a history.
+    pub(crate) fn begins_at(&mut self, node: usize, snapshot: OffsetAndEpoch) {
+        self.histories.insert(node, snapshot.offset.0 as usize);
+    }
+
     pub(crate) fn effect(&mut self, node: usize, effect: &Effect) {
         let takes_part = match effect {
             Effect::Disk(Command::Append { batches, .. }) => {
@@ -55,6 +60,10 @@ impl Law {
                 true
             }
             Effect::Disk(Command::Truncate { .. }) => true,
+            Effect::LoadSnapshot(id) => {
+                self.begins_at(node, *id);
+                true
+            }
             Effect::Reply {
                 answer: Answer::Raft(response),
                 ..

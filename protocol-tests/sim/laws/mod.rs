@@ -28,6 +28,7 @@ pub(crate) mod only_sick_listed;
 pub(crate) mod overrulings_proven;
 pub(crate) mod replacements_noticed;
 pub(crate) mod replies_true;
+pub(crate) mod runs_apart;
 pub(crate) mod shutdowns_guarded;
 pub(crate) mod stops_forecast;
 pub(crate) mod surveys_valid;

@@ -144,6 +144,9 @@ impl Scenario {
                 let excused = crate::histories::run(&world.config, world.rng.faults.next_u64());
                 excused.into_iter().for_each(|event| world.count(event));
             }
+            Self::TwoRuns => {
+                crate::histories::runs::run(&world.config, world.rng.faults.next_u64());
+            }
             Self::Edge(edge) => world.edge(edge),
             Self::Study(study) => world.study(study),
             Self::Recovery(example) => world.counterexample(example),

@@ -1,0 +1,181 @@
+//! An operator runs `kraftd move` several times on one source, and each voter gets the directory of
+//! any run, keeps its old one, or is formatted. The voters start in any order, and far apart.
+
+use std::path::Path;
+
+use kraftd::image::Image;
+use kraftd::image::gap::Gap;
+use kraftd::storage::MetaProperties;
+use kraftd::storage::backup::rebuild::{Content, Quorum};
+use kraftd::storage::formats::origin_file;
+use kraftd::types::{OffsetAndEpoch, Timestamp, Uuid, majority};
+
+use super::voters::Voters;
+use crate::chance::pick;
+use crate::cluster::CLUSTER;
+use crate::config::Config;
+use crate::disk::{ROOT, partition};
+use crate::host::{self, formatted};
+use crate::laws::runs_apart;
+use crate::shared::memory::Memory;
+
+/// What a voter starts on, the earliest log first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Directory {
+    Empty,
+    Old,
+    Run(usize),
+}
+
+/// The result of one run.
+struct Run {
+    id: OffsetAndEpoch,
+    time: Timestamp,
+    gap: Gap,
+    quorum: Quorum,
+}
+
+pub(crate) fn run(config: &Config, seed: u64) {
+    let mut config = config.clone();
+    (config.snapshots.bytes_between, config.snapshots.interval_ms) = (u64::MAX, None);
+    config.unknown_name = false;
+    let mut voters = Voters::new(config, seed);
+    let count = voters.hosts.len();
+    voters.make_history(&Vec::from_iter(0..count));
+    let directories = voters.choose_directories();
+    voters.hand_out(&directories);
+    let holders = |own: Directory| (0..count).filter(|at| directories[*at] == own).collect();
+    let mut groups = directories.iter().map(|own| holders(*own));
+    let winners: Option<Vec<usize>> = groups.find(|group: &Vec<_>| group.len() >= majority(count));
+    let is_winner = |at: &usize| winners.iter().flatten().any(|winner| winner == at);
+    let is_moved = |at: &usize| matches!(directories[*at], Directory::Run(_));
+    voters.may_leave = (0..count)
+        .filter(|at| is_moved(at) && !is_winner(at))
+        .collect();
+    voters.start_in_any_order();
+    if let Some(winners) = winners {
+        voters.until_commits_on(&winners);
+        if directories.iter().any(|own| *own > directories[winners[0]]) {
+            voters.until("a voter of a later run stops", |voters| voters.has_left);
+        }
+    }
+    voters.wait(5_000);
+}
+
+impl Voters {
+    /// Empty voters stay a minority: a majority of them starts a new cluster.
+    fn choose_directories(&mut self) -> Vec<Directory> {
+        use Directory::{Empty, Old, Run};
+        let kinds = [Run(0), Run(0), Run(0), Run(1), Run(1), Run(2), Old];
+        let mut all = Vec::from_iter(self.hosts.iter().map(|_| pick(&mut self.rng, &kinds)));
+        if self.rng.below(4) == 0 {
+            let at = self.rng.below(all.len() as u64) as usize;
+            all[at] = Empty;
+        }
+        all
+    }
+
+    fn hand_out(&mut self, directories: &[Directory]) {
+        let at = (0..self.hosts.len()).find(|at| self.hosts[*at].is_active());
+        let at = at.unwrap_or_default();
+        let image = self.image(at).expect("a process").clone();
+        let (epoch, end) = self.position(at);
+        let source = OffsetAndEpoch {
+            offset: end.prev(),
+            epoch,
+        };
+        (0..self.hosts.len()).for_each(|at| self.kill(at));
+        let written = self.wall();
+        let runs = [0, 1, 2].map(|number| {
+            // Runs in one second differ only in their offsets.
+            let ms = pick(&mut self.rng, &[5, 15, 1_000, 2_000, 20_000]);
+            self.wait(ms);
+            self.plan_run(number, written, source)
+        });
+        for (at, directory) in directories.iter().enumerate() {
+            match *directory {
+                Directory::Old => {}
+                Directory::Empty => {
+                    self.hosts[at].disk.memory = formatted(self.hosts[at].key, &self.config);
+                }
+                Directory::Run(number) => self.write_run(at, &runs[number], &image, source),
+            }
+        }
+        self.commits = Some(runs_apart::Law::after(end));
+    }
+
+    fn plan_run(&mut self, number: u128, written: Timestamp, source: OffsetAndEpoch) -> Run {
+        let (time, mut voters) = (self.wall(), host::voters(&self.config));
+        // Voters that are brokers too keep their directory ids.
+        if self.config.kraft_version > 0 && self.rng.below(2) == 0 {
+            for (at, voter) in (0..).zip(&mut voters) {
+                voter.key.directory = Uuid::from_u128(5_000 + 100 * number + at);
+            }
+        }
+        let gap = Gap::between(written, time);
+        Run {
+            id: gap.after(source).expect("a sane clock"),
+            quorum: Quorum {
+                kraft_version: self.config.kraft_version,
+                voters,
+                epoch: source.epoch,
+            },
+            time,
+            gap,
+        }
+    }
+
+    fn write_run(&mut self, at: usize, run: &Run, image: &Image, source: OffsetAndEpoch) {
+        let host = &mut self.hosts[at];
+        if self.config.kraft_version > 0 {
+            host.key = run.quorum.voters[at].key;
+        }
+        let content = Content {
+            id: run.id,
+            time: run.time,
+            quorum: &run.quorum,
+            run: Some(origin_file::Run {
+                start: run.id,
+                source,
+                is_behind: false,
+            }),
+            records: &|sink| run.gap.emit(image, sink),
+        };
+        let identity = MetaProperties::new(CLUSTER.to_owned(), host.key.id, host.key.directory);
+        let memory = Memory::new();
+        let mounted = memory.mount();
+        kraftd::storage::fs::create_dir_all(&partition()).expect("a working disk");
+        let written = content.fill(Path::new(ROOT), &identity);
+        written.expect("a working disk");
+        memory.write_back();
+        drop(mounted);
+        host.disk.memory = memory;
+        self.law.begins_at(at, run.id);
+    }
+
+    /// A voter that has started may be down while the next one starts, and a link may be slow.
+    fn start_in_any_order(&mut self) {
+        let count = self.hosts.len();
+        self.lag_ms = pick(&mut self.rng, &[0, 0, 600]);
+        for _ in 0..3 * count {
+            let at = self.rng.below(count as u64) as usize;
+            match self.hosts[at].is_up() && self.rng.below(2) == 0 {
+                true => self.kill(at),
+                false => self.restart(at),
+            }
+            let ms = pick(&mut self.rng, &[0, 50, 1_000, 5_000]);
+            self.wait(ms);
+        }
+        self.lag_ms = 0;
+        (0..count).for_each(|at| self.restart(at));
+    }
+
+    fn until_commits_on(&mut self, nodes: &[usize]) {
+        let rafts = |voters: &Self| Vec::from_iter(nodes.iter().map(|at| voters.position(*at)));
+        let end = rafts(self).into_iter().map(|(_, end)| end).max();
+        self.until("commits on the majority with one run", |voters| {
+            let mut rafts = nodes.iter().filter_map(|at| voters.hosts[*at].raft());
+            rafts.all(|raft| raft.high_watermark() > end)
+        });
+    }
+}
