@@ -191,25 +191,25 @@ def short_stop(size=3, is_static=True):
               --add-config 'SCRAM-SHA-256=[password=secret]'""")
 
     def move(source, target, folder):
-        variables = {"NEW": folder, "VOTERS": voters(target), "COPIES": " ".join(str(it.dir) for it in source)}
-        assert "is in use" in old[0].step(heading, code=1, **variables)
+        options = (f"--override {it.id}:log.dirs={it.dir}" for it in target if target is new)
+        variables = {"NEW": folder, "VOTERS": voters(target), "OPTIONS": " ".join(options)}
+        nodes = old if source is old else old + new
+        sh("rm -rf old")
+        for node in nodes:
+            sh(f"mkdir -p old/{node.id} && cp {node.config} old/{node.id}/server.properties")
+        assert "pass all checks" in old[0].step(heading, **variables)
         start = time.monotonic()
         stop_together(old)
         stop_together(new if source is new else [])
         stopped = time.monotonic()
-        if size > 1:
-            refusal = old[0].step(heading, code=1, **variables | {"COPIES": source[0].dir})
-            assert "may lack committed records of voters" in refusal, refusal
-        print(old[0].step(heading, **variables))
-        for node in old:
-            node.step(heading, 1, ASIDE=f"aside-{folder}-{node.id}")
-            node.roles = "broker,controller" if target is old else "broker"
-            node.configure(target, is_static, more)
-        for node in target:
-            place = Path(folder, f"node-{node.id}" if size > 1 else "").absolute()
-            node.dir = node.dir if target is old else place
-            node.configure(target, is_static, more | {"metadata.log.dir": place})
-        for node in new + old if target is new else old:
+        for node in nodes:
+            sh(f"cp -r {node.dir}/meta.properties {node.dir}/__cluster_metadata-0 old/{node.id}")
+        print(old[0].step(heading, 1, **variables))
+        nodes = new + old if target is new else old
+        for node in nodes:
+            node.quorum = target
+            node.step(heading, 2, NEW=folder)
+        for node in nodes:
             node.start()
         client("produce kept again")
         sent.append("again")
@@ -363,13 +363,16 @@ class Disaster:
         assert self.client("consume kept") == f"[{', '.join(self.messages)}]"
 
     def kill(self):
-        for node in [self.broker, *self.nodes]:
+        for node in [*self.nodes, self.broker]:
             stop(node.process, SIGKILL)
 
-    def resume(self, topics, new=None, java=None):
+    def resume(self, topics, new=None, java=None, is_lossy=False):
         for node in self.nodes:
             node.configure(self.nodes, self.is_static)
-            if new:
+            if is_lossy:
+                assert "newer copy" in node.step("Lost majority", 2, code=1, NEW=new)
+                sh(f"kraftd apply {new}/node-{node.id} {node.config} --accept-loss")
+            elif new:
                 node.step("Lost majority", 2, NEW=new)
             node.start(java=node.id == java)
         self.broker.configure(self.nodes, self.is_static).start()
@@ -396,7 +399,7 @@ class Disaster:
         for number in [0, 1]:
             report = survivor.step("Lost majority", number, **variables)
             assert re.findall(r"^\+ topics/byName/(\w+) ", report, re.M) == ["lost"], report
-        self.resume("[kept]", "new", java=2)
+        self.resume("[kept]", "new", java=2, is_lossy=True)
 
     def move(self):
         """The source is the directory of the broker."""
