@@ -184,7 +184,9 @@ fn undo(release: Release, is_static: bool) {
     assert!(of_runbook.contains("\nkafka-topics.sh "), "{of_runbook}");
     let script = scene.kraftd(&["history", "--undo", &format!("--since={}", first + 1)]);
     println!("{}{script}", scene.kraftd(&["history"]));
-    scene.execute(&script);
+    // Both resources have no other ACL, and the operator accepts the risk that the script names.
+    assert_eq!(script.matches("\n# kafka-acls.sh ").count(), 2, "{script}");
+    scene.execute(&script.replace("\n# kafka-acls.sh ", "\nkafka-acls.sh "));
     assert_eq!(scene.state().1, before, "{script}");
 }
 

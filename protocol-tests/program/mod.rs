@@ -4,6 +4,7 @@ mod audit;
 mod authorizer;
 mod changes;
 mod commands;
+mod directories;
 mod fsck;
 mod history;
 mod http;

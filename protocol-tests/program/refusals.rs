@@ -51,6 +51,22 @@ fn refused_node_is_a_problem_until_it_registers() {
 }
 
 #[test]
+fn broker_that_needs_the_open_default_is_named() {
+    for (users, is_named) in [("User:admin", true), ("User:ANONYMOUS", false)] {
+        let users = format!("super.users={users}");
+        let kraftd = Kraftd::start(&[AUTHORIZER, "allow.everyone.if.no.acl.found=true", &users]);
+        let registered = poll(WAIT_MAX, || {
+            Some(kraftd.call(4, &registration(12))).filter(|response| response.error_code == 0)
+        });
+        let epoch = registered.unwrap().broker_epoch;
+        assert_eq!(kraftd.call(1, &heartbeat(12, epoch)).error_code, 0);
+        let text = texts(&status(&kraftd), "super-user-missing");
+        let has_both = text.starts_with("Broker 12 has") && text.ends_with("out User:ANONYMOUS.");
+        assert_eq!(has_both, is_named, "{text}");
+    }
+}
+
+#[test]
 fn strangers_and_denied_clients_are_only_advice() {
     let kraftd = Kraftd::start(&[AUTHORIZER, "allow.everyone.if.no.acl.found=true"]);
     // The controller rejects all requests until it knows the ACLs.

@@ -175,11 +175,11 @@ fn check(name: &str, dir: &Path, step: &Step) {
     }
     if step.err.iter().all(|line| same_words(line)) {
         let wanted = normal_lines(step.err.iter().map(String::as_str).collect());
-        assert_eq!(
-            normal_lines(err.lines().collect()),
-            wanted,
-            "stderr of {at}"
-        );
+        // Only kraftd names the options that `--ignore-formatted` drops.
+        let shared = err
+            .lines()
+            .filter(|line| !line.starts_with("Not applied: "));
+        assert_eq!(normal_lines(shared.collect()), wanted, "stderr of {at}");
     } else {
         assert!(!err.trim().is_empty(), "a reason on stderr of {at}");
     }

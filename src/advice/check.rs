@@ -82,6 +82,8 @@ checks! {
     advice {
         ProtectionOff "protection-off"
         ClientRefused "client-refused"
+        SuperUserMissing "super-user-missing"
+        StrayPartitions "stray-partitions"
         RackDistant "rack-distant"
         DiskHigh "disk-high"
         SettingDiffers "setting-differs"

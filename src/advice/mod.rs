@@ -16,6 +16,7 @@ pub mod elect;
 mod elections;
 pub mod explain;
 mod finding;
+mod first_acl;
 pub mod health;
 pub mod histories;
 pub mod json;
@@ -36,6 +37,7 @@ pub mod series;
 pub mod settings;
 mod sick;
 pub mod stop;
+pub mod strays;
 mod subject;
 mod survey;
 #[cfg(test)]

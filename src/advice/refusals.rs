@@ -124,12 +124,16 @@ fn words(attempt: &Attempt) -> (&'static str, &'static str) {
             "request",
             "If the client is yours, give it a client certificate or a SASL login, and add an ACL \
              for that principal. Brokers and controllers need CLUSTER_ACTION, or an entry in the \
-             controllers' super.users. A right for clients without a login applies to everyone.",
+             controllers' super.users. A right for clients without a login applies to everyone. \
+             If any node has allow.everyone.if.no.acl.found=true, the first ACL on a resource \
+             locks all other users out.",
         ),
         Stage::Authorization => (
             "request",
             "If the principal should have that permission, add an ACL with kafka-acls.sh. Brokers \
-             and controllers need CLUSTER_ACTION, or an entry in the controllers' super.users.",
+             and controllers need CLUSTER_ACTION, or an entry in the controllers' super.users. \
+             If any node has allow.everyone.if.no.acl.found=true, the first ACL on a resource \
+             locks all other users out.",
         ),
         Stage::Fetch => (
             "request",

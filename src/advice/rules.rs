@@ -63,6 +63,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         ignored,
         unwatched,
         super::protections::finding,
+        super::first_acl::finding,
     ]
     .map(|it| it(subject));
     found.into_iter().flatten().chain(unqueried(subject))
@@ -270,10 +271,10 @@ fn ignored(subject: &Subject<'_>) -> Option<Finding> {
 /// Why the controller cannot query a broker, and the cure. `detail` is the sentence of the note.
 fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
     // A right for clients without a login would be a right for everyone.
-    let allow = |rights| {
+    let allow = || {
         format!(
-            "Give the controllers a login of their own in {BROKER_CLIENT_CONFIG}, and allow that \
-             user {rights}"
+            "Give the controllers a login of their own in {BROKER_CLIENT_CONFIG}, and add only \
+             the ACLs that `kraftd protections` prints for that user"
         )
     };
     match kind {
@@ -291,11 +292,11 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
         ),
         NoteKind::QueryDenied => (
             format!("denied the controller access to the topic {detail}"),
-            allow("READ on all topics and DESCRIBE_CONFIGS on the cluster"),
+            allow(),
         ),
         NoteKind::Unidentified => (
             "denied the request with which a broker before Kafka 4.4 proves its id".to_owned(),
-            allow("DESCRIBE_CONFIGS on the cluster and READ on all topics"),
+            allow(),
         ),
         NoteKind::QueryThrottled => (
             "throttled the controller's queries during an election".to_owned(),

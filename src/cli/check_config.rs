@@ -6,7 +6,8 @@ use std::path::Path;
 use serde_json::json;
 
 use super::configuration;
-use crate::config::{Finding, Loaded, Severity};
+use crate::config::{Config, Finding, Severity};
+use crate::storage::recovery::presence;
 use crate::types::{OneLine, counted};
 
 /// No errors, and no warnings with `--strict`.
@@ -28,12 +29,14 @@ pub fn check_config(
     out: &mut dyn Write,
 ) -> io::Result<u8> {
     let (mut findings, starts) = match configuration::load(path, overrides) {
-        Ok((
-            Loaded {
-                warnings, notes, ..
-            },
-            _,
-        )) => ([warnings, notes].concat(), true),
+        Ok((loaded, _)) => {
+            let refusal = misplaced_directory(&loaded.config);
+            let starts = refusal.is_none();
+            (
+                [loaded.warnings, loaded.notes, Vec::from_iter(refusal)].concat(),
+                starts,
+            )
+        }
         Err(findings) => (findings, false),
     };
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
@@ -44,6 +47,25 @@ pub fn check_config(
     }
     let fails = !starts || (strict && count_warnings(&findings) > 0);
     Ok(if fails { FOUND } else { FINE })
+}
+
+fn misplaced_directory(config: &Config) -> Option<Finding> {
+    let fault = presence::check_placement(&config.metadata_log_dir, &config.log_dirs).err()?;
+    let key = match config.log_dirs.contains(&fault.path) {
+        true => "log.dirs",
+        false => "metadata.log.dir",
+    };
+    let help = fault.help?;
+    Some(Finding {
+        severity: Severity::Error,
+        key: key.to_owned(),
+        value: None,
+        rule: fault
+            .sentence
+            .strip_suffix(&format!("; {help}"))?
+            .to_owned(),
+        fix: help.trim_end_matches('.').to_owned(),
+    })
 }
 
 fn count_warnings(findings: &[Finding]) -> usize {

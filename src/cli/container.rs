@@ -12,6 +12,7 @@ use super::storage_tool::{FormatArgs, format_silently};
 use super::usage::StartArgs;
 use super::{configuration, report, start};
 use crate::config::{self, Config, DIRECTORY_KEYS};
+use crate::storage::recovery::presence;
 use crate::types::quote;
 
 /// Where that image looks for a file.
@@ -78,6 +79,7 @@ fn add_variables(overrides: &mut Vec<String>) -> Result<Platform, String> {
 /// Formats new directories, unless the data may be in another place.
 fn prepare(config: &Config, file: &Path, overrides: &[String]) -> Result<(), String> {
     let dir = &config.metadata_log_dir;
+    presence::check_placement(dir, &config.log_dirs).map_err(|fault| fault.sentence)?;
     let is_empty = match dir.read_dir() {
         Ok(mut entries) => entries.all(is_lost_and_found),
         Err(_) => !dir.exists(),

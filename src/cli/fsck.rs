@@ -6,9 +6,12 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::advice;
 use crate::observe::origin::Origin;
+use crate::storage::strays;
 use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity};
 use crate::tools::metadata::Metadata;
+use crate::types::format::EXAMPLES_MAX;
 use crate::types::{Failure, OneLine, counted};
 
 /// Exit code without findings. Notes are not findings.
@@ -30,6 +33,7 @@ pub fn fsck(
     let mut report =
         Origin::Files(path.into()).read(|dir| Ok(verify::verify::<Metadata>(dir, progress)?))?;
     report.path = path.to_path_buf();
+    report.findings.extend(stray_notes(path)?);
     let printed = match as_json {
         true => writeln!(out, "{}", document(&report)),
         false => print(&report, out),
@@ -39,6 +43,23 @@ pub fn fsck(
         Severity::Note => SOUND,
         _ => FOUND,
     })
+}
+
+/// Only notes: a topic that was deleted while its broker was down leaves stray folders too.
+fn stray_notes(path: &Path) -> Result<Vec<Finding>, Failure> {
+    let found = strays::list(path)?;
+    if found.is_empty() {
+        return Ok(Vec::new());
+    }
+    // The other findings say why the metadata cannot be read.
+    let past = Origin::Files(path.into()).load(None, &mut |_, _| ()).ok();
+    let whole = past.filter(|past| !past.lacks_records);
+    let image = whole.as_ref().map(|past| &past.image);
+    let findings = advice::strays::findings(&found, image, EXAMPLES_MAX).into_iter();
+    Ok(Vec::from_iter(findings.map(|finding| {
+        let what = format!("{} {}", finding.text, finding.advice);
+        Finding::note(finding.check.name(), path, what).advise(&finding.advice)
+    })))
 }
 
 const fn name(severity: Severity) -> &'static str {

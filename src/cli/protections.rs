@@ -90,7 +90,9 @@ fn of_file(file: &Path, fetch: &FetchArgs) -> Result<Table, Failure> {
         .cluster
         .as_deref()
         .ok_or("the metadata does not name its cluster")?;
-    let standings = network::block_on(runtime::try_file(config, logins, &past.image, cluster_id))??;
+    let offset = past.provenance.offset;
+    let trial = runtime::try_file(config, logins, &past.image, offset, cluster_id);
+    let standings = network::block_on(trial)??;
     Ok(Table([(config.node_id, standings)].into()))
 }
 

@@ -286,6 +286,10 @@ pub(super) struct SourceArgs {
 }
 
 impl SourceArgs {
+    pub(super) fn path(&self) -> Option<&Path> {
+        self.source.as_deref()
+    }
+
     /// `min.insync.replicas` of the brokers' files: from the flag, or else from the brokers.
     pub(super) fn min_isr(&self, flag: Option<u16>) -> Option<usize> {
         flag.map(usize::from)

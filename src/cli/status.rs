@@ -15,6 +15,7 @@ use crate::advice::{self, Check, Counts, Finding, Scope, Severity, Subject, Verd
 use crate::advice::{Defaults, Timeline};
 use crate::net::wall_clock;
 use crate::observe::Leaf;
+use crate::storage::strays;
 use crate::tools::client_view::ClientView;
 use crate::tools::quorum::outline::Outline;
 use crate::types::{Failure, FailureKind, Timestamp};
@@ -144,6 +145,7 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
         Finding::new(Check::PartialView, Severity::Unknown, text, advice)
     }));
     findings.extend(of_source(&past, is_live, now));
+    findings.extend(of_strays(args, &past, &subject)?);
     let overview = format!("{}{}.", outline.leader, node::online(&past.image));
     let mut verdict = Verdict::new(Some(&subject), findings, overview);
     // A finding already says that files show nothing of the present.
@@ -316,6 +318,20 @@ fn of_source(past: &Past, is_live: bool, now: Timestamp) -> Vec<Finding> {
         found.push(Finding::new(Check::Stale, Severity::Unknown, text, advice));
     }
     found
+}
+
+fn of_strays(
+    args: &StatusArgs,
+    past: &Past,
+    subject: &Subject<'_>,
+) -> Result<Vec<Finding>, Failure> {
+    let found = args.source.path().map(strays::list).transpose()?;
+    let image = (!past.lacks_records).then_some(&past.image);
+    Ok(advice::strays::findings(
+        &found.unwrap_or_default(),
+        image,
+        subject.examples_max(),
+    ))
 }
 
 fn print(

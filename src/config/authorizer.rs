@@ -73,7 +73,7 @@ impl Review<'_> {
     /// Brokers and controllers need rights on the cluster. On a listener without authentication
     /// they are User:ANONYMOUS.
     fn lockout(&mut self, users: &BTreeSet<String>) {
-        if allows_everyone(self.values) || !self.has_role(Role::Controller) {
+        if !self.has_role(Role::Controller) {
             return;
         }
         let Some(first) = self.peer_listener() else {
@@ -91,18 +91,30 @@ impl Review<'_> {
             SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => false,
         };
         let is_named = |user: &String| user.starts_with("User:") && user != ANONYMOUS;
+        let is_open = allows_everyone(self.values);
+        let fate = match is_open {
+            true => &format!(
+                "may depend on {ALLOW_EVERYONE}, so the first ACL on the cluster can lock \
+                 them out"
+            ),
+            false => "are denied unless an ACL allows them",
+        };
         if is_anonymous && !users.contains(ANONYMOUS) {
             let rule = format!(
                 "does not contain User:ANONYMOUS, the principal of brokers and controllers on the \
-                 listener {}: they are denied unless an ACL allows it",
+                 listener {}: they {fate}",
                 quote(&first.name)
             );
             let fix = "use a listener with client certificates or SASL, and add those principals";
             self.warn(SUPER_USERS, &rule, fix);
         } else if !is_anonymous && !users.iter().any(is_named) {
-            let rule = "names no authenticated user: brokers and controllers are denied unless an \
-                        ACL allows them";
-            self.warn(SUPER_USERS, rule, "add their principals as User:name");
+            let rule = format!("names no authenticated user: brokers and controllers {fate}");
+            self.warn(SUPER_USERS, &rule, "add their principals as User:name");
+        } else if !is_anonymous && is_open {
+            let rule =
+                "the first ACL on the cluster locks out each node that is not in super.users";
+            let fix = "check that super.users has the principals of all brokers and controllers";
+            self.find(Severity::Note, ALLOW_EVERYONE, rule, fix);
         }
     }
 }
@@ -149,11 +161,21 @@ mod tests {
             &["super.users=User:admin;User:ANONYMOUS"],
             words
         ));
-        assert!(!is_warned(&["allow.everyone.if.no.acl.found=true"], words));
         let required = "listener.name.controller.ssl.client.auth=required";
         assert!(!is_warned(&[tls, required], words));
         let sasl = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT";
         assert!(!is_warned(&[sasl], words));
+    }
+
+    #[test]
+    fn nodes_that_depend_on_the_open_default_are_warned_of() {
+        let (open, words) = ("allow.everyone.if.no.acl.found=true", "the first ACL");
+        let sasl = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT";
+        assert!(is_warned(&[open, "super.users=User:admin"], words));
+        assert!(is_warned(&[open, sasl], words));
+        assert!(!is_warned(&[open, "super.users=User:ANONYMOUS"], words));
+        assert!(!is_warned(&[open, sasl, "super.users=User:node"], words));
+        assert!(!is_warned(&["super.users=User:admin"], words));
     }
 
     #[test]

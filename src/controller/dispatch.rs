@@ -6,7 +6,7 @@ use super::partitions::{alter_partition, assign_dirs, elect_leaders, reassign};
 use super::security::{acls, scram, tokens};
 use super::topics::{create_partitions, create_topics, delete_topics};
 use super::{Context, Decision, Request, SoftState, View, features};
-use crate::types::ApiError;
+use crate::types::{ApiError, NodeId};
 
 /// Decides one request. The caller has checked that this node is the active controller. An `Err`
 /// rejects the whole request; `server` turns it into the response of the API.
@@ -26,7 +26,11 @@ pub fn decide(
         Request::AlterPartition(body) => alter_partition::decide(view, soft, version, body),
         Request::AlterPartitionReassignments(body) => reassign::decide(view, soft, body),
         Request::AssignReplicasToDirs(body) => assign_dirs::decide(view, soft, body),
-        Request::BrokerHeartbeat(body) => heartbeat::decide(view, soft, body),
+        Request::BrokerHeartbeat(body) => {
+            let broker = NodeId(body.broker_id);
+            soft.safeguards.note_principal(view, broker, context);
+            heartbeat::decide(view, soft, body)
+        }
         Request::BrokerRegistration(body) => register_broker::decide(view, soft, version, body),
         Request::ControllerRegistration(body) => register_controller::decide(view, &body),
         Request::AlterClientQuotas(body) => quotas::decide(view, &body),

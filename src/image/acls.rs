@@ -63,6 +63,20 @@ impl Acl {
             .then_with(|| self.permission_type.cmp(&other.permission_type))
     }
 
+    #[must_use]
+    pub const fn is_prefixed(&self) -> bool {
+        self.pattern_type == PREFIXED
+    }
+
+    /// Whether the pattern matches every name that the pattern of `other` matches.
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        let is_all = |acl: &Self| !acl.is_prefixed() && acl.resource_name == WILDCARD;
+        let is_single = !other.is_prefixed() && !is_all(other);
+        let is_wide_enough = is_single || self.is_prefixed() && other.is_prefixed();
+        is_all(self) || is_wide_enough && self.is_about(&other.resource_name)
+    }
+
     /// Whether the pattern matches the name of a resource.
     #[must_use]
     pub fn is_about(&self, name: &str) -> bool {

@@ -10,17 +10,18 @@ use tokio::time::{Instant, sleep};
 
 use super::logins::Logins;
 use super::parts;
-use crate::advice::protections::judge::{Means, sample, without_directory_ids};
+use crate::advice::protections::judge::{Means, without_directory_ids};
+use crate::advice::protections::rights::sample;
 use crate::config::Config;
 use crate::config::keys::BROKER_CLIENT_LISTENER;
 use crate::controller::Settings;
 use crate::controller::safeguards::{Action, Policy};
-use crate::image::{Broker, Image};
+use crate::image::{Broker, Image, ScanPosition};
 use crate::observe::live::Live;
 use crate::server::PeerSettings;
 use crate::server::brokers::Trier;
 use crate::types::protection::{Standing, Trial};
-use crate::types::{BrokerEpoch, NodeId};
+use crate::types::{BrokerEpoch, NodeId, Offset};
 
 const PAUSE: Duration = Duration::from_secs(1);
 const PARALLEL: usize = 16;
@@ -45,23 +46,24 @@ fn user(login: &PeerSettings) -> Option<&str> {
     login.security.outgoing.login.as_ref()?.user()
 }
 
-/// The trials keep no image, because they can take long.
+/// The trials keep no image, because they can take long. `offset` is the last one of the image.
 fn start<'a>(
     trier: &Trier,
     image: &Image,
+    offset: Offset,
     brokers: impl Iterator<Item = &'a Arc<Broker>>,
     earlier: &BTreeMap<i32, Trial>,
 ) -> JoinSet<(Arc<Broker>, Trial)> {
     JoinSet::from_iter(brokers.map(|broker| {
-        let (trier, broker, partitions) =
-            (trier.clone(), Arc::clone(broker), sample(image, broker));
+        let sample = sample(image, offset, broker, user(&trier.settings));
+        let (trier, broker) = (trier.clone(), Arc::clone(broker));
         let has_hung = earlier.get(&broker.id.0).is_some_and(|last| last.has_hung);
         let trier = Trier {
             reads_disks: trier.reads_disks && !has_hung,
             ..trier
         };
         async move {
-            let mut trial = Box::pin(trier.run(&broker, &partitions)).await;
+            let mut trial = Box::pin(trier.run(&broker, &sample)).await;
             trial.has_hung |= has_hung;
             (broker, trial)
         }
@@ -76,6 +78,7 @@ pub async fn try_file(
     config: &Config,
     logins: Logins,
     image: &Image,
+    offset: Offset,
     cluster_id: &str,
 ) -> Result<Vec<Standing>, String> {
     if let Some(client) = &logins.brokers {
@@ -91,6 +94,7 @@ pub async fn try_file(
         let running = start(
             &trier(policy, &login, cluster_id),
             image,
+            offset,
             some.iter().copied(),
             &trials,
         );
@@ -101,6 +105,7 @@ pub async fn try_file(
     Ok(Means {
         policy,
         user: user(&login),
+        authorizer: settings.authorizer.as_ref(),
         trials: &trials,
         without_ids,
     }
@@ -142,8 +147,9 @@ impl Trials {
         broker.is_active()
             && self.attempts.get(&broker.id.0).is_none_or(|last| {
                 let age = last.at.elapsed();
+                let led = || image.partitions_with_leader_from(broker.id, ScanPosition::default());
                 age >= last.pause
-                    || last.lacks_topic && age >= RIGHTS_PAUSE && !sample(image, broker).is_empty()
+                    || last.lacks_topic && age >= RIGHTS_PAUSE && led().next().is_some()
             })
     }
 
@@ -155,7 +161,7 @@ impl Trials {
             .attempts
             .get(&broker.id.0)
             .map_or(0, |last| last.refusals);
-        let is_refused = trial.obstacle.is_some() || trial.shows_disks == Some(false);
+        let is_refused = trial.obstacle.is_some() || trial.denies_cluster();
         let attempt = Attempt {
             refusals: if is_refused { before + 1 } else { 0 },
             epoch: broker.epoch,
@@ -215,6 +221,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         let means = Means {
             policy,
             user: user(login),
+            authorizer: settings.authorizer.as_ref(),
             trials: &trials.results,
             without_ids: &without_ids,
         };
@@ -223,7 +230,8 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             .brokers()
             .values()
             .filter(|broker| trials.is_due(image, broker));
-        let running = start(&trier, image, due.take(PARALLEL), &trials.results);
+        let offset = Offset(published.end.0 - 1);
+        let running = start(&trier, image, offset, due.take(PARALLEL), &trials.results);
         drop(published);
         for (broker, trial) in running.join_all().await {
             trials.learn(&broker, trial);

@@ -137,6 +137,7 @@ fn check(options: &DirectoryOptions) -> Result<Checked> {
             Err(fault) => warn!("{fault} Starting without this log directory"),
         }
     }
+    presence::check_placement(&options.metadata_log_dir, &options.log_dirs)?;
     if unformatted.contains(&options.metadata_log_dir.as_path()) {
         presence::check_unformatted(&options.metadata_log_dir, None)?;
     }

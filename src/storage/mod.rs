@@ -9,10 +9,12 @@ pub mod formats;
 pub mod fs;
 pub(crate) mod listing;
 mod log;
+mod misplaced;
 pub mod reader;
 pub(crate) mod recovery;
 pub mod snapshot;
 pub mod store;
+pub mod strays;
 #[cfg(test)]
 mod tests;
 pub mod threads;

@@ -111,6 +111,9 @@ pub enum NoteKind {
     QueryThrottled = 14,
     /// The controller has fenced the broker because its port refused.
     Crashed = 15,
+    /// The controller has `allow.everyone.if.no.acl.found=true`, and the broker is no super user.
+    /// The sentence is its principal.
+    NoSuperUser = 16,
 }
 
 impl NoteKind {
@@ -133,6 +136,7 @@ impl NoteKind {
             Self::Unidentified,
             Self::QueryThrottled,
             Self::Crashed,
+            Self::NoSuperUser,
         ];
         all.into_iter().find(|it| *it as i8 == number)
     }

@@ -23,6 +23,7 @@ pub mod security_protocol;
 pub mod shell;
 pub mod silence;
 pub mod split;
+pub mod stray;
 pub mod ticket;
 pub mod time;
 pub mod topic_name;

@@ -1,6 +1,7 @@
 //! What kraftd protects beyond Java's controller, and whether one controller can do so.
 
-use super::log_end::QueryFailure;
+use super::Offset;
+use super::log_end::{QueriedPartition, QueryFailure};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protection {
@@ -98,6 +99,18 @@ impl Standing {
     }
 }
 
+/// What a controller tries at one broker. A resource is *unlisted* if no ACL matches it.
+#[derive(Clone, Debug)]
+pub struct Sample {
+    pub partitions: Vec<QueriedPartition>,
+    pub has_unlisted_topic: bool,
+    pub is_cluster_unlisted: bool,
+    /// The name of an unlisted topic, which need not exist.
+    pub probe: Option<&'static str>,
+    /// The last offset of the metadata with these ACLs.
+    pub offset: Offset,
+}
+
 /// What a controller has found by trying one broker. `None` was not tried, or got no answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trial {
@@ -109,6 +122,9 @@ pub struct Trial {
     /// Whether a Fetch has succeeded.
     pub has_read: Option<bool>,
     pub shows_disks: Option<bool>,
+    pub shows_settings: Option<bool>,
+    /// Whether it denies a resource that no ACL matches: `allow.everyone.if.no.acl.found` is off.
+    pub denies_unlisted: Option<bool>,
     /// The query of the disks got no answer. Each such query blocks a thread of the broker.
     pub has_hung: bool,
 }
@@ -118,12 +134,25 @@ pub struct Trial {
 pub enum Obstacle {
     NoListener,
     Query(QueryFailure),
-    /// On this topic.
-    NoDescribe(String),
-    NoRead(String),
+    /// On these topics.
+    NoDescribe(Vec<String>),
+    NoRead(Vec<String>),
 }
 
 impl Trial {
+    pub fn denied_topics(&self) -> &[String] {
+        match &self.obstacle {
+            Some(Obstacle::NoDescribe(topics) | Obstacle::NoRead(topics)) => topics,
+            _ => &[],
+        }
+    }
+
+    /// Whether the broker has denied DESCRIBE or DESCRIBE_CONFIGS on the cluster.
+    pub fn denies_cluster(&self) -> bool {
+        [self.shows_disks, self.shows_settings].contains(&Some(false))
+            || self.obstacle == Some(Obstacle::Query(QueryFailure::Unidentified))
+    }
+
     /// Whether the broker may just have crashed, which the metadata shows only later.
     pub fn may_be_passing(&self) -> bool {
         self.has_open_port == Some(false)

@@ -1,34 +1,23 @@
 //! Which protections one controller has, by its settings and by its trials at the brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::rights::{self, Rights};
 use crate::advice::subject;
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::election::UNCLEAN;
-use crate::controller::safeguards::{Action, Policy, queried};
-use crate::image::{Broker, Image, ScanPosition};
+use crate::controller::safeguards::{Action, Policy};
+use crate::controller::security::authorize::AuthorizerRules;
+use crate::image::Image;
 use crate::keys::{
     BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTED_TOPICS,
     SHUTDOWN_GUARD, SICK_ACTION, TRUSTED_DISKS,
 };
+use crate::types::format::{examples, form};
 use crate::types::ids::DIR_MIGRATING;
-use crate::types::log_end::{QueriedPartition, QueryFailure, Question};
+use crate::types::log_end::QueryFailure;
 use crate::types::protection::{Force, Obstacle, Protection, Standing, Trial};
 use crate::types::quote;
-use crate::types::shell::word;
-
-/// A trial reads so many topics, from among the first partitions that the broker leads.
-const TOPICS_TRIED: usize = 8;
-const PARTITIONS_SEEN: usize = 2_000;
-
-/// The replicas that a trial of this broker reads.
-pub fn sample(image: &Image, broker: &Broker) -> Vec<QueriedPartition> {
-    let led = image.partitions_with_leader_from(broker.id, ScanPosition::default());
-    let mut all = Vec::from_iter(led.take(PARTITIONS_SEEN).map(|(_, found)| found));
-    all.dedup_by_key(|found| found.topic.id());
-    let spread = all.iter().step_by(all.len().div_ceil(TOPICS_TRIED).max(1));
-    Vec::from_iter(spread.map(|found| queried(*found, [Question::Details])))
-}
 
 /// The brokers with replicas whose disk the controller could not recognize. Reads all partitions.
 pub fn without_directory_ids(image: &Image) -> Vec<i32> {
@@ -76,6 +65,8 @@ pub struct Means<'a> {
     pub policy: Policy<'a>,
     /// Of the login at the brokers, if it has a name.
     pub user: Option<&'a str>,
+    /// Those of this controller.
+    pub authorizer: Option<&'a AuthorizerRules>,
     /// By broker. A broker without an entry was not tried yet.
     pub trials: &'a BTreeMap<i32, Trial>,
     /// The result of [`without_directory_ids`].
@@ -216,9 +207,7 @@ impl Means<'_> {
 
     fn check_logs(&self, needs_read: bool) -> Checked {
         self.check_key(COMPARE_MS, self.policy.compare_ms() > 0)?;
-        let obstacles = self
-            .active()
-            .filter_map(|id| self.trials.get(&id)?.obstacle.as_ref());
+        let obstacles = self.trials().filter_map(|trial| trial.obstacle.as_ref());
         let counts = |obstacle: &&Obstacle| needs_read || !matches!(obstacle, Obstacle::NoRead(_));
         if let Some(first) = { obstacles }.find(counts) {
             let kind = Some(std::mem::discriminant(first));
@@ -238,36 +227,40 @@ impl Means<'_> {
     }
 
     fn check_disks(&self) -> Checked {
-        let denying = self.brokers_with(|trial| trial.shows_disks == Some(false));
+        let denying = self.brokers_with(Trial::denies_cluster);
         if !denying.is_empty() {
             let reason = format!(
-                "{} denied it DESCRIBE on the cluster",
+                "{} denied it DESCRIBE or DESCRIBE_CONFIGS on the cluster",
                 brokers_have(&denying)
             );
             return lack(
                 Force::Off,
                 reason,
-                self.allow("--operation Describe --cluster"),
+                self.allow(|rights| rights.for_cluster()),
             );
         }
         self.check_tried(|trial| trial.shows_disks.is_some())
     }
 
     /// A right for clients without a login would be a right for everyone.
-    fn allow(&self, right: &str) -> String {
+    fn allow(&self, remedy: impl FnOnce(&Rights<'_>) -> String) -> String {
         if self.policy.value(BROKER_CLIENT_CONFIG).is_none() {
             return login_remedy();
         }
-        let principal = word(&format!("User:{}", self.user.unwrap_or("NAME")));
-        format!(
-            "Allow that to the user of {BROKER_CLIENT_CONFIG}: run kafka-acls.sh with your \
-             connection flags and --add --allow-principal {principal} {right}"
-        )
+        remedy(&Rights {
+            acls: self.policy.image.acls(),
+            user: self.user,
+            is_closed: rights::is_closed(self.authorizer, self.trials()),
+        })
+    }
+
+    /// Those of the running brokers.
+    fn trials(&self) -> impl Iterator<Item = &Trial> {
+        self.active().filter_map(|id| self.trials.get(&id))
     }
 
     /// `who` ends with "has" or "have".
     fn explain(&self, obstacle: &Obstacle, who: &str) -> Checked {
-        let read = || self.allow("--operation Read --topic '*'");
         let (what, remedy) = match (obstacle, self.policy.value(BROKER_CLIENT_LISTENER)) {
             (Obstacle::NoListener, None) => ("no PLAINTEXT listener".to_owned(), login_remedy()),
             (Obstacle::NoListener, Some(name)) => (
@@ -286,16 +279,22 @@ impl Means<'_> {
             ),
             (Obstacle::Query(QueryFailure::Unidentified), _) => (
                 "denied it DESCRIBE_CONFIGS on the cluster".to_owned(),
-                self.allow("--operation DescribeConfigs --cluster"),
+                self.allow(|rights| rights.for_cluster()),
             ),
             (Obstacle::Query(QueryFailure::Failed(why)), _) => (
                 format!("not answered it ({why})"),
                 format!("Open that port, or name another listener in {BROKER_CLIENT_LISTENER}."),
             ),
-            (Obstacle::NoDescribe(topic) | Obstacle::NoRead(topic), _) => (
-                format!("denied it READ on the topic {}", quote(topic)),
-                read(),
-            ),
+            (Obstacle::NoDescribe(_) | Obstacle::NoRead(_), _) => {
+                let denied = self.trials().flat_map(Trial::denied_topics);
+                let topics = BTreeSet::from_iter(denied.map(String::as_str));
+                let names = examples(&Vec::from_iter(&topics), topics.len());
+                let noun = form(topics.len(), "topic", "topics");
+                (
+                    format!("denied it READ on the {noun} {names}"),
+                    self.allow(|rights| rights.for_topics(&topics)),
+                )
+            }
         };
         lack(Force::Off, format!("{who} {what}"), remedy)
     }

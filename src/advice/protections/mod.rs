@@ -1,6 +1,7 @@
 //! Which protections are in force at each voter. Any of them can lead after a failover.
 
 pub mod judge;
+pub mod rights;
 
 use std::collections::BTreeMap;
 

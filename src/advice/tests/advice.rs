@@ -133,7 +133,7 @@ fn no_advice_gives_a_right_to_clients_without_a_login() {
             .notes
             .push(BrokerNote::plain(broker, kind, sentence));
         let advice = format!("{:?}", cluster.finding("comparison-blind"));
-        assert!(advice.contains("a login of their own") && advice.contains("DESCRIBE_CONFIGS"));
+        assert!(advice.contains("a login of their own") && advice.contains("kraftd protections"));
         assert!(!advice.contains("ANONYMOUS"), "{advice}");
     }
 }

@@ -555,7 +555,7 @@ fn missing_access_is_advice_where_a_partition_has_several_replicas() {
             "wrong password",
             "kraftd.broker.client.config",
         ),
-        (NoteKind::QueryDenied, "orders", "READ on all topics"),
+        (NoteKind::QueryDenied, "orders", "`kraftd protections`"),
         (NoteKind::QueryFailed, "timeout", "Open that port"),
     ] {
         let mut cluster = Cluster::new("--");

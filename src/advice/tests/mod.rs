@@ -6,8 +6,10 @@ mod logins;
 mod meter;
 mod plan;
 mod protections;
+mod rights;
 mod sick;
 mod stop;
+mod strays;
 mod trouble;
 
 use super::*;

@@ -26,6 +26,7 @@ fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
     Means {
         policy,
         user: None,
+        authorizer: None,
         trials: &trials,
         without_ids: &[],
     }
@@ -52,11 +53,11 @@ fn each_obstacle_turns_off_only_what_needs_it() {
         ),
         (Some(blocked(rejected)), "off on on off off unused"),
         (
-            Some(blocked(Obstacle::NoDescribe("t".into()))),
+            Some(blocked(Obstacle::NoDescribe(vec!["t".into()]))),
             "off on on off off unused",
         ),
         (
-            Some(blocked(Obstacle::NoRead("t".into()))),
+            Some(blocked(Obstacle::NoRead(vec!["t".into()]))),
             "off on on off on unused",
         ),
         (
@@ -101,7 +102,7 @@ fn standby_without_a_protection_counts_but_a_silent_one_is_no_alarm() {
     let mut cluster = Cluster::new("--");
     let whole = standings(&cluster, Some(passed()));
     let denied = Trial {
-        obstacle: Some(Obstacle::NoRead("t".into())),
+        obstacle: Some(Obstacle::NoRead(vec!["t".into()])),
         ..passed()
     };
     let blind = standings(&cluster, Some(denied));

@@ -17,6 +17,8 @@ use crate::storage::directory::{PARTITION_DIR, random_id};
 use crate::storage::fault::StorageFault;
 use crate::storage::format::{self, FirstSnapshot};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::storage::recovery::presence;
+use crate::types::format::list;
 use crate::types::ids::{base64url, is_reserved};
 use crate::types::{NodeId, Timestamp, Uuid};
 
@@ -46,8 +48,11 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<(), St
     let plan = plan(args, config)?;
     let Some(mut todo) = unformatted(args, config, output)? else {
         *output += "All of the log directories are already formatted.\n";
+        warn_of_unapplied(args, config);
         return Ok(());
     };
+    presence::check_placement(&config.metadata_log_dir, &config.log_dirs)
+        .map_err(|fault| format!("{fault} No directory was changed."))?;
     todo.iter()
         .try_for_each(|dir| check_creatable(dir, config))?;
     if todo.contains(&config.metadata_log_dir)
@@ -55,6 +60,9 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<(), St
     {
         *output += &line;
         todo.retain(|dir| *dir != config.metadata_log_dir);
+    }
+    if !todo.contains(&config.metadata_log_dir) {
+        warn_of_unapplied(args, config);
     }
     if !todo.is_empty() {
         *output += &format!("Bootstrap metadata: {}\n", describe(&plan));
@@ -64,6 +72,30 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<(), St
         format_one(&dir, args, config, &plan)?;
     }
     Ok(())
+}
+
+/// These options shape only a new metadata directory. Kafka's tool drops them silently.
+fn warn_of_unapplied(args: &FormatArgs, config: &Config) {
+    let quorum = &args.quorum;
+    let options = [
+        ("--add-scram", !args.add_scram.is_empty()),
+        ("--release-version", args.release_version.is_some()),
+        ("--feature", !args.feature.is_empty()),
+        ("--standalone", quorum.standalone),
+        (
+            "--initial-controllers",
+            quorum.initial_controllers.is_some(),
+        ),
+        ("--no-initial-controllers", quorum.no_initial_controllers),
+    ];
+    let given = options.into_iter().filter(|(_, is_given)| *is_given);
+    let names = list(given.map(|(name, _)| name));
+    if !names.is_empty() {
+        report::complain(&format!(
+            "Not applied: {names}. {} keeps its users, features and voters.",
+            config.metadata_log_dir.display()
+        ));
+    }
 }
 
 /// Checks that this process can write to `dir`, or create it.

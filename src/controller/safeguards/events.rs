@@ -1,5 +1,7 @@
 //! The state of all safeguards, and what each event means to them.
 
+use std::collections::BTreeMap;
+
 use super::crash_detection::ports::Ports;
 use super::crash_detection::{Crashes, Sign};
 use super::demotion::Demotion;
@@ -25,6 +27,8 @@ pub struct Safeguards {
     pub(super) new_disks: NewDisks,
     pub(super) comparisons: Comparisons,
     pub(super) sickness: Sickness,
+    /// See [`Self::note_principal`].
+    pub(super) ordinary_users: BTreeMap<NodeId, String>,
     demotion: Demotion,
     readiness: Readiness,
 }
@@ -98,6 +102,7 @@ impl Safeguards {
             new_disks: NewDisks::default(),
             comparisons: Comparisons::new(settings, image, now),
             sickness: Sickness::new(settings, image),
+            ordinary_users: BTreeMap::new(),
             demotion: Demotion::default(),
             readiness: Readiness::default(),
         }

@@ -2,12 +2,12 @@
 
 use super::events::Safeguards;
 use super::log_comparison::wait::Comparator;
-use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
+use crate::controller::{Context, View};
 use crate::image::Broker;
 use crate::keys::{COMPARE_MS, DISK_WARN, PRODUCERS_WARN};
-use crate::types::{BrokerNote, NodeId, Note, NoteKind};
+use crate::types::{BrokerNote, NodeId, Note, NoteKind, quote};
 
 /// So many notes of one kind fit into a node's own view: with a sentence, and without.
 const SENTENCES_MAX: usize = 40;
@@ -17,6 +17,24 @@ const CHARS_MAX: usize = 1_000;
 const RETRY_MS: u64 = 15_000;
 
 impl Safeguards {
+    /// Remembers the principal of a heartbeat, if the first ACL on the cluster could lock it out.
+    pub(in crate::controller) fn note_principal(
+        &mut self,
+        view: &View<'_>,
+        broker: NodeId,
+        context: &Context,
+    ) {
+        let rules = view.settings.authorizer.as_ref();
+        let Some(rules) = rules.filter(|rules| rules.allow_everyone_if_no_acl_found) else {
+            return;
+        };
+        let users = &mut self.ordinary_users;
+        users.retain(|id, _| *id != broker && view.image.broker(*id).is_some());
+        if !rules.is_super(&context.principal) && users.len() < SENTENCES_MAX {
+            users.insert(broker, quote(&context.principal.to_string()));
+        }
+    }
+
     #[must_use]
     pub fn notes(&self, view: &View<'_>, sessions: &Sessions) -> Vec<BrokerNote> {
         let note = |kind| {
@@ -63,6 +81,7 @@ impl Safeguards {
         });
         let mut sick = Vec::from_iter(self.sickness.diagnoses());
         sick.sort_by_key(|it| it.illness);
+        let users = self.ordinary_users.clone().into_iter();
         (holds.map(note(NoteKind::Delayed)))
             .chain(settings)
             .chain(unreachable.map(note(NoteKind::Unwatched)))
@@ -71,6 +90,7 @@ impl Safeguards {
             .chain(absent.map(note(NoteKind::Absent)))
             .chain(sick.iter().take(SENTENCES_MAX).map(|it| it.note()))
             .chain(comparisons)
+            .chain(users.map(note(NoteKind::NoSuperUser)))
             .collect()
     }
 }

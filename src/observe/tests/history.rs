@@ -346,6 +346,58 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
 }
 
 #[test]
+fn first_and_last_acl_of_a_resource_are_only_comments() {
+    // A dot ends a prefix.
+    let add = |id: u128, name: &str| -> Record {
+        let acl = Acl {
+            resource_type: 2,
+            resource_name: name.into(),
+            pattern_type: if name.ends_with('.') { 4 } else { 3 },
+            principal: format!("User:{id}"),
+            host: "*".to_owned(),
+            operation: 3,
+            permission_type: 3,
+        };
+        acl.record(Uuid::from_u128(id)).into()
+    };
+    let removal = RemoveAccessControlEntryRecord {
+        id: Uuid::from_u128(2),
+        ..Default::default()
+    };
+    // The pattern of an ACL that stays, that of the changed one, and whether the first covers it.
+    for (stays, changes, is_covered) in [
+        ("a", "a", true),
+        ("a", "b", false),
+        ("*", "a.", true),
+        ("a.", "a.b", true),
+        ("a.", "a.b.", true),
+        ("a.b.", "a.", false),
+        ("a", "*", false),
+    ] {
+        let changed = [vec![add(2, changes)], vec![removal.clone().into()]];
+        let batches = [&[vec![add(1, stays)]], &changed[..]].concat();
+        for (last, harm) in [
+            (1, "is open to every user"),
+            (2, "locks all other users out"),
+        ] {
+            let lines = undone(last..=last, &batches[..=last as usize]);
+            let is_comment = lines[0].contains(harm) && lines[1].starts_with("# kafka-acls");
+            let is_command = lines[0].starts_with("kafka-acls");
+            assert_eq!(
+                (is_command, is_comment),
+                (is_covered, !is_covered),
+                "{lines:?}"
+            );
+        }
+    }
+    let both = undone(0..=0, &[vec![add(1, "a"), add(2, "a")]]);
+    assert!(
+        both[1].starts_with('#') && both[3].starts_with('#'),
+        "{both:?}"
+    );
+}
+
+#[test]
 fn undo_names_each_setting_that_it_does_not_restore() {
     let keys = ["segment.bytes", "message.timestamp.difference.max.ms", "x"];
     let settings = keys.map(|key| config(configs::TOPIC, "t", key, "1000"));

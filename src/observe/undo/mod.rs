@@ -1,5 +1,6 @@
 //! The remedies that take changes back. Nothing here runs them.
 
+mod last_acl;
 mod net;
 mod risk;
 mod step;
@@ -69,6 +70,7 @@ pub fn steps<'e>(
                 event,
                 remedies,
                 notes,
+                needs_consent: false,
                 at,
             };
         }
@@ -83,6 +85,7 @@ pub fn steps<'e>(
             event,
             remedies,
             notes,
+            needs_consent: false,
             at,
         }
     };
@@ -91,6 +94,7 @@ pub fn steps<'e>(
     if let Some(topic) = topic {
         confine(&mut steps, topic);
     }
+    last_acl::mark(now.acls(), &mut steps);
     steps
 }
 

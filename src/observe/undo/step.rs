@@ -11,16 +11,18 @@ pub struct Step<'e> {
     pub remedies: Vec<Remedy>,
     /// What the commands do not restore, in sentences of one line.
     pub notes: Vec<String>,
+    /// The commands can change the rights of other users.
+    pub(super) needs_consent: bool,
     pub(super) at: Bootstrap<'static>,
 }
 
 impl Step<'_> {
-    /// For a POSIX shell with the variable `BOOTSTRAP`. One that can lose messages is a comment.
+    /// For a POSIX shell with the variable `BOOTSTRAP`. One that can do harm is a comment.
     pub fn commands(&self) -> Vec<String> {
         let of_remedies = self.remedies.iter().flat_map(|remedy| {
             let commands = remedy.commands(self.at).into_iter().flatten();
             commands.map(|it| match remedy.may_lose {
-                MayLose::Nothing => it.to_string(),
+                MayLose::Nothing if !self.needs_consent => it.to_string(),
                 _ => format!("# {it}").replace('\n', "\n# "),
             })
         });

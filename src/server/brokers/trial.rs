@@ -1,16 +1,22 @@
 //! Tries at one broker what the protections need: a port, the login and its rights.
 
-use tokio::time::timeout;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
 
 use super::log_ends::{self, Identified, Recipient};
 use super::probe;
 use crate::image::Broker;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
-use crate::types::PortState;
 use crate::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
-use crate::types::protection::{Obstacle, Trial};
+use crate::types::protection::{Obstacle, Sample, Trial};
+use crate::types::{ErrorCode, PartitionId, PortState, Uuid};
 use crate::wire::log_ends::Edge;
+
+/// A broker applies a change of the ACLs within this time, unless it lags.
+const CATCH_UP_TRIES: usize = 10;
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(200);
 
 /// How a controller reaches the brokers.
 #[derive(Clone)]
@@ -25,7 +31,7 @@ pub struct Trier {
 }
 
 impl Trier {
-    pub async fn run(&self, broker: &Broker, partitions: &[QueriedPartition]) -> Trial {
+    pub async fn run(&self, broker: &Broker, sample: &Sample) -> Trial {
         let mut trial = Trial::default();
         for endpoint in broker.endpoints.iter().filter(|_| self.probes_ports) {
             if trial.has_open_port != Some(true) {
@@ -40,8 +46,10 @@ impl Trier {
         match Recipient::of(broker, &self.settings, &self.cluster_id, listener) {
             None => trial.obstacle = Some(Obstacle::NoListener),
             Some(to) => {
-                if let Err(failure) = self.query(&to, partitions, &mut trial).await {
+                if let Err(failure) = self.query(&to, sample, &mut trial).await {
                     trial.obstacle = Some(Obstacle::Query(failure));
+                    let has_proof = trial.denies_cluster() && sample.is_cluster_unlisted;
+                    trial.denies_unlisted = has_proof.then_some(true);
                 }
             }
         }
@@ -51,19 +59,58 @@ impl Trier {
     async fn query(
         &self,
         to: &Recipient,
-        partitions: &[QueriedPartition],
+        sample: &Sample,
         trial: &mut Trial,
     ) -> Result<(), QueryFailure> {
         let mut open = log_ends::open(&self.settings, to, log_ends::RESPONSE_BYTES_MAX).await?;
-        read_logs(&mut open, partitions, trial).await?;
+        read_logs(&mut open, &sample.partitions, trial).await?;
         if self.reads_disks {
+            let described = open.connection.describe_settings(to.broker, &["node.id"]);
+            let is_denied = matches!(described.await?, Err(ErrorCode::ClusterAuthorizationFailed));
+            trial.shows_settings = Some(!is_denied);
             let listed = open.connection.list_directories(false);
             let listed = timeout(self.settings.request_timeout, listed).await;
             trial.has_hung = listed.is_err();
             trial.shows_disks = listed.ok().and_then(Result::ok).map(|all| all.is_some());
         }
+        // After a query of the disks without an answer, the connection is of no use.
+        if !self.reads_disks || trial.shows_disks.is_some() {
+            trial.denies_unlisted = denies_unlisted(&mut open, sample, trial).await?;
+        }
         Ok(())
     }
+}
+
+/// A broker logs each denial, so the probe follows only another denial.
+async fn denies_unlisted(
+    open: &mut Identified,
+    sample: &Sample,
+    trial: &Trial,
+) -> Result<Option<bool>, PeerError> {
+    let is_denied = trial.denies_cluster() || !trial.denied_topics().is_empty();
+    let Some(topic) = sample.probe.filter(|_| is_denied) else {
+        let has_tried_cluster = sample.is_cluster_unlisted && trial.shows_disks.is_some();
+        return Ok(match has_tried_cluster {
+            true => Some(trial.denies_cluster()),
+            false => (sample.has_unlisted_topic && !is_denied).then_some(false),
+        });
+    };
+    let probe = [QueriedPartition {
+        topic: topic.into(),
+        topic_id: Uuid::nil(),
+        index: PartitionId(0),
+        leader_epoch: 0,
+        questions: None,
+    }];
+    // A broker that still has a removed ACL would deny the topic for that reason.
+    for _ in 0..CATCH_UP_TRIES {
+        if open.connection.describe_features().await?.epoch >= sample.offset.0 {
+            let ends = log_ends::sample(&mut open.connection, &probe, Edge::End).await?;
+            return Ok(Some(ends == [Err(NoLogEnd::Denied)]));
+        }
+        sleep(CATCH_UP_PAUSE).await;
+    }
+    Ok(None)
 }
 
 async fn read_logs(
@@ -72,10 +119,10 @@ async fn read_logs(
     trial: &mut Trial,
 ) -> Result<(), PeerError> {
     let denied = |results: &[Result<LogEnd, NoLogEnd>]| {
-        let at = results
-            .iter()
-            .position(|found| *found == Err(NoLogEnd::Denied))?;
-        Some(partitions.get(at)?.topic.to_string())
+        let all = partitions.iter().zip(results);
+        let denied = all.filter(|(_, found)| **found == Err(NoLogEnd::Denied));
+        let topics = Vec::from_iter(denied.map(|(partition, _)| partition.topic.to_string()));
+        (!topics.is_empty()).then_some(topics)
     };
     trial.lacks_topic = partitions.is_empty();
     if trial.lacks_topic {

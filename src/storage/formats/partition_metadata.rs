@@ -5,10 +5,23 @@ use std::path::Path;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::atomic;
 use crate::types::ids::{METADATA_TOPIC_ID, base64url, parse_base64url};
-use crate::types::quote;
+use crate::types::{Uuid, quote};
 
 /// Its name in the partition's directory.
 pub(crate) const PARTITION_METADATA_FILE: &str = "partition.metadata";
+
+fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    let mut pairs = text.lines().filter_map(|line| line.split_once(':'));
+    let (_, value) = pairs.find(|(key, _)| key.trim() == name)?;
+    Some(value.trim())
+}
+
+/// The topic of any partition; `None` if the file is missing or invalid.
+pub(crate) fn topic_id(path: &Path) -> Option<Uuid> {
+    let bytes = atomic::read_small(path, 4096).ok()??;
+    let text = str::from_utf8(&bytes).ok()?;
+    parse_base64url(field(text, "topic_id")?).filter(|_| field(text, "version") == Some("0"))
+}
 
 /// Checks that the file names the metadata topic. Returns whether there is a file.
 ///
@@ -19,12 +32,7 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
         return Ok(false);
     };
     let text = String::from_utf8_lossy(&bytes);
-    let field = |name: &str| {
-        text.lines()
-            .find_map(|line| line.split_once(':').filter(|(key, _)| key.trim() == name))
-            .map(|(_, value)| value.trim().to_owned())
-    };
-    let (Some(version), Some(topic)) = (field("version"), field("topic_id")) else {
+    let (Some(version), Some(topic)) = (field(&text, "version"), field(&text, "topic_id")) else {
         let sentence = format!("{} has no version and topic_id", path.display());
         let fault = StorageFault::new(FaultKind::Damaged, path, sentence);
         return Err(fault.with_help("delete it: the next start writes it."));
@@ -33,7 +41,7 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
         let sentence = format!(
             "{} has version {}, but this release knows 0",
             path.display(),
-            quote(&version)
+            quote(version)
         );
         let fault = StorageFault::new(FaultKind::Unsupported, path, sentence);
         return Err(fault.with_help(
@@ -41,11 +49,11 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
              start writes it.",
         ));
     }
-    if parse_base64url(&topic) != Some(METADATA_TOPIC_ID) {
+    if parse_base64url(topic) != Some(METADATA_TOPIC_ID) {
         let sentence = format!(
             "{} names the topic id {}, but the metadata topic is {}",
             path.display(),
-            quote(&topic),
+            quote(topic),
             base64url(METADATA_TOPIC_ID)
         );
         let fault = StorageFault::new(FaultKind::Identity, path, sentence);

@@ -12,6 +12,7 @@ use crate::storage::listing::{
     self, Listing, PARTITION_DIR, checkpoint_id, checkpoint_name, numbered,
 };
 use crate::storage::log::segment::log_path;
+use crate::storage::misplaced;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::types::{Offset, OffsetAndEpoch};
 
@@ -90,6 +91,7 @@ impl Source {
             return Self::of_partition(path, path, SourceKind::PartitionDirectory);
         }
         if !fs::is_dir(&inner) && !fs::is_file(&bootstrap) {
+            misplaced::check(path, &[])?;
             let what = format!("contains no {PARTITION_DIR}, and no segments or checkpoints");
             return Err(unknown(path, &what));
         }

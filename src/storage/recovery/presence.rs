@@ -13,6 +13,7 @@ use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::fs::{self, atomic};
 use crate::storage::listing::PARTITION_DIR;
+use crate::storage::misplaced::{self, is_formatted};
 use crate::storage::reader::Source;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::types::OffsetAndEpoch;
@@ -45,6 +46,20 @@ pub(crate) fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()>
         path.display()
     );
     Err(StorageFault::new(FaultKind::Identity, &path, sentence))
+}
+
+/// [`misplaced::check`] for the directories of a node in which it would begin empty.
+///
+/// # Errors
+/// The first directory whose data may be one level off.
+pub(crate) fn check_placement(metadata_log_dir: &Path, log_dirs: &[PathBuf]) -> Result<()> {
+    let others = log_dirs.iter().map(PathBuf::as_path);
+    let own = Vec::from_iter([metadata_log_dir].into_iter().chain(others));
+    let log = Source::open_partition(&metadata_log_dir.join(PARTITION_DIR));
+    let is_new = log.is_ok_and(|log| !log.has_records());
+    let mut empty =
+        (own.iter()).filter(|dir| !is_formatted(dir) || is_new && **dir == metadata_log_dir);
+    empty.try_for_each(|dir| misplaced::check(dir, &own))
 }
 
 /// An empty file that shows that a directory with `bootstrap.checkpoint` is no longer new. A new
@@ -106,6 +121,45 @@ mod tests {
     use super::*;
     use crate::storage::snapshot;
     use crate::storage::tests::fixture;
+
+    #[test]
+    fn only_foreign_directories_one_level_off_are_refused() {
+        // The formatted directories, the node's own ones, and the start of the refusal.
+        for (formatted, own, expected) in [
+            ("", "a", ""),
+            ("b", "a", ""),
+            ("a/node-4", "a", "/a contains the log directory /a/node-4;"),
+            (
+                "a a/node-4",
+                "a",
+                "/a contains the log directory /a/node-4;",
+            ),
+            (
+                "a/n/4 a/n/5",
+                "a",
+                "/a contains the log directory /a/n/4 and others;",
+            ),
+            ("a b/old", "a b", "/b contains the log directory /b/old;"),
+            ("a", "a/data", "/a/data lies inside the log directory /a;"),
+            ("a a/data", "a/data", ""),
+            ("a", "a/meta a", ""),
+            ("a/meta", "a/meta a", ""),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let paths = |names: &str| {
+                Vec::from_iter(names.split_whitespace().map(|name| root.path().join(name)))
+            };
+            for dir in paths(formatted) {
+                fs::create_dir_all(&dir).unwrap();
+                fs::write(dir.join(META_PROPERTIES_FILE), "").unwrap();
+            }
+            let fault = check_placement(&paths(own)[0], &paths(own)).err();
+            let text = fault.map(|fault| fault.sentence).unwrap_or_default();
+            let text = text.replace(root.path().to_str().unwrap(), "");
+            let start = text.split_inclusive(';').next().unwrap_or_default();
+            assert_eq!(start, expected, "{formatted} for {own}");
+        }
+    }
 
     #[test]
     fn metadata_without_meta_properties_is_not_formatted() {

@@ -14,6 +14,7 @@ use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use crate::storage::fs::{atomic, lock};
 use crate::storage::listing::{Location, numbered};
 use crate::storage::log::NO_PRODUCERS;
+use crate::storage::misplaced;
 use crate::storage::reader::MetadataFile;
 use crate::storage::reader::scan::read_at;
 use crate::storage::recovery::Plan;
@@ -139,7 +140,21 @@ impl Files<'_> {
         };
         let path = root.join(META_PROPERTIES_FILE);
         let shown = path.display();
-        let Some(meta) = meta? else {
+        let meta = meta?;
+        if let Err(fault) = misplaced::check(root, &[]) {
+            // As at a start, a node that has run here ignores the other directory.
+            let severity = match meta.is_some() && self.plan.source.has_records() {
+                true => Severity::Note,
+                false => Severity::Wrong,
+            };
+            let finding = Finding::from_fault("misplaced", fault);
+            self.report.add(Finding {
+                severity,
+                ..finding
+            });
+            meta.as_ref()?;
+        }
+        let Some(meta) = meta else {
             let what = format!("{shown} is missing: no process starts with the directory.");
             let advice = "Restore the file from a backup, or run `kraftd format -g` with the id of \
                           the cluster; in a dynamic quorum add `--no-initial-controllers`.";

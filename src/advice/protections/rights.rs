@@ -1,0 +1,232 @@
+//! The rights of a controller's login at the brokers: which topics to try, and which ACL to add.
+//!
+//! With `allow.everyone.if.no.acl.found=true`, the first ACL on a resource locks all other users
+//! out. So a remedy repeats a pattern that already has an ACL, unless that key is provably off.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+use crate::advice::access::describe;
+use crate::controller::safeguards::queried;
+use crate::controller::security::authorize::{
+    ALLOW, AuthorizerRules, Operation, Reason, Resource, WILDCARD, decide,
+};
+use crate::image::{Acl, Acls, Broker, Image, ScanPosition};
+use crate::types::log_end::Question;
+use crate::types::protection::{Sample, Trial};
+use crate::types::shell::word;
+use crate::types::{Offset, Principal};
+
+/// A trial reads so many topics, from among the first partitions that the broker leads.
+const TOPICS_TRIED: usize = 8;
+const PARTITIONS_SEEN: usize = 2_000;
+/// The further topics for their ACLs. All fit into one query.
+const PATTERNS_TRIED: usize = 1_000;
+/// A broker checks the ACLs before it looks for the topic. No prefix matches two of these names.
+const PROBES: [&str; 3] = ["kraftd-probe", "probe-kraftd", "0-kraftd-probe"];
+/// The remedies of all protections must fit into a node's own view.
+const NAMES_BYTES_MAX: usize = 4_000;
+const READING: [Operation; 2] = [Operation::Describe, Operation::Read];
+const DESCRIBING: [Operation; 2] = [Operation::Describe, Operation::DescribeConfigs];
+const FIRST_ACL: &str = "docs/security.md#the-first-acl-on-a-resource";
+
+fn about<'a>(acls: &'a Acls, resource: Resource<'a>) -> impl Iterator<Item = &'a Acl> {
+    let (kind, name) = resource.parts();
+    acls.about(kind, name)
+}
+
+/// Whether no ACL matches the resource, so that `allow.everyone.if.no.acl.found` decides.
+pub fn is_unlisted(acls: &Acls, resource: Resource<'_>) -> bool {
+    about(acls, resource).next().is_none()
+}
+
+/// What the ACLs say about a user, whose address is unknown.
+enum Listed<'a> {
+    Allowed,
+    DeniedBy(&'a Acl),
+    Nothing,
+}
+
+fn listed<'a>(
+    acls: &'a Acls,
+    user: Option<&str>,
+    operations: [Operation; 2],
+    resource: Resource<'a>,
+) -> Listed<'a> {
+    // Only the entries of `User:*` match the empty name.
+    let principal = Principal {
+        name: user.unwrap_or_default().to_owned(),
+        ..Principal::default()
+    };
+    let may_apply = |acl: &Acl| acl.host == WILDCARD || acl.permission_type != ALLOW;
+    let mut result = user.map_or(Listed::Nothing, |_| Listed::Allowed);
+    for operation in operations {
+        let (rules, entries) = (AuthorizerRules::default(), about(acls, resource));
+        match decide(&rules, entries, &principal, operation, may_apply) {
+            Reason::Entry(acl) if acl.permission_type != ALLOW => return Listed::DeniedBy(acl),
+            Reason::Entry(_) => {}
+            Reason::SuperUser | Reason::Default(_) => result = Listed::Nothing,
+        }
+    }
+    result
+}
+
+/// What a trial of this broker reads: a few topics, and one for each pattern whose ACLs may deny
+/// the user. `offset` is the last one of the image.
+pub fn sample(image: &Image, offset: Offset, broker: &Broker, user: Option<&str>) -> Sample {
+    let acls = image.acls();
+    let led = || {
+        let all = image.partitions_with_leader_from(broker.id, ScanPosition::default());
+        all.map(|(_, found)| found)
+    };
+    let mut first = Vec::from_iter(led().take(PARTITIONS_SEEN));
+    first.dedup_by_key(|found| found.topic.id());
+    let step = first.len().div_ceil(TOPICS_TRIED).max(1);
+    let spread = first.into_iter().step_by(step);
+    let mut chosen = BTreeMap::from_iter(spread.map(|found| (found.topic.name(), found)));
+    let (mut patterns, mut last_topic) = (BTreeSet::new(), None);
+    for found in led().take_while(|_| !acls.by_id().is_empty()) {
+        if last_topic.replace(found.topic.id()) == Some(found.topic.id()) {
+            continue;
+        }
+        // The topics with the same narrowest pattern have the same ACLs.
+        let (name, topic) = (found.topic.name(), Resource::Topic(found.topic.name()));
+        let narrowest = about(acls, topic).map(Pattern::of).min();
+        if patterns.insert(narrowest)
+            && !matches!(listed(acls, user, READING, topic), Listed::Allowed)
+        {
+            chosen.entry(name).or_insert(found);
+        }
+        if chosen.len() >= TOPICS_TRIED + PATTERNS_TRIED {
+            break;
+        }
+    }
+    let is_open = |name: &&str| is_unlisted(acls, Resource::Topic(name));
+    let partitions = chosen.values();
+    Sample {
+        has_unlisted_topic: chosen.keys().any(is_open),
+        is_cluster_unlisted: is_unlisted(acls, Resource::Cluster),
+        probe: PROBES.into_iter().find(is_open),
+        partitions: Vec::from_iter(partitions.map(|found| queried(*found, [Question::Details]))),
+        offset,
+    }
+}
+
+/// Of the patterns that match one topic, the narrowest comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Pattern<'a> {
+    Literal(&'a str),
+    Prefixed(std::cmp::Reverse<&'a str>),
+    All,
+}
+
+impl<'a> Pattern<'a> {
+    fn of(acl: &'a Acl) -> Self {
+        match acl.resource_name.as_str() {
+            name if acl.is_prefixed() => Self::Prefixed(std::cmp::Reverse(name)),
+            WILDCARD => Self::All,
+            name => Self::Literal(name),
+        }
+    }
+}
+
+/// What decides the remedy for a denial.
+pub(super) struct Rights<'a> {
+    pub acls: &'a Acls,
+    pub user: Option<&'a str>,
+    /// See [`is_closed`].
+    pub is_closed: bool,
+}
+
+/// Whether a broker has denied a resource without an ACL, and no node is known to allow one.
+pub(super) fn is_closed<'a>(
+    own_rules: Option<&AuthorizerRules>,
+    trials: impl Iterator<Item = &'a Trial>,
+) -> bool {
+    let at_brokers = trials.filter_map(|trial| trial.denies_unlisted).min();
+    at_brokers == Some(true) && own_rules.is_none_or(|own| !own.allow_everyone_if_no_acl_found)
+}
+
+impl Rights<'_> {
+    pub(super) fn for_cluster(&self) -> String {
+        match listed(self.acls, self.user, DESCRIBING, Resource::Cluster) {
+            Listed::DeniedBy(acl) => denial(acl),
+            Listed::Allowed => self.already_allowed(),
+            Listed::Nothing if !self.is_closed && is_unlisted(self.acls, Resource::Cluster) => {
+                risk("the cluster", "stop the brokers")
+            }
+            Listed::Nothing => {
+                self.command("--operation Describe --operation DescribeConfigs --cluster")
+            }
+        }
+    }
+
+    /// One command cannot name both prefixes and topics, so the widest kind comes first.
+    pub(super) fn for_topics(&self, denied: &BTreeSet<&str>) -> String {
+        let (mut patterns, mut obstacle) = (BTreeSet::new(), None);
+        for topic in denied.iter().map(|name| Resource::Topic(name)) {
+            let widest = about(self.acls, topic).map(Pattern::of).max();
+            match (listed(self.acls, self.user, READING, topic), widest) {
+                (Listed::DeniedBy(acl), _) => obstacle = Some(denial(acl)),
+                (Listed::Allowed, _) => {}
+                (Listed::Nothing, _) if self.is_closed => _ = patterns.insert(Pattern::All),
+                (Listed::Nothing, Some(pattern)) => _ = patterns.insert(pattern),
+                (Listed::Nothing, None) => obstacle = Some(risk("a topic", "stop its clients")),
+            }
+        }
+        let Some(widest) = patterns.last() else {
+            return obstacle.unwrap_or_else(|| self.already_allowed());
+        };
+        let mut options = "--operation Read".to_owned();
+        for pattern in &patterns {
+            let name = match (pattern, widest) {
+                (Pattern::All, _) => WILDCARD,
+                (Pattern::Prefixed(prefix), Pattern::Prefixed(_)) => prefix.0,
+                (Pattern::Literal(name), Pattern::Literal(_)) => name,
+                _ => continue,
+            };
+            if options.len() < NAMES_BYTES_MAX {
+                let _ = write!(options, " --topic {}", word(name));
+            }
+        }
+        if matches!(widest, Pattern::Prefixed(_)) {
+            options += " --resource-pattern-type prefixed";
+        }
+        self.command(&options)
+    }
+
+    fn command(&self, options: &str) -> String {
+        let principal = word(&format!("User:{}", self.user.unwrap_or("NAME")));
+        let name = match self.user {
+            Some(_) => "",
+            None => "NAME is the principal of the login, as the brokers' logs show it. ",
+        };
+        format!(
+            "This ACL locks no client out. {name}Run kafka-acls.sh with your connection flags and \
+             --add --allow-principal {principal} {options}"
+        )
+    }
+
+    fn already_allowed(&self) -> String {
+        format!(
+            "The ACLs now allow that to User:{}, so try again. If the denial stays, the brokers' \
+             logs show the principal or the authorizer that causes it.",
+            self.user.unwrap_or_default()
+        )
+    }
+}
+
+fn denial(acl: &Acl) -> String {
+    format!(
+        "No further ACL helps while this one applies to the login: {}.",
+        describe(acl)
+    )
+}
+
+fn risk(resource: &str, harm: &str) -> String {
+    format!(
+        "Some node may have allow.everyone.if.no.acl.found=true, so the first ACL on {resource} \
+         can {harm}. Give that key the same value on all brokers and controllers, and try again. \
+         See {FIRST_ACL}"
+    )
+}

@@ -1,0 +1,138 @@
+//! The ACLs that a denial leads to. `make runbooks T="secured_switch open_switch"` adds them at
+//! real brokers.
+
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::advice::protections::judge::Means;
+use crate::advice::protections::rights::sample;
+use crate::controller::safeguards::Policy;
+use crate::controller::security::authorize::AuthorizerRules;
+use crate::image::Acl;
+use crate::keys::BROKER_CLIENT_CONFIG;
+use crate::types::protection::{Obstacle, Protection, Trial};
+use crate::types::{BrokerNote, NoteKind};
+
+/// Each entry is `USER+NAME` to allow everything, or `USER-NAME` to deny it. A name with a dot at
+/// its end is a prefix.
+fn with_acls(entries: &str) -> Cluster {
+    let mut cluster = Cluster::new("--");
+    let login = BrokerNote::setting(BROKER_CLIENT_CONFIG, "file");
+    cluster.quorum.notes.push(login);
+    for (id, entry) in (1..).zip(entries.split_whitespace()) {
+        let (user, name) = entry.split_once(['+', '-']).unwrap();
+        let acl = Acl {
+            resource_type: if name == "kafka-cluster" { 4 } else { 2 },
+            resource_name: name.to_owned(),
+            pattern_type: if name.ends_with('.') { 4 } else { 3 },
+            principal: format!("User:{user}"),
+            host: "*".to_owned(),
+            operation: 2,
+            permission_type: if entry.contains('+') { 3 } else { 2 },
+        };
+        cluster.add(acl.record(Uuid::from_u128(id)));
+    }
+    cluster
+}
+
+/// Both brokers have denied `what`: topics, or the cluster. `keys` has the value of
+/// `allow.everyone.if.no.acl.found` at each broker and at the controller: on, off or `?`.
+fn remedy(acls: &str, what: &str, keys: &str) -> String {
+    let (cluster, keys) = (with_acls(acls), Vec::from_iter(keys.split(' ')));
+    let topics = Vec::from_iter(what.split(' ').map(str::to_owned));
+    let trial = |key: &str| Trial {
+        has_read: Some(true),
+        shows_disks: Some(what != "cluster"),
+        obstacle: (what != "cluster").then(|| Obstacle::NoDescribe(topics.clone())),
+        denies_unlisted: (key != "?").then_some(key == "off"),
+        ..Trial::default()
+    };
+    let means = Means {
+        policy: Policy::resolve(&cluster.image, &cluster.quorum),
+        user: Some("k"),
+        authorizer: Some(&AuthorizerRules {
+            allow_everyone_if_no_acl_found: keys[2] == "on",
+            ..AuthorizerRules::default()
+        }),
+        trials: &BTreeMap::from([(1, trial(keys[0])), (2, trial(keys[1]))]),
+        without_ids: &[],
+    };
+    let standing = means.standings().remove(Protection::OutageReport as usize);
+    standing.remedy
+}
+
+#[test]
+fn printed_acl_is_never_the_first_on_an_open_resource() {
+    let all = "Read --topic '*'";
+    let cluster = "Describe --operation DescribeConfigs --cluster";
+    for (acls, denied, keys, expected) in [
+        ("", "a", "off off off", all),
+        ("x+a", "a", "off ? off", all),
+        ("x+* x+a", "a", "? ? on", all),
+        ("x+a x+b", "a b", "on on on", "Read --topic a --topic b"),
+        ("x+a", "a", "? ? off", "Read --topic a"),
+        ("x+a", "a b", "off on off", "Read --topic a"),
+        ("x+a", "a", "off off on", "Read --topic a"),
+        ("k+a x+b", "a b", "on on on", "Read --topic b"),
+        (
+            "x+a x+t. x+t.u.",
+            "a t.u.v",
+            "on on on",
+            "Read --topic t. --resource-pattern-type prefixed",
+        ),
+        ("", "cluster", "off off off", cluster),
+        ("x+kafka-cluster", "cluster", "on on on", cluster),
+    ] {
+        let remedy = remedy(acls, denied, keys);
+        let expected = format!("--add --allow-principal User:k --operation {expected}");
+        assert!(remedy.ends_with(&expected), "{acls}, {keys}: {remedy}");
+    }
+}
+
+#[test]
+fn denial_gets_no_acl_that_could_harm_or_would_not_help() {
+    for (acls, denied, keys, expected) in [
+        ("", "a", "? ? off", "the first ACL on a topic"),
+        ("", "a", "off on off", "the first ACL on a topic"),
+        ("", "a", "off off on", "the first ACL on a topic"),
+        ("", "cluster", "off on off", "the first ACL on the cluster"),
+        ("", "cluster", "off off on", "the first ACL on the cluster"),
+        ("*-a", "a", "off off off", "User:* DENY ALL on topic a"),
+        ("k-kafka-cluster", "cluster", "off off off", "User:k DENY"),
+        ("k+a", "a", "off off off", "now allow that to User:k"),
+    ] {
+        let remedy = remedy(acls, denied, keys);
+        let is_right = remedy.contains(expected) && !remedy.contains("--add");
+        assert!(is_right, "{acls}, {keys}: {remedy}");
+    }
+}
+
+#[test]
+fn trial_reads_a_topic_of_each_pattern_that_may_deny() {
+    let mut cluster = with_acls("x+own k+granted x+team. x+kraftd-probe");
+    for number in 0..100 {
+        cluster.topic(&format!("open{number}"), &[&[1]]);
+    }
+    for name in ["own", "granted", "team.a", "team.b"] {
+        cluster.topic(name, &[&[1]]);
+    }
+    let broker = cluster.image.broker(NodeId(1)).unwrap();
+    for (user, expected) in [(Some("k"), "own team"), (None, "granted own team")] {
+        let sample = sample(&cluster.image, cluster.end, broker, user);
+        let names = sample.partitions.iter().map(|queried| &*queried.topic);
+        let listed = names.filter(|name| !name.starts_with("open"));
+        let stems = Vec::from_iter(listed.filter_map(|name| name.split('.').next()));
+        assert_eq!(stems.join(" "), expected);
+        assert_eq!(sample.probe, Some("probe-kraftd"));
+    }
+}
+
+#[test]
+fn broker_without_super_user_is_named_until_the_cluster_has_an_acl() {
+    for (acls, is_named) in [("x+a", true), ("x+kafka-cluster", false)] {
+        let mut cluster = with_acls(acls);
+        let note = BrokerNote::plain(NodeId(1), NoteKind::NoSuperUser, "User:b");
+        cluster.quorum.notes.push(note);
+        assert_eq!(cluster.checks().contains(&"super-user-missing"), is_named);
+    }
+}

@@ -1,0 +1,43 @@
+//! The commands that remove the last ACL of a resource, or add its first one. With
+//! `allow.everyone.if.no.acl.found=true`, which Kafka hides, they change the rights of all users.
+
+use std::collections::HashSet;
+
+use super::step::Step;
+use crate::advice::remedy::Action;
+use crate::image::{Acl, Acls};
+
+/// Adds the note to each such step, and turns its command into a comment.
+pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {
+    let remedies = steps.iter().flat_map(|step| &step.remedies);
+    let removed = HashSet::<Acl>::from_iter(remedies.filter_map(|remedy| match &remedy.action {
+        Action::RemoveAcl(acl) => Some(acl.clone()),
+        _ => None,
+    }));
+    // Only an ACL that outlasts the whole script counts, whichever of its lines the user runs.
+    let stays_listed = |acl: &Acl| {
+        let mut others = now.about(acl.resource_type, &acl.resource_name);
+        others.any(|other| other.covers(acl) && !removed.contains(other))
+    };
+    for step in steps {
+        let harm = step
+            .remedies
+            .iter()
+            .find_map(|remedy| match &remedy.action {
+                Action::RemoveAcl(acl) if !stays_listed(acl) => {
+                    Some("a resource that loses its last ACL is open to every user")
+                }
+                Action::AddAcl(acl) if !stays_listed(acl) => {
+                    Some("the first ACL on a resource locks all other users out")
+                }
+                _ => None,
+            });
+        if let Some(harm) = harm {
+            step.needs_consent = true;
+            step.notes.push(format!(
+                "If a node has allow.everyone.if.no.acl.found=true, {harm}. To accept that, remove \
+                 the # below."
+            ));
+        }
+    }
+}

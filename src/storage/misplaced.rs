@@ -1,0 +1,60 @@
+//! Finds a log directory that is one level off. `cp -r` and `scp -r` put a copy below an existing
+//! directory, and a setting can name the parent or a child. Formatting would start an empty node.
+
+use std::path::{Path, PathBuf};
+
+use super::fault::{FaultKind, Result, StorageFault};
+use super::formats::meta_properties::META_PROPERTIES_FILE;
+use super::fs;
+use super::listing;
+
+/// A copy of the whole output of `move` or `recover` has its directories on the second level.
+const DEPTH_MAX: usize = 2;
+
+pub(super) fn is_formatted(dir: &Path) -> bool {
+    fs::exists(&dir.join(META_PROPERTIES_FILE))
+}
+
+/// The formatted directories on the nearest level below `dir`, except the `own` ones.
+fn below(dir: &Path, own: &[&Path]) -> Vec<PathBuf> {
+    let mut level = vec![dir.to_path_buf()];
+    for _ in 0..DEPTH_MAX {
+        let children = level.iter().flat_map(|parent| {
+            // An unreadable folder, such as lost+found, is no log directory of this user.
+            let names = listing::names(parent).unwrap_or_default();
+            names.into_iter().map(|name| parent.join(name))
+        });
+        level =
+            Vec::from_iter(children.filter(|child| fs::is_dir(child) && !own.contains(&&**child)));
+        let found = Vec::from_iter(level.iter().filter(|child| is_formatted(child)).cloned());
+        if !found.is_empty() {
+            return found;
+        }
+    }
+    Vec::new()
+}
+
+/// Refuses `dir` if a formatted directory lies inside it, or if `dir` is unformatted and lies
+/// inside one. The `own` directories of the node do not count.
+pub(crate) fn check(dir: &Path, own: &[&Path]) -> Result<()> {
+    let shown = dir.display();
+    let is_other = |parent: &&Path| is_formatted(parent) && !own.contains(parent);
+    let parent = dir.parent().filter(is_other).filter(|_| !is_formatted(dir));
+    let (what, help) = match (below(dir, own).as_slice(), parent) {
+        ([], None) => return Ok(()),
+        ([], Some(parent)) => (
+            format!("{shown} lies inside the log directory {}", parent.display()),
+            "name that directory instead, or one outside it.",
+        ),
+        ([first, more @ ..], _) => (
+            format!(
+                "{shown} contains the log directory {}{}",
+                first.display(),
+                if more.is_empty() { "" } else { " and others" }
+            ),
+            "if this node's data is there, name that directory instead, or let its files replace \
+             those of the outer one; otherwise move it out.",
+        ),
+    };
+    Err(StorageFault::new(FaultKind::Identity, dir, what).with_help(help))
+}

@@ -1,0 +1,39 @@
+//! The folders that a broker has renamed to `TOPIC-INDEX.RANDOM-stray` at its start, because its
+//! metadata did not list them as its replicas.
+
+use std::path::Path;
+
+use super::fault::Result;
+use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use super::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
+use super::fs;
+use super::listing::{self, Location};
+use crate::types::PartitionId;
+use crate::types::stray::Stray;
+
+/// The stray folders of the log directory at `path`; none if `path` is something else.
+///
+/// # Errors
+/// The directory cannot be read.
+pub fn list(path: &Path) -> Result<Vec<Stray>> {
+    let Some(root) = Location::of(path).root else {
+        return Ok(Vec::new());
+    };
+    // `fsck` reports an invalid file.
+    let meta = MetaProperties::read(&root.join(META_PROPERTIES_FILE)).unwrap_or_default();
+    let broker = meta.and_then(|meta| meta.node_id);
+    let stray = |folder: String| {
+        let (partition, _) = folder.strip_suffix("-stray")?.rsplit_once('.')?;
+        let (_, index) = partition.rsplit_once('-')?;
+        let dir = Some(root.join(&folder)).filter(|dir| fs::is_dir(dir))?;
+        Some(Stray {
+            index: PartitionId(index.parse().ok()?),
+            topic_id: partition_metadata::topic_id(&dir.join(PARTITION_METADATA_FILE)),
+            broker,
+            folder,
+        })
+    };
+    Ok(Vec::from_iter(
+        listing::names(&root)?.into_iter().filter_map(stray),
+    ))
+}

@@ -1,0 +1,14 @@
+//! A replica that a broker has set aside.
+
+use super::{NodeId, PartitionId, Uuid};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stray {
+    /// Its name in the log directory.
+    pub folder: String,
+    pub index: PartitionId,
+    /// `None` if its `partition.metadata` is missing or invalid.
+    pub topic_id: Option<Uuid>,
+    /// The owner of the log directory.
+    pub broker: Option<NodeId>,
+}
