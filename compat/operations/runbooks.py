@@ -5,6 +5,7 @@ import os
 import re
 import ssl
 import sys
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -232,7 +233,7 @@ def short_stop_single():
     short_stop(size=1)
 
 
-def secure(controllers, brokers):
+def secure(controllers, brokers, more=()):
     """Mutual TLS for the controllers, SCRAM for clients, and the authorizer."""
     sh("""openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=node -keyout node.pem \\
         -addext subjectAltName=IP:127.0.0.1 -out ca.pem; cat ca.pem >> node.pem""")
@@ -246,7 +247,7 @@ def secure(controllers, brokers):
     shared = tls | {
         "listener.security.protocol.map": "CONTROLLER:SSL,REPLICATION:SSL,CLIENT:SASL_SSL",
         "ssl.client.auth": "required", "authorizer.class.name": AUTHORIZER,
-        "super.users": "User:CN=node;User:admin", "min.insync.replicas": 2}
+        "super.users": "User:CN=node;User:admin", "min.insync.replicas": 2} | dict(more)
     for node in controllers:
         node.configure(controllers, True, shared)
         sh(f"kafka-storage.sh format -c {node.config} -t {CLUSTER_ID} "
@@ -259,18 +260,23 @@ def secure(controllers, brokers):
             "log.cleaner.dedupe.buffer.size": 2097152}).format()
 
 
-def secured_switch():
-    """After the steps of the switch, a power cut that halves the last leader's log loses nothing."""
+def secured_cluster(more=()):
+    """Java's controllers and brokers, the variables of the guide, and the options of a tool."""
     nodes, brokers = [Node(1), Node(2), Node(3)], [Node(id, "broker") for id in [7, 8, 9]]
-    secure(nodes, brokers)
+    secure(nodes, brokers, more)
     for node in nodes + brokers:
         node.start(java=True)
-    first, client = nodes[0], Client(brokers[0].broker, "admin.properties")
     given = {"CONTROLLER_LOGIN": "controllers.properties", "BROKER_LOGIN": "admin.properties",
              "BROKER": ",".join(it.broker for it in brokers)}
     until("the brokers", lambda: all("Server started" in Path(f"{it.id}.log").read_text() for it in brokers))
-    sh(f"kafka-topics.sh --bootstrap-server {given['BROKER']} --command-config admin.properties "
-       "--create --topic kept --replication-factor 3")
+    at = f"--bootstrap-server {given['BROKER']} --command-config admin.properties"
+    sh(f"kafka-topics.sh {at} --create --topic kept --replication-factor 3")
+    return nodes, brokers, given, at
+
+
+def switch(nodes, given, at):
+    """Follows the page, and returns the ACLs that kraftd has printed for the login."""
+    first, added = nodes[0], []
     assert "Healthy" in first.step("Save a profile", **given)
     first.step("1. Go through the checklist", BACKUP="backup")
     assert "have no PLAINTEXT listener" in first.step("3. Check each controller", code=2)
@@ -280,8 +286,18 @@ def secured_switch():
     for node in nodes:
         with open(node.config, "a") as file:
             file.write(here(keys).replace("127.0.0.1:9404", node.http))
-    assert "rejected it" in sh(f"kraftd protections {first.config}", 2)
+    assert "rejected it" in first.step(SWITCH, 1, code=2)
     first.step(SWITCH, SECRET="hunter3", **given)
+
+    def try_login():
+        output = first.step(SWITCH, 1, code=None)
+        if acl := re.search("--add --allow-principal User:kraftd (.*)", output):
+            assert acl[1] not in added, output
+            added.append(acl[1])
+            sh(f"kafka-acls.sh {at} {acl[0]}")
+        return "has all default protections" in output.splitlines()[-1]
+
+    until("all rights", try_login)
     for node in nodes:
         node.step("3. Check each controller")
     for node in nodes:
@@ -292,9 +308,63 @@ def secured_switch():
             assert "at voters 2, 3: it runs Java" in sh("kraftd protections", 2)
             assert "Not protected: best-copy" in sh("kraftd status", None)
     print(first.step("5. Check the protections"))
+    return added
+
+
+def open_switch():
+    """With allow.everyone.if.no.acl.found=true, the switch denies nothing to a client without ACLs."""
+    nodes, brokers, given, at = secured_cluster({
+        "allow.everyone.if.no.acl.found": "true", "offsets.topic.num.partitions": 1})
+    sh(f"""kafka-configs.sh {at} --alter --entity-type users --entity-name shop \\
+          --add-config 'SCRAM-SHA-512=[password=hunter2]'
+        sed s/admin/shop/ admin.properties > shop.properties
+        kafka-acls.sh {at} --add --allow-principal User:other --operation Write --topic guarded
+        kafka-acls.sh {at} --add --allow-principal User:other --operation Write --topic team. \\
+          --resource-pattern-type prefixed""")
+    admin, shop = (Client(given["BROKER"], f"{user}.properties") for user in ["admin", "shop"])
+    admin("create guarded"), admin("create team.a")
+    sent, is_over = [], threading.Event()
+
+    def work():
+        """The client ends at its first error."""
+        sent.append(f"m{len(sent)}")
+        shop(f"produce kept {sent[-1]}")
+        shop(f"commit kept {len(sent)}")
+
+    def keep_working():
+        while not is_over.wait(1):
+            work()
+
+    work()
+    with ThreadPoolExecutor() as pool:
+        working = pool.submit(keep_working)
+        try:
+            added = switch(nodes, given, at)
+        finally:
+            is_over.set()
+        working.result()
+    work()
+    assert added == ["--operation Read --topic team. --resource-pattern-type prefixed",
+                     "--operation Read --topic guarded"], added
+    assert shop("consume kept") == f"[{', '.join(sent)}]"
+    logs = "".join(Path(f"{node.id}.log").read_text() for node in nodes + brokers)
+    assert set(re.findall(r"Principal = (\S+) is Denied", logs)) == {"User:kraftd"}
+    assert "super-user-missing" not in sh("kraftd status", None)
+    print(f"  {len(sent)} messages and commits without a denial")
+
+
+def secured_switch():
+    """After the steps of the switch, a power cut that halves the last leader's log loses nothing."""
+    nodes, brokers, given, at = secured_cluster()
+    first, client = nodes[0], Client(brokers[0].broker, "admin.properties")
+    # No topic is without an ACL, so only the probe shows that the wildcard is harmless.
+    sh(f"kafka-acls.sh {at} --add --allow-principal User:other --operation Write --topic kept")
+    added = switch(nodes, given, at)
+    assert sorted(added) == ["--operation Describe --operation DescribeConfigs --cluster",
+                             "--operation Read --topic '*'"], added
     first.step("Optional", **given)
     until("the new key", lambda: re.search("sick-failover +on +on +on", sh("kraftd protections", None)))
-    acls = f"kafka-acls.sh --bootstrap-server {given['BROKER']} --command-config admin.properties "
+    acls = f"kafka-acls.sh {at} "
     sh(acls + "--remove --force --allow-principal User:kraftd --operation Read --topic '*'")
     sh(acls + until("a remedy", lambda: re.search("--add .*", sh("kraftd protections", None)))[0])
     first.step("5. Check the protections")
@@ -315,6 +385,53 @@ def secured_switch():
     until("health", lambda: sh("kraftd status", None).startswith("Healthy"))
     assert client("consume kept") == f"[{', '.join(sent)}]"
     assert "recent-rescue" in sh("kraftd status")
+
+
+def strays():
+    """A broker starts with the metadata of an empty cluster, and gets its messages back."""
+    controller, broker, heading = Node(1), Node(9, "broker"), "Stray partitions"
+    controller.configure([controller]).format("--standalone").start()
+    hasty = {"log.segment.delete.delay.ms": 0, "log.initial.task.delay.ms": 0,
+             "log.retention.ms": 1, "log.retention.check.interval.ms": 100}
+    broker.configure([controller]).format().start()
+    client, topics = Client(broker.broker), f"kafka-topics.sh --bootstrap-server {broker.broker}"
+    for topic in ["kept", "used"]:
+        client(f"create {topic}")
+        client(f"produce {topic} old")
+
+    def restart(change, more=()):
+        stop(broker.process), stop(controller.process)
+        sh(f"rm -r {broker.dir}/__cluster_metadata-0; {change}")
+        controller.start(), broker.configure([controller], more=more).start()
+        assert client("brokers") == "1"
+
+    restart(f"mv {controller.dir} original; kraftd format -c {controller.config} -t {CLUSTER_ID} "
+            f"--release-version {RELEASE} --standalone")
+    folders = sorted(broker.dir.glob("*-stray"))
+    assert "does not know the topic id" in broker.step(heading)
+
+    # The folders outlast a restart, the retention, and the task that erases deleted topics.
+    restart("", hasty)
+    client("create passing")
+    client("produce passing a")
+    until("the retention", lambda: not (broker.dir / f"passing-0/{0:020}.log").exists())
+    sh(f"{topics} --delete --topic passing")
+    until("the deletion", lambda: not list(broker.dir.glob("passing-0*")))
+    assert len(folders) == 2 and all((it / f"{0:020}.log").stat().st_size for it in folders)
+
+    restart(f"rm -r {controller.dir}; mv original {controller.dir}")
+    assert client("consume kept") == "[]"
+    client("produce used new")
+    for report in [broker.step(heading), sh(f"kraftd status {broker.dir}", 3)]:
+        assert "2 stray folders" in report and "has that replica on this broker" in report, report
+    chosen = {"STRAYS": f"{broker.dir}/*-stray"}
+    assert broker.step(heading, 1, **chosen).count("the broker runs") == 2
+    stop(broker.process)
+    assert re.findall(r"(\w+)-0 has messages", broker.step(heading, 1, **chosen)) == ["used"]
+    assert broker.step(heading, 1, **chosen).count("has messages") == 2
+    broker.start()
+    client("produce kept later")
+    assert (client("consume kept"), client("consume used")) == ("[old, later]", "[new]")
 
 
 def growth():
@@ -547,5 +664,5 @@ def maintenance():
 
 kraftd = Path(os.environ.get("KRAFTD", TARGET / "debug/kraftd")).resolve()
 run(kraftd, maintenance, incidents, outage, brokers, static_disaster, dynamic_disaster, migration,
-    short_stop, short_stop_dynamic, short_stop_single, secured_switch, growth)
+    short_stop, short_stop_dynamic, short_stop_single, secured_switch, open_switch, strays, growth)
 assert sys.argv[1:] or executed == set(BLOCKS), f"not executed: {set(BLOCKS) - executed}"
