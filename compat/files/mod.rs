@@ -7,6 +7,7 @@ mod shown;
 mod snapshots;
 pub(crate) mod state;
 mod tools;
+mod way_back;
 
 /// The releases whose fixtures are compared with Java.
 fn releases() -> Vec<&'static str> {

@@ -103,7 +103,7 @@ pub(crate) fn first_segment(setup: &Setup) -> u64 {
 }
 
 /// Requests a snapshot with SIGUSR1.
-fn request_snapshot(setup: &Setup, controller: &mut Controller) {
+pub(super) fn request_snapshot(setup: &Setup, controller: &mut Controller) {
     let newest = |setup: &Setup| {
         let names = names(&setup.metadata_dir());
         let finished = names.into_iter().filter(|it| it.ends_with(".checkpoint"));
