@@ -84,10 +84,14 @@ pub(crate) fn run_java(release: &str, main: &str, args: &[&str]) -> Ended {
 }
 
 /// Kafka's scripts, with their main classes.
-pub(crate) const SCRIPTS: [(&str, &str); 7] = [
+pub(crate) const SCRIPTS: [(&str, &str); 8] = [
     ("kafka-acls.sh", "org.apache.kafka.tools.AclCommand"),
     ("kafka-cluster.sh", "org.apache.kafka.tools.ClusterTool"),
     ("kafka-configs.sh", "org.apache.kafka.tools.ConfigCommand"),
+    (
+        "kafka-consumer-groups.sh",
+        "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+    ),
     ("kafka-features.sh", "org.apache.kafka.tools.FeatureCommand"),
     (
         "kafka-leader-election.sh",

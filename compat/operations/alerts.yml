@@ -165,7 +165,7 @@ tests:
             exp_annotations:
               runbook: docs/guide/alerts.md#kraftdisksoonfull
               summary: A disk of broker 1 of kafka is full in 10m 0s
-              description: 'The broker then stops. `kraftd status` has the commands that free space.  Cause: broker 1 topic clicks;'
+              description: 'The broker then stops. `kraftd status` says what takes the space.  Cause: broker 1 topic clicks;'
 
   - name: each outage has its alert, and a broker that was slow for a moment has none
     interval: 30s

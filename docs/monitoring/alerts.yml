@@ -193,7 +193,7 @@ groups:
           runbook: docs/guide/alerts.md#kraftdiskfilling
           summary: 'A disk of broker {{ $labels.broker }} of {{ $labels.job }} is filling'
           description: >-
-            Enlarge the volume, or move or shorten a topic. `kraftd status` has the commands.
+            Enlarge the volume, or move replicas. `kraftd status` says what takes the space.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check=~"disk-filling|disk-high"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
@@ -205,7 +205,7 @@ groups:
           runbook: docs/guide/alerts.md#kraftdisksoonfull
           summary: 'A disk of broker {{ $labels.broker }} of {{ $labels.job }} is full in {{ $value | humanizeDuration }}'
           description: >-
-            The broker then stops. `kraftd status` has the commands that free space.
+            The broker then stops. `kraftd status` says what takes the space.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="disk-filling"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 

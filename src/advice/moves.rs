@@ -14,7 +14,7 @@ use super::subject::{Subject, brokers_have};
 use super::survey::{Listed, Lists, Survey};
 use super::timeline::Since;
 use crate::controller::configs::releases::has_kafka_3;
-use crate::image::{ConfigResource, FoundPartition, configs};
+use crate::image::{ConfigResource, FoundPartition, Partition, configs};
 use crate::types::NodeId;
 use crate::types::format::{EXAMPLES_MAX, count, form, number};
 
@@ -23,10 +23,16 @@ pub(super) const RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RATES[1]];
 
 pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let moving = &survey.affected[Condition::Reassigning as usize];
+    // Without its throttle, a running move between disks could fill its target at once.
+    let mut disks = subject.quorum.readings.disks.iter();
+    let rates = match disks.any(|disk| !disk.copies.is_empty()) {
+        true => &RATES[..],
+        false => &THROTTLE_RATES,
+    };
     let found = [
         stuck(subject, &survey.stuck),
         running(subject, moving).filter(|_| moving.count > survey.stuck.count),
-        throttles(subject, &THROTTLE_RATES),
+        throttles(subject, rates),
     ];
     found.into_iter().flatten().collect()
 }
@@ -140,7 +146,21 @@ fn outlook(subject: &Subject<'_>, moving: &Listed, is_throttled: bool) -> (Check
 
 fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
     let what = ", but the leader or a target does not run";
+    // A cancellation deletes the new replicas. Unless an old one is in sync, the controller refuses
+    // it, or makes an unclean election where the topic allows that.
+    let keeps_messages = |state: Partition<'_>| {
+        let mut isr = state.isr().iter();
+        isr.any(|id| !state.adding().contains(id))
+    };
+    let all = stuck.names().zip(subject.partitions(stuck));
+    let moves = all.filter(|(_, found)| keeps_messages(found.state));
+    let moves = moves.map(|(name, found)| (name, found.state.replicas().to_vec()));
+    let moves = Vec::from_iter(moves.take(subject.examples_max()));
     let advice = match has_kafka_3(subject.image()) {
+        _ if moves.is_empty() => {
+            "Start the missing broker. No old replica is in sync, so a cancellation can lose \
+             messages."
+        }
         false => "Start the missing broker, or cancel the move:",
         true => {
             "The tool of Kafka 3.9 cancels a move that only adds replicas only while all old \
@@ -148,10 +168,9 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
         }
     };
     let mut finding = about(subject, stuck, (Check::ReassignmentStuck, what, advice))?;
-    let all = stuck.names().zip(subject.partitions(stuck));
-    let moves = all.map(|(name, FoundPartition { state: it, .. })| (name, it.replicas().to_vec()));
-    let moves = moves.take(subject.examples_max());
-    finding.remedies = vec![Action::CancelReassignments(moves.collect()).into()];
+    if !moves.is_empty() {
+        finding.remedies = vec![Action::CancelReassignments(moves).into()];
+    }
     Some(finding)
 }
 

@@ -51,6 +51,22 @@ message! {
         lasting_rate: i64, 0+;
         /// The topics that grow most, and the largest one. Known only for an urgent volume.
         topics: Vec<TopicSize>, 0+;
+        /// What no replica or copy explains: other files, or reserved space. 0 if unknown.
+        other_bytes: i64, 0+, tag 0;
+        /// The growth of those bytes per second.
+        other_rate: i64, 0+, tag 1;
+        /// The largest copies that moves from the broker's other log directories write.
+        copies: Vec<TopicSize>, 0+, tag 2;
+        /// For an urgent volume, the broker's other volumes with the most space.
+        spares: Vec<Spare>, 0+, tag 3;
+    }
+
+    /// A volume that is not urgent.
+    pub struct Spare {
+        /// A log directory on the volume.
+        path: String, 0+;
+        /// What it can take below the level of the warning.
+        bytes: i64, 0+;
     }
 
     /// The replicas of one topic on a volume.
@@ -59,8 +75,8 @@ message! {
         name: String, 0+;
         /// Their sum.
         bytes: i64, 0+;
-        /// The largest one.
-        largest: i64, 0+;
+        /// Always 0. From a real size, a command of 0.4.0 would derive a shorter retention.
+        unused: i64, 0+;
         /// Their growth per second.
         rate: i64, 0+;
     }
@@ -180,5 +196,86 @@ impl Readings {
             without_offsets: first(&self.without_offsets, 10),
             ..Self::default()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The declarations of 0.4.0.
+    mod released {
+        use crate::records::schema::message;
+
+        message! {
+            /// A volume.
+            pub struct Disk {
+                /// The broker.
+                broker: i32, 0+;
+                /// Its directories.
+                paths: Vec<String>, 0+;
+                /// Its size.
+                total: i64, 0+;
+                /// Its free space.
+                free: i64, 0+;
+                /// Its present growth.
+                rate: i64, 0+;
+                /// Its lasting growth.
+                lasting_rate: i64, 0+;
+                /// Its topics.
+                topics: Vec<TopicSize>, 0+;
+            }
+
+            /// A topic.
+            pub struct TopicSize {
+                /// Its name.
+                name: String, 0+;
+                /// Its size.
+                bytes: i64, 0+;
+                /// Its largest replica.
+                largest: i64, 0+;
+                /// Its growth.
+                rate: i64, 0+;
+            }
+        }
+    }
+
+    fn convert<To: crate::records::wire::Wire>(from: &impl crate::records::wire::Wire) -> To {
+        let mut bytes = Vec::new();
+        from.put(&mut bytes, FORMAT).unwrap();
+        let mut input = Reader::new(&bytes);
+        let to = To::take(&mut input, FORMAT).unwrap();
+        input.finish().unwrap();
+        to
+    }
+
+    #[test]
+    fn disk_is_readable_in_both_directions_with_0_4_0() {
+        let topic = TopicSize {
+            name: "t".to_owned(),
+            bytes: 70,
+            rate: 3,
+            ..TopicSize::default()
+        };
+        let plain = Disk {
+            total: 100,
+            topics: vec![topic.clone()],
+            ..Disk::default()
+        };
+        let disk = Disk {
+            other_bytes: 20,
+            other_rate: 1,
+            copies: vec![topic],
+            spares: vec![Spare::default()],
+            ..plain.clone()
+        };
+        let mut old: released::Disk = convert(&disk);
+        let seen = &old.topics[0];
+        assert_eq!(
+            (old.total, seen.bytes, seen.largest, seen.rate),
+            (100, 70, 0, 3)
+        );
+        old.unknown_tags = Default::default();
+        assert_eq!(convert::<Disk>(&old), plain);
     }
 }

@@ -11,6 +11,8 @@ pub struct Directory {
     pub free: i64,
     /// Each topic with the index and the size of its replicas, if those were requested.
     pub topics: Vec<(String, Vec<(i32, i64)>)>,
+    /// Each topic with the size of the copies that moves from the broker's other directories write.
+    pub copies: Vec<(String, i64)>,
 }
 
 impl Directory {

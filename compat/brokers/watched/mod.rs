@@ -3,6 +3,7 @@
 
 mod calm;
 mod causes;
+mod disks;
 mod outages;
 mod site;
 
@@ -17,8 +18,8 @@ type Scene = (&'static str, fn(&mut Site) -> String);
 
 const OUTAGES: [Scene; 4] = [
     ("outage/slow-broker", outages::slow_broker),
-    ("outage/full-disk", outages::full_disk),
-    ("outage/move", outages::full_disk_and_plan),
+    ("outage/full-disk", disks::full_disk),
+    ("outage/move", disks::full_disk_and_plan),
     ("outage/flood", outages::flood),
 ];
 const CALM: [Scene; 6] = [
@@ -36,6 +37,12 @@ const CAUSES: [Scene; 5] = [
     ("cause/removed-volume", causes::removed_volume),
     ("cause/authorizer", causes::authorizer),
 ];
+/// They leave consumer groups and a second disk behind, so they follow the other scenes.
+const CURES: [Scene; 3] = [
+    ("cure/other-files", disks::other_files),
+    ("cure/shorter-retention", disks::shorter_retention),
+    ("cure/second-disk", disks::second_disk),
+];
 const MEASURES: [Scene; 2] = [
     ("measure/least-delay", outages::least_delay),
     ("measure/sizes", outages::cost_of_sizes),
@@ -43,7 +50,7 @@ const MEASURES: [Scene; 2] = [
 
 #[test]
 fn under_kraftd() {
-    let scenes = [&OUTAGES[..], &CALM, &CAUSES, &MEASURES].concat();
+    let scenes = [&OUTAGES[..], &CALM, &CAUSES, &CURES, &MEASURES].concat();
     play("kraftd", Controllers::Kraftd, &scenes);
 }
 

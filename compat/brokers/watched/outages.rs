@@ -1,4 +1,4 @@
-//! A slow broker, a full disk and a flood of producers: each is named, and its remedy ends it.
+//! A slow broker and a flood of producers: each is named, and its remedy ends it.
 
 use std::sync::mpsc::{TryRecvError, channel};
 use std::thread;
@@ -7,14 +7,14 @@ use std::time::Duration;
 use kafka_protocol::messages::{DescribeLogDirsRequest, InitProducerIdRequest};
 use serde_json::json;
 
-use super::site::{DISK_BYTES, Judge, Site, TIMEOUT, VICTIM, finding, says};
+use super::site::{Judge, Site, TIMEOUT, VICTIM, finding};
 use crate::harness::{call, connect, hold, now, until, within};
 
 /// kraftd does not judge a broker for so long after its start.
 const WARM_UP: Duration = Duration::from_secs(30);
 
 #[track_caller]
-fn expect_culprit(site: &Site, check: &str, topic: &str) {
+pub(super) fn expect_culprit(site: &Site, check: &str, topic: &str) {
     let series =
         format!("kraftd_culprits{{check=\"{check}\",broker=\"{VICTIM}\",topic=\"{topic}\"");
     until(&series, TIMEOUT, || site.get("/metrics").contains(&series));
@@ -69,74 +69,6 @@ pub(super) fn least_delay(site: &mut Site) -> String {
     });
     site.stop_writes();
     results.join(", ")
-}
-
-pub(super) fn full_disk(site: &mut Site) -> String {
-    site.until_empty();
-    site.create("clicks", "101", &["segment.bytes=1048576"]);
-    let ballast = site.free_bytes(VICTIM) - DISK_BYTES / 4;
-    let mut writer = site.fill("clicks", ballast / 10_070, 2_000);
-    assert!(writer.until_ends().success());
-    let writer = site.fill("clicks", 1_000_000, 20);
-    site.until_finding(Judge::Node, "disk-filling");
-    let (free, start) = (site.free_bytes(VICTIM), now());
-    let series = format!("kraftd_broker_disk_full_seconds{{broker=\"{VICTIM}\"}} ");
-    let metrics = site.get("/metrics");
-    let forecast = metrics.lines().find_map(|line| line.strip_prefix(&series));
-    let forecast: f64 = forecast.expect(&metrics).parse().expect("a number");
-    let found = site.until_finding(Judge::Command, "disk-filling");
-    assert_eq!(found["brokers"], json!([VICTIM]));
-    assert_eq!(found["topics"][0], "clicks");
-    assert!(says(&found, &site.disk(VICTIM).display().to_string()));
-    assert!(says(&found, "At the present rate"), "{found}");
-    expect_culprit(site, "disk-filling", "clicks");
-    let partial = site.until_finding(Judge::Client, "disk-filling");
-    assert_eq!(partial["topics"][0], "clicks");
-
-    // A full disk would stop the broker, so the last bytes are extrapolated.
-    until("a nearly full disk", TIMEOUT, || {
-        site.free_bytes(VICTIM) < DISK_BYTES / 50
-    });
-    let written = free - site.free_bytes(VICTIM);
-    let truth = start.elapsed().as_secs_f64() * free as f64 / written as f64;
-    drop(writer);
-    assert!((forecast / truth - 1.0).abs() < 0.25, "{forecast} {truth}");
-
-    let ended = site.command("plan --replication-factor 3 --topic clicks");
-    assert!(ended.err.contains("The plan must fill broker"), "{ended:?}");
-    let ended = site.command(&format!("plan --drain {VICTIM} --topic clicks"));
-    assert!(ended.err.contains("The copies have 10"), "{ended:?}");
-    site.follow(found["commands"][0].as_str().expect("a command"));
-    site.until_healthy();
-    let left = 100 - 100 * site.free_bytes(VICTIM) / DISK_BYTES;
-    site.job("delete", &["clicks"]);
-    format!("forecast {forecast} s, truth {truth:.0} s; {left} % full after the remedy")
-}
-
-/// The other remedy for a full disk: a move to brokers that have space.
-pub(super) fn full_disk_and_plan(site: &mut Site) -> String {
-    site.until_empty();
-    site.create("views", &["101"; 8].join(";"), &[]);
-    let bytes = site.free_bytes(VICTIM) - DISK_BYTES * 8 / 100;
-    assert!(
-        site.fill("views", bytes / 10_070, 2_000)
-            .until_ends()
-            .success()
-    );
-    let found = site.until_finding(Judge::Command, "disk-filling");
-    let words = format!("plan --drain {VICTIM} --topic views");
-    assert!(says(&found, &words), "{found}");
-    let ended = site.command(&words);
-    assert!(!ended.err.contains("must fill"), "{ended:?}");
-    std::fs::write(site.path("plan.json"), ended.out).expect("a writable directory");
-    site.follow(&format!(
-        "kafka-reassign-partitions.sh --bootstrap-server {} --execute \
-         --reassignment-json-file plan.json",
-        site.address(VICTIM)
-    ));
-    site.until_healthy();
-    site.job("delete", &["views"]);
-    ended.err.lines().next().unwrap_or_default().to_owned()
 }
 
 /// Takes producer ids at a broker, as each new producer does, until `is_over` accepts their count.

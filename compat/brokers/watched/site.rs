@@ -63,6 +63,7 @@ pub(super) struct Site {
     pub(super) http: u16,
     machines: BTreeMap<i32, Machine>,
     volumes: BTreeMap<i32, Volume>,
+    second_volumes: Vec<Volume>,
     /// Dropped last.
     dir: TempDir,
 }
@@ -91,6 +92,7 @@ impl Site {
             http: free_port(),
             machines: BTreeMap::new(),
             volumes: BTreeMap::new(),
+            second_volumes: Vec::new(),
             dir: TempDir::with_prefix("kraftd-watched-").expect("a temporary directory"),
         };
         if controllers != Controllers::Combined {
@@ -124,6 +126,26 @@ impl Site {
     pub(super) fn free_bytes(&self, id: i32) -> u64 {
         let volume = rustix::fs::statvfs(self.disk(id)).expect("a file system");
         volume.f_bavail * volume.f_frsize
+    }
+
+    pub(super) fn resize_disk(&self, id: i32, bytes: u64) {
+        let options = ["-o", &format!("remount,size={bytes}"), "tmpfs"];
+        let ended = run(Command::new("mount").args(options).arg(self.disk(id)));
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+    }
+
+    /// Restarts the broker with a second log directory on a new volume.
+    pub(super) fn add_disk(&mut self, id: i32) -> PathBuf {
+        let (first, second) = (self.disk(id), self.path(&format!("second-disk-{id}")));
+        self.second_volumes.push(Volume::new(second.clone()));
+        self.brokers[id].stop();
+        self.add_lines(
+            id,
+            &format!("log.dirs={},{}", first.display(), second.display()),
+        );
+        self.format_again(id);
+        self.restart(id);
+        second
     }
 
     /// Waits until the brokers have removed the files of deleted topics.
@@ -306,11 +328,12 @@ impl Site {
         run(kraftd().args(words.split(' ')).args(at))
     }
 
-    /// Runs a command that kraftd has printed.
+    /// Runs a command that kraftd has printed, and returns its output.
     #[track_caller]
-    pub(super) fn follow(&self, command: &str) {
+    pub(super) fn follow(&self, command: &str) -> String {
         let ended = run(shell(self.dir.path(), tool_script).arg(command));
         assert_eq!(ended.code, Some(0), "{command}: {ended:?}");
+        ended.out
     }
 
     pub(super) fn get(&self, path: &str) -> String {

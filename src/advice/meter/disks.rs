@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::job::{REFUSED_MS, Task};
 use super::trend::Trend;
-use crate::records::readings::{Disk, TopicSize};
+use crate::records::readings::{Disk, Spare, TopicSize};
 use crate::types::Instant;
 use crate::types::directory::Directory;
 
@@ -47,9 +47,35 @@ impl Disk {
 struct Watched {
     last: Directory,
     trend: Trend,
+    sizes: Option<Sizes>,
+}
+
+/// The content of a directory at the last query of the sizes.
+#[derive(Default)]
+struct Sizes {
     /// The largest ones.
     topics: Vec<TopicSize>,
     shown: Vec<TopicSize>,
+    copies: Vec<TopicSize>,
+    /// Of the whole volume.
+    used: Amount,
+    /// Of all replicas and copies in the directory.
+    kafka: Amount,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Amount {
+    bytes: i64,
+    /// Per second since the query before; can be negative.
+    rate: i64,
+}
+
+impl Amount {
+    fn since(before: Option<i64>, bytes: i64, span_ms: i64) -> Self {
+        let growth = bytes.saturating_sub(before.unwrap_or(bytes));
+        let rate = growth.saturating_mul(1_000) / span_ms.max(1);
+        Self { bytes, rate }
+    }
 }
 
 fn rank(topic: &TopicSize) -> impl Ord + use<> {
@@ -68,32 +94,131 @@ fn select(mut topics: Vec<TopicSize>) -> Vec<TopicSize> {
     topics
 }
 
-impl Watched {
-    fn compare_sizes(&mut self, span_ms: i64) {
-        let old = BTreeMap::from_iter(self.topics.drain(..).map(|topic| (topic.name, topic.bytes)));
+/// Adds the sizes of topics in one directory to those of its volume.
+fn add_up(sums: &mut Vec<TopicSize>, topics: &[TopicSize]) {
+    for topic in topics {
+        match sums.iter_mut().find(|sum| sum.name == topic.name) {
+            Some(sum) => {
+                sum.bytes = sum.bytes.saturating_add(topic.bytes);
+                sum.rate = sum.rate.saturating_add(topic.rate);
+            }
+            None => sums.push(topic.clone()),
+        }
+    }
+}
+
+fn largest(mut topics: Vec<TopicSize>, count: usize) -> Vec<TopicSize> {
+    topics.sort_by_key(|topic| Reverse(topic.bytes));
+    topics.truncate(count);
+    topics.shrink_to_fit();
+    topics
+}
+
+fn by_name(topics: &[TopicSize]) -> BTreeMap<&str, i64> {
+    BTreeMap::from_iter(topics.iter().map(|topic| (&*topic.name, topic.bytes)))
+}
+
+impl Sizes {
+    /// Takes the sizes out of `directory`.
+    fn new(directory: &mut Directory, old: Option<&Self>, span_ms: i64) -> Self {
+        let copies = std::mem::take(&mut directory.copies).into_iter();
+        let copies = Vec::from_iter(copies.map(|(name, bytes)| TopicSize {
+            name,
+            bytes,
+            ..TopicSize::default()
+        }));
+        let old_topics = by_name(old.map_or(&[], |old| &old.topics));
+        let old_copies = by_name(old.map_or(&[], |old| &old.copies));
+        let new_copies = by_name(&copies);
         // A topic that was not kept had at most the size of the smallest one.
-        let least = old
-            .values()
-            .min()
-            .map(|bytes| if old.len() < TOPICS_KEPT { 0 } else { *bytes });
-        for (name, replicas) in std::mem::take(&mut self.last.topics) {
+        let least = old_topics.values().min().copied();
+        let least = least
+            .filter(|_| old_topics.len() == TOPICS_KEPT)
+            .unwrap_or(0);
+        let topics = std::mem::take(&mut directory.topics).into_iter();
+        let topics = Vec::from_iter(topics.map(|(name, replicas)| {
             let sizes = replicas.iter().map(|(_, bytes)| *bytes);
-            let bytes = sizes.clone().fold(0, i64::saturating_add);
-            let before = old.get(&name).copied().or(least).unwrap_or(bytes);
-            self.topics.push(TopicSize {
+            let bytes = sizes.fold(0, i64::saturating_add);
+            // A finished copy becomes a replica, which is no growth.
+            let copied = |copies: &BTreeMap<&str, i64>| copies.get(&*name).copied().unwrap_or(0);
+            let finished = (copied(&old_copies) - copied(&new_copies)).max(0);
+            let before = old_topics.get(&*name).copied().unwrap_or(least);
+            let before = old.map(|_| before.saturating_add(finished));
+            TopicSize {
+                rate: Amount::since(before, bytes, span_ms).rate.max(0),
                 name,
                 bytes,
-                largest: sizes.max().unwrap_or(0),
-                rate: (bytes - before).max(0).saturating_mul(1_000) / span_ms.max(1),
                 ..TopicSize::default()
-            });
+            }
+        }));
+        let all = topics.iter().chain(&copies).map(|topic| topic.bytes);
+        let (kafka, used) = (
+            all.fold(0, i64::saturating_add),
+            directory.total - directory.free,
+        );
+        let topics = largest(topics, TOPICS_KEPT);
+        Self {
+            shown: select(topics.clone()),
+            topics,
+            copies: largest(copies, TOPICS_KEPT),
+            used: Amount::since(old.map(|old| old.used.bytes), used, span_ms),
+            kafka: Amount::since(old.map(|old| old.kafka.bytes), kafka, span_ms),
         }
-        self.topics.sort_by_key(|topic| Reverse(topic.bytes));
-        self.topics.truncate(TOPICS_KEPT);
-        self.topics.shrink_to_fit();
-        self.shown = select(self.topics.clone());
     }
+}
 
+/// The volume of `first`, with all its `directories`.
+fn volume(broker: i32, first: &Watched, directories: &[&Watched]) -> Disk {
+    let mut disk = first.disk(broker);
+    let paths = directories.iter().map(|watched| watched.last.path.clone());
+    disk.paths = paths.take(TOPICS_SHOWN).collect();
+    let sizes = directories.iter().map(|watched| watched.sizes.as_ref());
+    let (Some(own), Some(all)) = (&first.sizes, sizes.collect::<Option<Vec<_>>>()) else {
+        return disk;
+    };
+    let mut other = own.used;
+    for sizes in all {
+        add_up(&mut disk.topics, &sizes.shown);
+        add_up(
+            &mut disk.copies,
+            &sizes.copies[..sizes.copies.len().min(TOPICS_SHOWN)],
+        );
+        other.bytes = other.bytes.saturating_sub(sizes.kafka.bytes);
+        other.rate = other.rate.saturating_sub(sizes.kafka.rate);
+    }
+    Disk {
+        topics: select(disk.topics),
+        copies: largest(disk.copies, TOPICS_SHOWN),
+        other_bytes: other.bytes.max(0),
+        // Deleted segments leave their replica a minute before they leave the volume.
+        other_rate: other.rate.min(own.used.rate).max(0),
+        ..disk
+    }
+}
+
+/// Tells each urgent volume of one broker which of the others have space.
+pub(super) fn with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
+    let calm = volumes.iter().filter(|disk| !disk.is_urgent(warn_percent));
+    let mut spares = Vec::from_iter(calm.filter_map(|disk| {
+        let bytes = disk.total / 100 * warn_percent - disk.used();
+        Some(Spare {
+            path: disk.paths.first().filter(|_| bytes > 0)?.clone(),
+            bytes,
+            ..Spare::default()
+        })
+    }));
+    spares.sort_by_key(|spare| Reverse(spare.bytes));
+    spares.truncate(TOPICS_SHOWN);
+    for disk in volumes
+        .iter_mut()
+        .filter(|disk| disk.is_urgent(warn_percent))
+    {
+        disk.spares.clone_from(&spares);
+    }
+    volumes
+}
+
+impl Watched {
     fn disk(&self, broker: i32) -> Disk {
         Disk {
             broker,
@@ -196,9 +321,11 @@ impl Disks {
                 .add(directory.total - directory.free, directory.total, now);
             watched.last = directory;
             if with_sizes {
-                watched.compare_sizes(now.since(self.sized_at.unwrap_or(now)).cast_signed());
+                let span_ms = now.since(self.sized_at.unwrap_or(now)).cast_signed();
+                let sizes = Sizes::new(&mut watched.last, watched.sizes.as_ref(), span_ms);
+                watched.sizes = Some(sizes);
             } else if are_sizes_old {
-                (watched.topics, watched.shown, self.sized_at) = Default::default();
+                (watched.sizes, self.sized_at) = (None, None);
             }
             self.directories.insert(watched.last.path.clone(), watched);
         }
@@ -225,27 +352,8 @@ impl Disks {
         }
         let (mut rest, mut volumes) = (Vec::from_iter(self.directories.values()), Vec::new());
         while let Some(&first) = rest.first() {
-            let mut disk = first.disk(broker);
-            for watched in rest.extract_if(.., |other| other.last.shares_volume(&first.last)) {
-                disk.paths.push(watched.last.path.clone());
-                for topic in &watched.shown {
-                    match disk
-                        .topics
-                        .iter_mut()
-                        .find(|known| known.name == topic.name)
-                    {
-                        Some(sum) => {
-                            sum.bytes = sum.bytes.saturating_add(topic.bytes);
-                            sum.rate = sum.rate.saturating_add(topic.rate);
-                            sum.largest = sum.largest.max(topic.largest);
-                        }
-                        None => disk.topics.push(topic.clone()),
-                    }
-                }
-            }
-            disk.topics = select(disk.topics);
-            disk.paths.truncate(TOPICS_SHOWN);
-            volumes.push(disk);
+            let sharing = rest.extract_if(.., |other| other.last.shares_volume(&first.last));
+            volumes.push(volume(broker, first, &Vec::from_iter(sharing)));
         }
         Ok(volumes)
     }

@@ -256,7 +256,9 @@ impl Meter {
                 continue;
             }
             match known.disks.volumes(broker, now) {
-                Ok(volumes) => all.disks.extend(volumes),
+                Ok(volumes) => all
+                    .disks
+                    .extend(disks::with_spares(volumes, self.warn_percent)),
                 Err(reason) => all.without_disks.push(gap(reason)),
             }
             all.without_offsets
@@ -265,7 +267,7 @@ impl Meter {
                 .extend((known.has_authorizer == Some(true)).then_some(broker));
         }
         all.disks
-            .sort_by_key(|disk| (disk.topics.is_empty(), -disk.percent()));
+            .sort_by_key(|disk| (!disk.is_urgent(self.warn_percent), -disk.percent()));
         all
     }
 }

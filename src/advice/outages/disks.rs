@@ -1,23 +1,24 @@
-//! A volume that is nearly full, or will be.
+//! A volume that is nearly full, or will be. kraftd cannot know what messages are worth, so the
+//! finding has facts and the remedies that lose nothing, but no command that deletes.
+
+use std::cmp::Reverse;
 
 use crate::advice::check::Check;
-use crate::advice::counts::Counts;
 use crate::advice::finding::{Finding, Severity};
-use crate::advice::remedy::{Action, MayLose, Remedy};
 use crate::advice::subject::Subject;
-use crate::image::{Broker, ConfigResource, configs};
+use crate::image::{Broker, Image, Partition};
 use crate::records::readings::{Disk, TopicSize};
 use crate::types::NodeId;
 use crate::types::format::{bytes, list, span};
-use crate::types::shell::word;
 
 const CRITICAL_MS: u64 = 15 * 60_000;
 /// A volume above the level is a problem if it is full within this time, or has less space.
 const PROBLEM_MS: u64 = 24 * 3_600_000;
 const FREE_MIN: i64 = 10 << 30;
-const RETENTION: &str = "retention.bytes";
-/// The default of `segment.bytes`.
-const SEGMENT_BYTES: i64 = 1 << 30;
+
+const CONSEQUENCE: &str = "A full disk goes offline, and a broker without another one stops.";
+const FIND_FILES: &str = "Look for the other files, but delete none that Kafka has written: the \
+    broker itself frees deleted and moved replicas, by default after a minute.";
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let level = subject.policy().disk_warn_percent();
@@ -50,128 +51,133 @@ fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
         bytes(disk.total),
         forecast.unwrap_or_default()
     );
-    // Other files can fill a volume, too.
-    let matters = |topic: &&TopicSize| {
-        topic.bytes > disk.used() / 50 || disk.rate > 0 && topic.rate > disk.rate / 10
-    };
-    let topics = Vec::from_iter(disk.topics.iter().filter(matters));
-    let mut finding = Finding {
+    let topics = relevant_topics(disk);
+    let mut advice = vec![CONSEQUENCE.to_owned()];
+    advice.extend(facts(disk, &topics));
+    advice.extend(remedies(subject.image(), disk, &topics));
+    // An alert names the first of these topics as the cause.
+    let causes = topics
+        .iter()
+        .filter(|_| disk.copies.is_empty() && !is_foreign(disk));
+    Finding {
         brokers: vec![disk.broker],
-        topics: topics
-            .iter()
-            .map(|topic| topic.name.as_str().into())
-            .collect(),
-        ..Finding::new(
-            check,
-            severity,
-            text,
-            "A full disk goes offline, and a broker without another one stops. ",
-        )
-    };
-    let sizes = topics.iter().map(|topic| match topic.rate {
-        0 => format!("{} ({})", topic.name, bytes(topic.bytes)),
-        rate => format!(
-            "{} ({}, growing by {}/s)",
-            topic.name,
-            bytes(topic.bytes),
-            bytes(rate)
-        ),
-    });
+        topics: causes.map(|topic| topic.name.as_str().into()).collect(),
+        ..Finding::new(check, severity, text, advice.join(" "))
+    }
+}
+
+/// `rate` if it is a tenth of the volume's growth, or else 0.
+fn relevant_rate(disk: &Disk, rate: i64) -> i64 {
+    let growth = disk.rate.max(disk.lasting_rate);
+    if growth > 0 && rate > growth / 10 {
+        rate
+    } else {
+        0
+    }
+}
+
+fn is_relevant(disk: &Disk, size: i64, rate: i64) -> bool {
+    size > disk.used() / 50 || relevant_rate(disk, rate) > 0
+}
+
+/// The fastest first, and then the largest.
+fn relevant_topics(disk: &Disk) -> Vec<&TopicSize> {
+    let mut topics = Vec::from_iter(&disk.topics);
+    topics.retain(|topic| is_relevant(disk, topic.bytes, topic.rate));
+    topics.sort_by_key(|topic| Reverse((relevant_rate(disk, topic.rate), topic.bytes)));
+    topics
+}
+
+/// Whether most of the bytes or of the growth are outside the replicas.
+fn is_foreign(disk: &Disk) -> bool {
+    disk.other_bytes > disk.used() / 2 || relevant_rate(disk, disk.other_rate) > disk.rate / 2
+}
+
+fn amount(size: i64, rate: i64) -> String {
+    match rate {
+        0 => bytes(size),
+        _ => format!("{}, growing by {}/s", bytes(size), bytes(rate)),
+    }
+}
+
+fn sizes<'a>(topics: impl IntoIterator<Item = &'a TopicSize>) -> String {
+    let topics = topics.into_iter();
+    list(topics.map(|topic| format!("{} ({})", topic.name, amount(topic.bytes, topic.rate))))
+}
+
+/// What takes the space.
+fn facts(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
+    let mut facts = Vec::new();
+    if is_relevant(disk, disk.other_bytes, disk.other_rate) {
+        facts.push(format!(
+            "Outside Kafka's replicas, other files or reserved space take {}.",
+            amount(disk.other_bytes, relevant_rate(disk, disk.other_rate))
+        ));
+    }
     if !topics.is_empty() {
-        finding.advice += &format!("The space goes to {}. ", list(sizes));
+        facts.push(format!(
+            "Among the topics, the space goes to {}.",
+            sizes(topics.iter().copied())
+        ));
+    } else if !disk.topics.is_empty() {
+        facts.push("No single topic fills the volume.".to_owned());
+    } else if disk.other_bytes == 0 {
+        facts.push("The sizes of its topics are unknown: look again in a minute.".to_owned());
     }
-    match culprit(disk, full_ms) {
-        Some(topic) => {
-            finding.topics.sort_by_key(|name| **name != topic.name);
-            add_remedies(subject, disk.broker, topic, &mut finding);
-        }
-        None if disk.topics.is_empty() => {
-            finding.advice += "Enlarge the volume, or look again in a minute for its topics.";
-        }
-        None => {
-            finding.advice += "No single topic fills the volume. Enlarge it, move partitions to \
-                               other brokers, or look for other files on it. Replicas that have \
-                               just moved or were deleted keep their space for a minute.";
-        }
+    if !disk.copies.is_empty() {
+        facts.push(format!(
+            "A move between the broker's log directories still copies {} to this disk.",
+            sizes(&disk.copies)
+        ));
     }
-    finding
+    facts
 }
 
-/// The topic that causes most of a dangerous growth, or else one with a fifth of the bytes.
-fn culprit(disk: &Disk, full_ms: Option<u64>) -> Option<&TopicSize> {
-    let is_dangerous = full_ms.is_some_and(|ms| ms < PROBLEM_MS);
-    let fastest = disk.topics.iter().max_by_key(|topic| topic.rate);
-    let largest = disk.topics.iter().max_by_key(|topic| topic.bytes);
-    fastest
-        .filter(|topic| is_dangerous && topic.rate > disk.rate.max(disk.lasting_rate) / 2)
-        .or_else(|| largest.filter(|topic| topic.bytes > disk.used() / 5))
-}
-
-fn add_remedies(subject: &Subject<'_>, broker: i32, size: &TopicSize, finding: &mut Finding) {
-    let (image, name) = (subject.image(), &size.name);
-    finding.advice += "Enlarge the volume";
-    let Some(topic) = image.topic_by_name(name) else {
-        return finding.advice += ".";
-    };
+/// None of them loses a message. The cheapest is first.
+fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
+    let (broker, mut remedies) = (disk.broker, Vec::new());
+    if !disk.copies.is_empty() {
+        remedies.push("Cancel that move, unless the rest fits.".to_owned());
+    }
+    if is_foreign(disk) || disk.other_bytes > disk.used() / 5 {
+        remedies.push(FIND_FILES.to_owned());
+    }
     let active = image.brokers().values().filter(|known| known.is_active());
-    let (active, states) = (active.count(), || {
-        topic.partitions().map(|(_, state)| state)
+    let (active, mut can_move) = (active.count(), false);
+    for topic in topics
+        .iter()
+        .filter_map(|size| image.topic_by_name(&size.name))
+    {
+        let (name, states) = (topic.name(), topic.partitions().map(|(_, state)| state));
+        let stays = |state: &Partition<'_>| {
+            state.has_replica(broker) && !state.removing().contains(&broker)
+        };
+        let own = Vec::from_iter(states.filter(stays));
+        if own.is_empty() {
+            remedies.push(format!(
+                "Topic {name} moves away, and frees its space a minute afterwards."
+            ));
+        } else if own.iter().any(|state| !state.isr().contains(&broker)) {
+            remedies.push(format!("The broker has not copied all of {name} yet."));
+        }
+        can_move |= own.iter().any(|state| state.replicas().len() < active);
+    }
+    if !disk.spares.is_empty() && !disk.topics.is_empty() {
+        let spares = disk.spares.iter();
+        remedies.push(format!(
+            "Move replicas to another disk of the broker: {}.",
+            list(spares.map(|spare| format!("{} can take {}", spare.path, bytes(spare.bytes))))
+        ));
+    }
+    remedies.push(match can_move {
+        true => format!(
+            "Enlarge the volume, or move a topic to other brokers with `kraftd plan --drain \
+             {broker} --topic NAME`."
+        ),
+        false => "Enlarge the volume.".to_owned(),
     });
-    if states().all(|state| !state.has_replica(broker) || state.removing().contains(&broker)) {
-        return finding.advice +=
-            &format!(", or wait: {name} moves away, and frees its space a minute afterwards.");
-    }
-    if states().any(|state| state.has_replica(broker) && !state.isr().contains(&broker)) {
-        // Half of a partial copy says nothing about a sensible retention.
-        return finding.advice += &format!(". The broker has not copied all of {name} yet.");
-    }
-    if states().any(|state| state.has_replica(broker) && state.replicas().len() < active) {
-        let pattern = word(&name.replace('.', "\\."));
-        finding.advice +=
-            &format!(", or move the topic with `kraftd plan --drain {broker} --topic {pattern}`");
-    }
-    let limit = size.largest / 2;
-    if let Some(why) = why_no_retention(name, limit, |key| topic.config()?.get(key)) {
-        return finding.advice += &format!(". {why}");
-    }
-    finding.advice += &format!(
-        ". Or keep only the newest {} of each partition of {name}. That deletes the older \
-         messages on all brokers, read or not, by default within 6 minutes.",
-        bytes(limit)
-    );
-    let resource = ConfigResource {
-        kind: configs::TOPIC,
-        name: name.clone(),
-    };
-    finding.remedies.push(Remedy {
-        may_lose: MayLose::Messages,
-        ..Action::SetConfig(resource, RETENTION.to_owned(), limit.to_string()).into()
-    });
-}
-
-/// Why `retention.bytes=limit` would free nothing, or delete more than the disk has.
-fn why_no_retention<'a>(
-    name: &str,
-    limit: i64,
-    value: impl Fn(&str) -> Option<&'a str>,
-) -> Option<&'static str> {
-    let number = |key| value(key)?.trim().parse::<i64>().ok();
-    let is_tiered = value("remote.storage.enable").map(str::trim);
-    Some(
-        if Counts::is_internal(name)
-            || value("cleanup.policy").is_some_and(|policy| !policy.contains("delete"))
-        {
-            "Retention does not shrink this topic: check the log cleaner of the broker."
-        } else if is_tiered.is_some_and(|text| text.eq_ignore_ascii_case("true")) {
-            "The topic has tiered storage: check that the leaders upload its segments."
-        } else if limit < number("segment.bytes").unwrap_or(SEGMENT_BYTES) {
-            "Or stop its producers. Retention cannot halve a partition of under two segments."
-        } else if number(RETENTION).is_some_and(|present| (0..=limit).contains(&present)) {
-            "The topic is above its retention.bytes, so the next cleanup frees space."
-        } else {
-            return None;
-        },
-    )
+    remedies.push("See docs/guide/alerts.md#kraftdiskfilling.".to_owned());
+    remedies
 }
 
 /// Tells a broker that is down or has lost a directory to make space first.

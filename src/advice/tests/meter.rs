@@ -44,6 +44,7 @@ fn disk(used: i64, topics: &[(&str, i64)]) -> Result<Option<Vec<Directory>>, Str
         total: 100 * GB,
         free: 100 * GB - used,
         topics: Vec::from_iter(topics.map(|(name, size)| ((*name).into(), vec![(0, *size)]))),
+        copies: Vec::new(),
     }]))
 }
 
@@ -275,11 +276,12 @@ fn filling_disk_has_its_forecast_and_explains_the_crash() {
         "disk-filling",
         "93 % full: 6.0 GB of 100 GB are free. At the present rate, it is full in 10 min",
     );
-    let command = &watch.cluster.commands("disk-filling")[0];
-    assert!(
-        command.contains("--entity-name a --add-config retention.bytes=11"),
-        "{command}"
+    watch.expect(
+        "disk-filling",
+        "growing by 10.0 MB/s), b (70.0 GB). Enlarge the volume. See",
     );
+    let found = watch.cluster.finding("disk-filling");
+    assert_eq!((&*found.topics[0], found.remedies), ("a", vec![]));
     assert!(watch.size_queries < 8, "{}", watch.size_queries);
     watch.run(590, &Model { disks, ..CALM });
     watch.cluster.change_broker(1, 1, 0);
@@ -291,45 +293,111 @@ fn filling_disk_has_its_forecast_and_explains_the_crash() {
 }
 
 #[test]
-fn deletion_is_offered_only_where_it_helps() {
-    type Change = fn(&mut Cluster);
-    let scenes: [(Change, &str); 6] = [
-        (|_| {}, "newest 40.0 GB of each partition of b"),
-        (|all| all.isr("b", &[2, 3]), "has not copied all of b"),
-        (
-            |all| all.set(configs::TOPIC, "b", "remote.storage.enable", "true"),
-            "tiered",
-        ),
-        (
-            |all| all.set(configs::TOPIC, "b", "cleanup.policy", "compact"),
-            "log cleaner",
-        ),
-        (
-            |all| all.set(configs::TOPIC, "b", "retention.bytes", "5"),
-            "next cleanup",
-        ),
-        (
-            |all| all.set(configs::TOPIC, "b", "segment.bytes", "50000000000"),
-            "two segments",
-        ),
-    ];
+fn other_files_are_the_cause_and_no_topic_is_blamed() {
+    let disks = |at: Moment| only_first(at, 91 * GB + 1_000_000 * at.second, &[("b", 21 * GB)]);
+    let mut watch = Watch::new("---");
+    watch.run(30, &Model { disks, ..CALM });
+    watch.expect(
+        "disk-filling",
+        "other files or reserved space take 70.0 GB, growing by 1.0 MB/s. Among the topics, the \
+         space goes to b (21.0 GB). Look for the other files",
+    );
+    let found = watch.cluster.finding("disk-filling");
+    assert_eq!((found.topics, found.remedies), (vec![], vec![]));
+}
+
+#[test]
+fn deleted_segments_are_no_growth_of_other_files() {
     let disks = |at: Moment| {
-        let small = ["a", "c", "d"].map(|name| (name, GB + at.second));
-        only_first(
-            at,
-            95 * GB + 3 * at.second,
-            &[&small[..], &[("b", 80 * GB)]].concat(),
-        )
+        let grown = 1_000_000 * at.second;
+        let deleted = if at.second > 30 { 5 * GB } else { 0 };
+        only_first(at, 91 * GB + grown, &[("b", 91 * GB + grown - deleted)])
     };
-    for (number, (change, words)) in scenes.into_iter().enumerate() {
-        let mut watch = Watch::new("---");
-        change(&mut watch.cluster);
+    let mut watch = Watch::new("---");
+    watch.run(80, &Model { disks, ..CALM });
+    watch.expect("disk-filling", "take 5.0 GB, growing by 1.0 MB/s.");
+}
+
+/// Broker 1 has the directories /0, /1 and so on.
+fn with_directories(at: Moment, all: Vec<Directory>) -> Result<Option<Vec<Directory>>, String> {
+    let named = all
+        .into_iter()
+        .enumerate()
+        .map(|(number, directory)| Directory {
+            path: format!("/{number}"),
+            ..directory
+        });
+    match at.broker {
+        1 => Ok(Some(named.collect())),
+        _ => disk(GB, &[]),
+    }
+}
+
+fn directory(used: i64, topics: &[(&str, i64)]) -> Directory {
+    disk(used, topics).unwrap().unwrap().remove(0)
+}
+
+#[test]
+fn only_other_volumes_with_space_are_offered() {
+    let disks = |at: Moment| {
+        let shared = ["a", "b"].map(|name| directory(92 * GB, &[(name, 46 * GB)]));
+        let offline = Directory {
+            is_offline: true,
+            ..directory(0, &[])
+        };
+        let others = [offline, directory(60 * GB, &[]), directory(10 * GB, &[])];
+        with_directories(at, [&shared[..], &others].concat())
+    };
+    let mut watch = Watch::new("---");
+    watch.run(30, &Model { disks, ..CALM });
+    watch.expect(
+        "disk-filling",
+        "stops. Among the topics, the space goes to a (46.0 GB), b (46.0 GB). Move replicas to \
+         another disk of the broker: /4 can take 80.0 GB, /3 can take 30.0 GB. Enlarge",
+    );
+}
+
+#[test]
+fn copy_of_a_move_is_named_and_its_end_is_no_growth() {
+    let disks = |at: Moment| {
+        let target = match at.second {
+            ..30 => Directory {
+                copies: vec![("a".to_owned(), 12 * GB)],
+                ..directory(92 * GB, &[("b", 80 * GB)])
+            },
+            _ => directory(92 * GB, &[("a", 12 * GB), ("b", 80 * GB)]),
+        };
+        with_directories(at, vec![target])
+    };
+    let mut watch = Watch::new("---");
+    watch
+        .cluster
+        .set(configs::BROKER, "1", THROTTLE_RATES[2], "1000");
+    watch.run(20, &Model { disks, ..CALM });
+    assert!(!watch.cluster.checks().contains(&"broker-throttle"));
+    watch.expect(
+        "disk-filling",
+        "stops. Among the topics, the space goes to b (80.0 GB). A move between the broker's log \
+         directories still copies a (12.0 GB) to this disk. Cancel that move",
+    );
+    assert!(watch.cluster.finding("disk-filling").topics.is_empty());
+    watch.run(60, &Model { disks, ..CALM });
+    watch.expect("disk-filling", "b (80.0 GB), a (12.0 GB). Enlarge");
+    assert!(watch.cluster.checks().contains(&"broker-throttle"));
+}
+
+#[test]
+fn plan_is_offered_only_with_a_free_broker() {
+    let disks = |at: Moment| only_first(at, 95 * GB, &[("b", 95 * GB)]);
+    for (racks, words) in [
+        ("---", "yet. Enlarge the volume. "),
+        ("----", "plan --drain 1"),
+    ] {
+        let mut watch = Watch::new(racks);
+        watch.cluster.isr("b", &[2, 3]);
         watch.run(30, &Model { disks, ..CALM });
+        watch.expect("disk-filling", "has not copied all of b");
         watch.expect("disk-filling", words);
-        assert_eq!(
-            watch.cluster.commands("disk-filling").len(),
-            usize::from(number == 0)
-        );
     }
 }
 

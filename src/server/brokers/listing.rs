@@ -240,15 +240,22 @@ fn decode<M: Decodable>(shapes: &[Shape], version: i16, mut body: Bytes) -> Resu
 /// An elastic file system reports the highest number as its size.
 fn directory(result: &m::describe_log_dirs_response::DescribeLogDirsResult) -> Option<Directory> {
     let cut = |text: &str| text[..text.floor_char_boundary(NAME_BYTES_MAX)].to_owned();
-    let topics = result.topics.iter().map(|topic| {
-        let sizes = topic.partitions.iter().map(|replica| {
-            (
-                replica.partition_index,
-                replica.partition_size.clamp(0, VOLUME_BYTES_MAX),
-            )
-        });
-        (cut(&topic.name), sizes.collect())
-    });
+    let (mut topics, mut copies) = (Vec::new(), Vec::new());
+    for topic in &result.topics {
+        let sizes = |is_copy: bool| {
+            let all = topic.partitions.iter();
+            all.filter(move |replica| replica.is_future_key == is_copy)
+                .map(|replica| {
+                    let bytes = replica.partition_size.clamp(0, VOLUME_BYTES_MAX);
+                    (replica.partition_index, bytes)
+                })
+        };
+        topics.push((cut(&topic.name), sizes(false).collect()));
+        let copied = sizes(true)
+            .map(|(_, bytes)| bytes)
+            .reduce(i64::saturating_add);
+        copies.extend(copied.map(|bytes| (cut(&topic.name), bytes)));
+    }
     let is_offline = result.error_code != 0;
     let is_valid =
         result.total_bytes > 0 && (0..=result.total_bytes).contains(&result.usable_bytes);
@@ -257,7 +264,8 @@ fn directory(result: &m::describe_log_dirs_response::DescribeLogDirsResult) -> O
         path: cut(&result.log_dir),
         total: result.total_bytes.min(VOLUME_BYTES_MAX),
         free: result.usable_bytes.min(VOLUME_BYTES_MAX),
-        topics: topics.collect(),
+        topics,
+        copies,
     })
 }
 
@@ -298,5 +306,33 @@ fn record(
         eligible_leader_replicas: it.eligible_leader_replicas.as_deref().map(ids),
         last_known_elr: it.last_known_elr.as_deref().map(ids),
         ..PartitionRecord::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use m::describe_log_dirs_response as reported;
+
+    use super::*;
+
+    #[test]
+    fn copy_of_a_move_is_no_replica() {
+        let replicas =
+            [(0, 70, false), (1, 5, true), (2, 0, true)].map(|(index, size, is_copy)| {
+                reported::DescribeLogDirsPartition::default()
+                    .with_partition_index(index)
+                    .with_partition_size(size)
+                    .with_is_future_key(is_copy)
+            });
+        let topic = reported::DescribeLogDirsTopic::default()
+            .with_name(m::TopicName("t".into()))
+            .with_partitions(replicas.into());
+        let result = reported::DescribeLogDirsResult::default()
+            .with_total_bytes(100)
+            .with_usable_bytes(25)
+            .with_topics(vec![topic]);
+        let found = directory(&result).unwrap();
+        assert_eq!(found.topics, [("t".to_owned(), vec![(0, 70)])]);
+        assert_eq!(found.copies, [("t".to_owned(), 5)]);
     }
 }
