@@ -319,12 +319,14 @@ fn nodes(
             "Broker {id} is not registered and has no replicas."
         ));
     }
+    // Beside a single rack, an unregistered broker would count as a second one that no move keeps.
+    let known = BTreeSet::from_iter(image.brokers().values().map(|broker| &broker.rack));
     let rack = |id: i32| {
         image
             .broker(NodeId(id))?
             .rack
             .as_deref()
-            .filter(|_| !request.ignores_racks)
+            .filter(|_| !request.ignores_racks && known.len() > 1)
     };
     let racks = Vec::from_iter(BTreeSet::from_iter(ids.iter().map(|id| rack(*id))));
     let nodes = ids.iter().map(|&id| {

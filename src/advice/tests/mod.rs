@@ -109,6 +109,15 @@ impl Cluster {
         });
     }
 
+    fn unregister(&mut self, broker_id: i32) {
+        let broker_epoch = self.image.broker(NodeId(broker_id)).unwrap().epoch.0;
+        self.add(UnregisterBrokerRecord {
+            broker_id,
+            broker_epoch,
+            ..Default::default()
+        });
+    }
+
     fn topic(&mut self, name: &str, partitions: &[&[i32]]) {
         let topic_id = Uuid::from_u128(1_000 + self.end.0 as u128);
         self.add(TopicRecord {

@@ -531,3 +531,14 @@ fn plan_avoids_a_full_broker_or_says_that_it_must_fill_it() {
     assert_eq!(outcome([800, 160, 900]), (vec![0, 50, 150], false));
     assert_eq!(outcome([800, 160, 160]), (vec![0, 100, 100], true));
 }
+
+#[test]
+fn unregistered_broker_is_drained_within_a_single_rack() {
+    let mut cluster = Cluster::new("xxx");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.unregister(2);
+    assert_eq!(
+        plan(&cluster.image, Goal::Drain(&[2])).moves[0].replicas[..],
+        [1, 3]
+    );
+}
