@@ -181,11 +181,29 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
         count(total, "partition"),
         form(total, "is", "are")
     );
-    let advice = "By default, the controller corrects this every 5 minutes. To do it now:";
+    // The command covers all partitions, also those whose preferred replica is on a sick broker.
+    let is_displaced = |id: &i32| {
+        subject
+            .counts
+            .brokers
+            .get(id)
+            .is_some_and(|load| load.displaced > 0)
+    };
+    let (ending, remedies) = match sick.iter().copied().find(is_displaced) {
+        Some(id) => (
+            format!("An election now can make the sick broker {id} lead."),
+            Vec::new(),
+        ),
+        None => (
+            "To do it now:".to_owned(),
+            vec![Action::ElectPreferred.into()],
+        ),
+    };
+    let advice = format!("By default, the controller corrects this every 5 minutes. {ending}");
     (total > 0).then(|| Finding {
         brokers: waiting.map(|(id, _)| *id).collect(),
-        remedies: vec![Action::ElectPreferred.into()],
-        ..Finding::advice(Check::LeadersNotPreferred, text, advice)
+        remedies,
+        ..Finding::advice(Check::LeadersNotPreferred, text, &advice)
     })
 }
 

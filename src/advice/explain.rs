@@ -284,9 +284,19 @@ fn for_offline(
     let mut remedies = Vec::from_iter(repairs);
     remedies.sort_by_key(|it| it.may_lose as u8);
     let name = PartitionName::of(topic, index);
-    let is_given_up = |id| {
-        subject.may_be_retired(id)
-            || ReplicaPhase::of(rules.image, partition, id) == ReplicaPhase::DirectoryOffline
+    // A stopped broker can return however long it takes, and so can a disk that is only full. The
+    // only replica of a partition starts anew by itself once its disk is replaced.
+    let was_full = |id| {
+        subject
+            .quorum
+            .readings
+            .filled
+            .iter()
+            .any(|disk| disk.broker == id)
+    };
+    let is_given_up = |id| match ReplicaPhase::of(rules.image, partition, id) {
+        ReplicaPhase::DirectoryOffline => partition.replicas().len() > 1 && !was_full(id),
+        phase => phase == ReplicaPhase::Down(BrokerPhase::Unregistered),
     };
     if is_compared {
         remedies.push(Action::AwaitComparison.into());

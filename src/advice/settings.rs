@@ -119,6 +119,12 @@ pub fn in_vain(subject: &Subject<'_>, values: &[FileValue], is_whole: bool) -> V
     found.collect()
 }
 
+/// Whether the key of a broker decides which messages stay.
+fn decides_deletion(key: &str) -> bool {
+    let parts = ["retention", "cleanup.policy", "compaction.lag"];
+    parts.iter().any(|part| key.contains(part))
+}
+
 /// A change of the minimum can stop writes, and clears the eligible leaders, unless `is_calm`.
 fn cure(
     winner: Winner,
@@ -146,14 +152,18 @@ fn cure(
             "If the file is right, change the default with kafka-configs.sh, but only while the \
              replicas of all topics are in sync."
         }
+        Winner::Broker | Winner::Cluster if decides_deletion(key) => {
+            "Correct the file. Without the dynamic value, brokers can delete messages that they \
+             keep today."
+        }
         Winner::Broker => {
             "Correct the file. If the file is right, remove the dynamic value with \
              kafka-configs.sh --delete-config. Check first that the cluster has no dynamic default \
-             for the key, which would count next: a shorter retention deletes messages."
+             for the key, which would count next."
         }
         Winner::Cluster => {
             "Correct the file. If the file is right, remove the dynamic value with \
-             kafka-configs.sh --delete-config; a shorter retention then deletes messages."
+             kafka-configs.sh --delete-config."
         }
         Winner::Controller if OF_NEW_TOPICS.contains(&&**key) => {
             "A broker uses this key only for topics that it creates automatically. For other new \
@@ -218,9 +228,9 @@ fn not_dynamic(image: &Image) -> Option<Finding> {
         "A key that cannot change at runtime has no effect: {}.",
         listed(&found)
     );
-    let advice = "Put the key into the brokers' files, and remove the dynamic value with \
-                  kafka-configs.sh --delete-config. The tool of Kafka 3.9 removes the value with \
-                  any other change instead.";
+    let advice = "Remove the dynamic value with kafka-configs.sh --delete-config. The tool of \
+                  Kafka 3.9 removes the value with any other change instead. The key works only \
+                  in the brokers' files, where a shorter retention would delete messages.";
     (!found.is_empty()).then(|| Finding::advice(Check::SettingNotDynamic, text, advice))
 }
 
@@ -283,9 +293,23 @@ mod tests {
             ),
             (
                 Winner::Broker,
-                "log.retention.ms",
+                "num.io.threads",
                 ["1", "2"],
                 "count next",
+                false,
+            ),
+            (
+                Winner::Broker,
+                "log.retention.hours",
+                ["1", "2"],
+                "keep today",
+                false,
+            ),
+            (
+                Winner::Cluster,
+                "log.cleanup.policy",
+                ["delete", "compact"],
+                "keep today",
                 false,
             ),
         ] {

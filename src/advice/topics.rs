@@ -68,7 +68,8 @@ const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
         Weakness::NotCompacted => (
             Check::NotCompacted,
             "no cleanup.policy=compact, so offsets, transactions or schemas can expire",
-            "Keep the last value of each key.",
+            "Keep the last value of each key. Compaction deletes the older values, so set that \
+             policy for _schemas only if a schema registry owns the topic.",
         ),
         Weakness::Throttled => (
             Check::TopicThrottle,
@@ -86,6 +87,8 @@ fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Acti
         Weakness::WeakMinIsr if subject.counts.topics.contains_key(topic) => return None,
         Weakness::WeakMinIsr => Action::SetConfig(resource, MIN_ISR.into(), "2".into()),
         Weakness::UncleanElection => Action::SetConfig(resource, UNCLEAN.into(), "false".into()),
+        // Any application can use the name `_schemas`.
+        Weakness::NotCompacted if !INTERNAL.contains(&topic) => return None,
         Weakness::NotCompacted => Action::SetConfig(resource, CLEANUP.into(), "compact".into()),
         Weakness::Throttled => {
             let own = subject.image().topic_config(topic)?;

@@ -299,7 +299,10 @@ fn retirement(subject: &Subject<'_>, id: i32, lists: &Lists, actions: &mut Vec<A
     let led = Vec::from_iter(led.iter().flat_map(|it| subject.partitions(it)));
     let stay = match offline.count {
         0 => "",
-        _ => " Offline partitions can move to other brokers only after they have a leader.",
+        _ => {
+            " Offline partitions can move to other brokers only after they have a leader: see \
+             docs/guide/emergencies.md#a-broker-is-dead-for-good."
+        }
     };
     match check_drain(subject.image(), id, &led) {
         _ if led.is_empty() => stay.to_owned(),

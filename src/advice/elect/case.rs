@@ -33,6 +33,8 @@ pub(super) struct Replica {
     pub can_lead: bool,
     /// The broker has registered with this replica's directory, and has no open port yet.
     pub is_starting: bool,
+    /// The broker runs with this replica, but is fenced.
+    pub is_cut_off: bool,
     /// The replica was in sync to the end.
     pub is_complete: bool,
     /// `None` if the broker is not active.
@@ -47,7 +49,7 @@ impl Replica {
     /// Whether a running broker may have a log that it has not reported.
     fn is_silent(&self) -> bool {
         match self.answer {
-            None => self.is_starting,
+            None => self.is_starting || self.is_cut_off,
             Some(Ok(Ok(_))) => false,
             Some(Ok(Err(NoLogEnd::Unavailable))) => self.can_lead,
             Some(_) => true,
@@ -118,6 +120,8 @@ impl Case {
             phase: ReplicaPhase::of(rules.image, it, broker),
             can_lead: rules.image.may_lead(it, broker),
             is_starting: subject.is_starting(broker) && rules.image.has_online_replica(it, broker),
+            is_cut_off: subject.quorum.cut_off(rules.image, broker).is_some()
+                && rules.image.has_online_replica(it, broker),
             is_complete: it.isr().contains(&broker) || it.elr().contains(&broker),
             answer: answer(broker),
         });

@@ -148,6 +148,7 @@ impl Replica {
             (Some(Ok(_)), _) => "has the replica in an offline log directory".into(),
             (Some(Err(why)), _) => format!("has not answered: {}", why.trim_end_matches('.')),
             (None, _) if self.is_starting => "is starting".into(),
+            (None, _) if self.is_cut_off => "runs, but does not reach the controller".into(),
             (None, ReplicaPhase::Down(BrokerPhase::Unregistered)) => "is not registered".into(),
             (None, ReplicaPhase::Down(BrokerPhase::ShuttingDown)) => "is shutting down".into(),
             (None, _) => "is fenced".into(),

@@ -274,6 +274,23 @@ fn operator_chooses_if_each_replica_lacks_messages() {
 }
 
 #[test]
+fn fenced_broker_that_runs_is_awaited() {
+    let mut scene = Scene::new();
+    let cut_off = readings::CutOff {
+        broker: 1,
+        ..Default::default()
+    };
+    let known = readings::Readings {
+        cut_off: vec![cut_off],
+        ..Default::default()
+    };
+    scene.cluster.quorum.readings = known.into();
+    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Unanswered(1)));
+    scene.options.allows_unanswered = true;
+    assert_eq!(scene.outcome(), Outcome::Led(3));
+}
+
+#[test]
 fn named_broker_does_not_replace_a_proven_one() {
     let mut scene = Scene::new();
     scene.options.broker = Some(2);

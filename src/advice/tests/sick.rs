@@ -166,6 +166,17 @@ fn listed_broker_counts_only_while_kraftd_leads() {
     }
 }
 
+#[test]
+fn preferred_election_is_not_offered_if_a_sick_broker_would_lead() {
+    let mut cluster = three();
+    cluster.topic("x", &[&[3, 2, 1]]);
+    cluster.change("x", |change| change.leader = 2);
+    cluster.set(configs::BROKER, "", SICK_BROKERS, "1");
+    assert_eq!(cluster.commands("leaders-not-preferred").len(), 1);
+    cluster.change("a", |change| change.leader = 2);
+    assert!(cluster.commands("leaders-not-preferred").is_empty());
+}
+
 /// Watches logs that stand still, as under blocked producers, while there is a suspicion. `behind`
 /// names replicas such as `b1`. Each broker works (`w`), has outdated metadata (`o`), is silent
 /// (`s`), or cannot be reached from here (`f`).

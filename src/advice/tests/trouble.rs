@@ -296,7 +296,79 @@ fn shrinking_onto_a_dead_broker_is_stuck_and_schemas_need_compaction() {
     assert!(checks.contains(&"reassignment-stuck"), "{checks:?}");
     assert!(!checks.contains(&"not-compacted") && !checks.contains(&"listener-missing"));
     cluster.topic("_schemas", &[&[1]]);
-    assert!(cluster.checks().contains(&"not-compacted"));
+    assert!(cluster.commands("not-compacted").is_empty());
+    cluster.topic("__consumer_offsets", &[&[1]]);
+    cluster.set(
+        configs::TOPIC,
+        "__consumer_offsets",
+        "cleanup.policy",
+        "delete",
+    );
+    let commands = cluster.commands("not-compacted");
+    assert!(matches!(&commands[..], [only] if only.contains("__consumer_offsets")));
+}
+
+#[test]
+fn move_is_cancelled_only_if_an_old_replica_is_in_sync() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1]]);
+    cluster.change("t", |change| {
+        (change.replicas, change.adding_replicas) = (Some(vec![2, 3, 1]), Some(vec![2, 3]));
+    });
+    cluster.change_broker(3, 1, 0);
+    cluster.isr("t", &[1, 2]);
+    assert_eq!(cluster.finding("reassignment-stuck").remedies.len(), 1);
+    cluster.change("t", |change| {
+        (change.leader, change.isr) = (2, Some(vec![2]))
+    });
+    assert_eq!(cluster.finding("reassignment-stuck").remedies, []);
+}
+
+#[test]
+fn partition_starts_anew_only_after_its_broker_is_unregistered() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[2]]);
+    cluster.take_offline("t", &[2], 2);
+    let is_offered = |cluster: &Cluster| cluster.explained("t").concat().contains("start it anew");
+    let broker_epoch = cluster.image.broker(NodeId(2)).unwrap().epoch.0;
+    cluster.add(BrokerRegistrationChangeRecord {
+        broker_id: 2,
+        broker_epoch,
+        log_dirs: vec![Uuid::from_u128(501)],
+        ..Default::default()
+    });
+    assert!(cluster.checks().contains(&"directory-offline") && !is_offered(&cluster));
+    cluster.change_broker(2, 1, 0);
+    cluster.wait(7_200);
+    assert!(!is_offered(&cluster));
+    cluster.unregister(2);
+    assert!(is_offered(&cluster));
+}
+
+#[test]
+fn full_disk_is_no_lost_replica() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[2, 3]]);
+    cluster.take_offline("t", &[2], 2);
+    cluster.unregister(3);
+    let broker_epoch = cluster.image.broker(NodeId(2)).unwrap().epoch.0;
+    cluster.add(BrokerRegistrationChangeRecord {
+        broker_id: 2,
+        broker_epoch,
+        log_dirs: vec![Uuid::from_u128(501)],
+        ..Default::default()
+    });
+    assert!(cluster.explained("t").concat().contains("start it anew"));
+    let full = readings::Disk {
+        broker: 2,
+        ..Default::default()
+    };
+    let known = readings::Readings {
+        filled: vec![full],
+        ..Default::default()
+    };
+    cluster.quorum.readings = known.into();
+    assert!(!cluster.explained("t").concat().contains("start it anew"));
 }
 
 #[test]
@@ -330,8 +402,7 @@ fn shared_command_touches_only_the_partitions_that_it_names() {
                 (it.partition_id, it.leader, it.isr) = (index, -1, Some(vec![2]))
             });
         }
-        cluster.change_broker(2, 1, 0);
-        cluster.wait(3_600);
+        cluster.unregister(2);
         let verdict = cluster.verdict(Scope::Topic("t"));
         let all = verdict.shared_remedies().into_iter();
         String::from_iter(all.filter_map(|it| it.command(remedy::Bootstrap::Variable)))

@@ -257,9 +257,12 @@ fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
     let mut found = finding(Check::GhostRegistration, what, advice);
     if quorum.newest().map(|it| it.level(METADATA_VERSION)) >= Some(UNREGISTER_SINCE) {
         found.advice = "Its registration can block upgrades. If it was retired, remove it:".into();
-        found
-            .remedies
-            .push(Action::UnregisterController(tool_address(quorum), id).into());
+        let removal = Action::UnregisterController(tool_address(quorum), id);
+        match quorum.leader() {
+            Some(_) => found.remedies.push(removal.into()),
+            // The voters that a follower knows can be outdated.
+            None => found.advice = "Look again once the quorum has a leader.".into(),
+        }
     }
     if quorum
         .voters
@@ -307,6 +310,11 @@ fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
         .is_some_and(|view| matches!(&view.voters[..], [only] if only.key == other))
     {
         let advice = "Start it on the latter one. If that is lost, follow `stale-voter-set`.";
+        return Some(finding(Check::OtherDirectory, what, advice));
+    }
+    // Only a leader shows the present voters, and that the others are a majority.
+    if quorum.leader().is_none() {
+        let advice = "Start it on the latter one. Only a quorum with a leader can replace a voter.";
         return Some(finding(Check::OtherDirectory, what, advice));
     }
     let advice = "Start it on the latter one. If that is lost, replace the voter while the \
@@ -412,7 +420,8 @@ fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
              changed ones, and run this command again: a node that has led alone has another \
              history."
         }
-        false if own.len() == 1 => {
+        // A node that lags can still know the first voter as the only one.
+        false if matches!(&own[..], [only] if only.key.id == id) => {
             "It gets the voters from the leader: list the current ones in its \
              controller.quorum.bootstrap.servers. If it was formatted as a quorum of its own, \
              compare the logs with `kraftd diff DIR DIR`. If this node has the topics of the \

@@ -1,10 +1,11 @@
 //! The operator asks `status`, and follows the first remedy that is possible and new.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::advice::explain::explain;
 use kraftd::advice::remedy::{Action, Bootstrap, MayLose, Remedy};
 use kraftd::advice::{Check, Condition, Finding, Subject, Verdict};
+use kraftd::types::NodeId;
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::{Broker, Troubles};
@@ -109,6 +110,7 @@ impl World {
             };
             let Some(next) = possible.find(|it| is_open(it) && self.is_possible(it, &report))
             else {
+                self.unregister_lost_brokers();
                 // Nothing helps, so time passes. The next look shows the recent starts again.
                 self.operator.delay_ms = HOUR_MS - self.operator.delay_ms;
                 tried.clear();
@@ -125,6 +127,34 @@ impl World {
         self.operator.delay_ms = HOUR_MS;
         for broker in self.brokers.iter_mut().filter(|it| !it.troubles.is_retired) {
             (broker.troubles.is_slow, broker.troubles.is_unreachable) = (false, false);
+        }
+    }
+
+    /// "A broker is dead for good" in the guide, for partitions whose replicas are all lost.
+    fn unregister_lost_brokers(&mut self) {
+        let image = self.laws.images.newest().clone();
+        let mut ids = BTreeSet::new();
+        for found in image.partitions_without_leader() {
+            let (key, replicas) = ((found.topic.id(), found.index.0), found.state.replicas());
+            let is_lost = |id: &i32| {
+                let troubles = self
+                    .brokers
+                    .get((id - FIRST) as usize)
+                    .map(|broker| &broker.troubles);
+                troubles.is_some_and(|known| known.is_retired || known.wiped.contains(&key))
+                    || !image.has_online_replica(found.state, *id)
+            };
+            if replicas.iter().all(is_lost) {
+                ids.extend(replicas);
+            }
+        }
+        ids.retain(|id| {
+            image
+                .broker(NodeId(*id))
+                .is_some_and(|broker| broker.fenced)
+        });
+        for id in ids {
+            self.command(&Action::UnregisterBroker(id));
         }
     }
 

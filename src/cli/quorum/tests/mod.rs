@@ -306,6 +306,7 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
     }
     let kinds = ["no-leader", "unreachable", "other-directory"];
     survey.shows(&kinds, "use `kraftd recover`");
+    survey.shows(&kinds, "Only a quorum with a leader");
 }
 
 #[test]
@@ -345,6 +346,18 @@ fn ghost_gets_the_remedy_of_its_metadata_version() {
         &["ghost-registration"],
         "kafka-cluster.sh unregister-controller",
     );
+    survey.view(0).replication = None;
+    survey.shows(&["no-leader", "ghost-registration"], "Look again once");
+}
+
+#[test]
+fn format_is_advised_only_for_a_quorum_of_its_own() {
+    for (only_voter, words) in [(1, "format it with"), (0, "stop the leader instead")] {
+        let mut survey = Survey::healthy();
+        let voters = &mut survey.view(1).voters;
+        voters.retain(|voter| voter.key.id == NodeId(only_voter));
+        survey.shows(&["stale-voter-set"], words);
+    }
 }
 
 #[test]
