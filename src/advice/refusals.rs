@@ -138,7 +138,7 @@ fn words(attempt: &Attempt) -> (&'static str, &'static str) {
         Stage::Fetch => (
             "request",
             "If the node belongs to another cluster, correct its controller.quorum.* addresses. If \
-             the node is new and has no data, empty its directories and format them with this \
+             the node is new and has no data, move its directories away and format it with this \
              cluster's id. If the node has data of this cluster, delete nothing: the controllers \
              may have been formatted anew.",
         ),

@@ -111,10 +111,10 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
         "{numbers}Bring the old disk back, or elect another replica with `kraftd elect`. Do not \
          enable unclean elections for the topic: unless the other replicas answer the controller \
          in time, the new disk would lead. Before the old disk returns beside another one, stop \
-         the broker and remove the new, empty folders of these partitions: a broker with two \
-         folders of one partition does not start. A copied disk leads once all other replicas \
-         have answered and none is better. If one cannot answer, and only if you copied all \
-         files, set {TRUSTED_DISKS}={} for all brokers.",
+         the broker and move the new folders of these partitions out of its log directories: a \
+         broker with two folders of one partition does not start. A copied disk leads once all \
+         other replicas have answered and none is better. If one cannot answer, and only if you \
+         copied all files, set {TRUSTED_DISKS}={} for all brokers.",
         list(&brokers).replace(' ', "")
     );
     Some(Finding {

@@ -90,8 +90,8 @@ fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> Resul
     match voters {
         [] if config.quorum.bootstrap_servers.is_empty() => Err(format!(
             "{dir} has no voters and controller.quorum.bootstrap.servers is empty, so node {id} \
-             would never find a leader: set the other controllers there, or format with \
-             --standalone."
+             would never find a leader: set the other controllers there. Only the first \
+             controller of a new cluster is formatted with --standalone."
         )),
         [only] if only.key.id == id && !only.key.names(own) => Err(format!(
             "The only voter in {dir} is node {id} with directory {}, but this is node {id} with \

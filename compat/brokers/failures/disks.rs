@@ -50,7 +50,7 @@ fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
     cluster.broker_lines.push(only(&cluster, 3, 'b'));
     cluster.format(3);
     cluster.start_brokers(&[2, 3]);
-    cluster.until_advice("remove the new, empty folders", true);
+    cluster.until_advice("move the new folders", true);
     assert_eq!(cluster.rows("pair").expect("a row")[0].leader, None);
 
     cluster.stop_broker(3);

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use rustix::process::geteuid;
 
 use super::folder::{Folder, is_unused};
 use super::node_files::write_private;
@@ -88,6 +89,11 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> Result<ExitCode, Failure> {
         .transpose()?;
     let mut lines = node.write(&folder, has_log, owner)?;
     lines.extend(staged.map(Staged::finish).transpose()?);
+    if node.identity.is_none() && owner.is_some_and(|owner| owner.user == 0) && geteuid().is_root()
+    {
+        lines
+            .push("The new files belong to root: give them to the user that runs the node.".into());
+    }
     lines.push(format!(
         "Start node {id} once all nodes have their folders."
     ));
@@ -214,7 +220,7 @@ impl<'a> Node<'a> {
     /// The owner of the new files. Those of another user would be unreadable for the node.
     fn owner(&self) -> Result<Option<Owner>, String> {
         let owner = Owner::of(&self.dir.join(META_PROPERTIES_FILE));
-        let own = rustix::process::geteuid();
+        let own = geteuid();
         match owner.filter(|owner| self.identity.is_some() && owner.user != own.as_raw()) {
             Some(other) if !own.is_root() => Err(format!(
                 "{} belongs to the user {}: run this command as that user, or as root",

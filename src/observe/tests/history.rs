@@ -346,6 +346,14 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
 }
 
 #[test]
+fn trust_in_a_disk_is_restored_only_by_a_comment() {
+    let set = |value| vec![config(4, "", crate::keys::TRUSTED_DISKS, value)];
+    let lines = undone(1..=1, &[set("3"), set("")]);
+    assert!(lines[0].contains("lets an empty disk lead"), "{lines:?}");
+    assert!(lines[1].starts_with("# kafka-configs"), "{lines:?}");
+}
+
+#[test]
 fn first_and_last_acl_of_a_resource_are_only_comments() {
     // A dot ends a prefix.
     let add = |id: u128, name: &str| -> Record {

@@ -6,6 +6,7 @@ use crate::controller::configs::own::APART;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::partitions::stop::{allows_unclean, is_true};
 use crate::image::{Image, configs};
+use crate::keys::TRUSTED_DISKS;
 use crate::observe::change::Change;
 use crate::types::NodeId;
 
@@ -14,6 +15,12 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
     let (Change::Config(change), [remedy]) = (&step.event.change, &mut step.remedies[..]) else {
         return;
     };
+    if matches!(&remedy.action, Action::SetConfig(_, key, _) if key == TRUSTED_DISKS) {
+        remedy.may_lose = MayLose::Messages;
+        let note = "That lets an empty disk lead, and erase the other replicas. To accept that, \
+                    remove the # below.";
+        step.notes.push(note.to_owned());
+    }
     if let Action::SetConfig(target, ..) | Action::DeleteConfigs(target, _) = &remedy.action
         && *target == *APART
     {
@@ -61,12 +68,16 @@ fn risk(
         -1 => Some(i64::MAX),
         other => Some(other).filter(|it| *it >= 0),
     };
-    let deletes = match key {
+    let deletes = match key.strip_prefix("cleaner.").unwrap_or(key) {
         UNCLEAN => {
             let risk = "lose acknowledged messages in an unclean election";
             return old.map_or(inherits_unclean, is_true).then_some(risk);
         }
-        "retention.ms" | "retention.bytes" => {
+        "retention.ms"
+        | "retention.bytes"
+        | "delete.retention.ms"
+        | "min.compaction.lag.ms"
+        | "max.compaction.lag.ms" => {
             limit(old).is_none_or(|old| old < limit(present).unwrap_or(i64::MAX))
         }
         "cleanup.policy" => {
@@ -104,6 +115,9 @@ mod tests {
             ("remote.storage.enable", "false", "true", false),
             (UNCLEAN, "false", "true", true),
             (UNCLEAN, "true", "", false),
+            ("cleaner.delete.retention.ms", "2000", "1000", true),
+            ("min.compaction.lag.ms", "1000", "2000", false),
+            ("max.compaction.lag.ms", "2000", "1000", true),
             ("segment.ms", "2000", "1000", false),
         ] {
             let [now, then] = [present, old].map(|it| Some(it).filter(|it| !it.is_empty()));

@@ -340,8 +340,8 @@ impl Raft {
         }
         let advice = match code {
             ErrorCode::InconsistentClusterId => {
-                "one of the two nodes belongs to another cluster: correct its address in the \
-                 configuration, or move its metadata directory away and format it again"
+                "one of the two nodes belongs to another cluster: compare the cluster.id in \
+                 their meta.properties, and the addresses in their configurations"
             }
             ErrorCode::ClusterAuthorizationFailed => "it does not authorize this node",
             _ => "see its log",

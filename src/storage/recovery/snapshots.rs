@@ -9,6 +9,10 @@ use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::storage::snapshot::{self, Summary};
 use crate::types::{Offset, OffsetAndEpoch};
 
+/// The advice for a first snapshot that cannot be used.
+const NOT_IN_LOG: &str = "The log does not have its records: restore the file from a copy. If this \
+    node has never run, move its directory away, and format it again.";
+
 const CONTRADICTION: &str = "checkpoint-and-log";
 
 /// The usable snapshots.
@@ -187,10 +191,7 @@ pub(crate) fn check_bootstrap(
                 Severity::Torn,
                 "The log has its records, and the next start deletes the file.",
             ),
-            (false, _) => (
-                Severity::Wrong,
-                "The log does not have its records: format the directory again.",
-            ),
+            (false, _) => (Severity::Wrong, NOT_IN_LOG),
         };
         return Ok(Err(
             Finding::new(severity, "checkpoint", path, what).advise(advice)
@@ -198,7 +199,7 @@ pub(crate) fn check_bootstrap(
     }
     let advice = match in_log {
         true => "The log has its records: move the file away.",
-        false => "Restore the file from a copy, or format the directory again.",
+        false => NOT_IN_LOG,
     };
     let read = summarize(file)?;
     Ok(read.map_err(|finding| Finding {

@@ -219,7 +219,16 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
         let advice = "If it has stopped, start it. If it runs and the other controllers cannot \
                       connect either, correct its advertised.listeners (or \
                       controller.quorum.voters) and restart it.";
-        return Some(finding(Check::UnreachableEndpoint, what, advice));
+        // Its fetches can be those of a broker.
+        let former = match member.voter.is_none() && member.view.is_none() {
+            true => {
+                " If it is a former combined node and now only a broker, delete its registration \
+                 as a controller: see docs/guide/combined-nodes.md#move-without-downtime."
+            }
+            false => "",
+        };
+        let advice = format!("{advice}{former}");
+        return Some(finding(Check::UnreachableEndpoint, what, &advice));
     }
     if member.voter.is_none() && !quorum.voters.is_empty() {
         let what = format!("Controller {id} is registered, but is no voter and {failure}.");
@@ -230,6 +239,17 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
     let silence = silence.map(|it| format!(" A controller has had no contact with it for {it}."));
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
     let mut advice = "Start it, or repair the network, its host name or the login.".to_owned();
+    let mut answers = quorum.answers.iter();
+    let answer = answers.find(|answer| Some(&answer.address) == member.address.as_ref());
+    if answer.is_some_and(|answer| {
+        answer
+            .view
+            .iter()
+            .any(|view| quorum.other_cluster(view).is_some())
+    }) {
+        advice = "Correct the address, or check the cluster id with which that node was formatted."
+            .to_owned();
+    }
     if quorum.leader().is_none() {
         advice += " If the disks of a majority are lost, see `kraftd help recover`.";
     }

@@ -118,8 +118,9 @@ fn stopped_voter_differs_from_wrong_endpoint() {
     );
     survey.view(2).cluster_id = Some("x\u{1b}".to_owned());
     survey.shows(&["unreachable-endpoint"], "a node of cluster x\\");
-    survey.stop(2);
     survey.replication().voters[2] = replica(key(2, 7), 50, 180_000);
+    survey.shows(&["unreachable"], "check the cluster id with which");
+    survey.stop(2);
     survey.shows(&["unreachable"], "no contact with it for 3 min");
 }
 
