@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use tempfile::TempDir;
 
 use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::fixture::{content, copy};
+use crate::harness::fixture::{content, copy, edit};
 use crate::harness::node::{HOST, Node};
 use crate::harness::ports::free_port;
 use crate::harness::process::{Ended, Server, WAIT_MAX, poll, run};
@@ -148,6 +148,13 @@ fn dry_run_checks_the_files_alone_and_writes_nothing() {
         ended.assert(0, "").out.contains("It is unknown whether"),
         "{ended:?}"
     );
+    let ended = site.kraftd(&format!("{words} --override super.user=User:admin"));
+    assert!(
+        ended.assert(0, "").out.contains("read the warnings"),
+        "{ended:?}"
+    );
+    site.kraftd(&format!("{words} --listener OTHER"))
+        .assert(2, "--listener");
     site.kraftd(&format!("{words} --override num.partitions=0"))
         .assert(1, "num.partitions");
     site.kraftd(&words.replace("--dry-run", "--to new"))
@@ -181,6 +188,26 @@ fn broker_keeps_its_identity_and_gets_the_new_log_and_file() {
     );
     let state = site.kraftd(&format!("diff new/node-11 {}", site.node.root()));
     assert!(state.out.starts_with("no difference"), "{state:?}");
+}
+
+#[test]
+fn later_edit_is_named_and_a_new_secret_stays_private() {
+    let site = Site::new();
+    let add = |path: PathBuf, line: &str| edit(&path, |bytes| bytes.extend(line.as_bytes()));
+    add(site.path("old/server.properties"), "ssl.key.password=new");
+    site.write("new").assert(0, "");
+    let file = site.node.path("server.properties");
+    add(file.clone(), "num.io.threads=9");
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
+    let ended = site.apply("new", 1, "");
+    assert!(
+        ended
+            .assert(0, "")
+            .out
+            .contains("other values for num.io.threads."),
+        "{ended:?}"
+    );
+    assert_eq!(mode(file), 0o600);
 }
 
 #[test]
@@ -239,6 +266,7 @@ fn folder_of_another_node_or_place_is_refused() {
         (format!("new {file}"), "NEW_DIR/node-11"),
         (format!("old {file}"), "no complete folder"),
         (format!("new/node-11 {file}"), "is the file of node 1"),
+        (format!("new/node-1 {file}.typo"), "not the present file"),
     ] {
         site.kraftd(&format!("apply {words}")).assert(1, text);
     }

@@ -3,8 +3,6 @@
 //! All checks come before the first change. The log is replaced before the file, because an old
 //! file is harmless on the new log. The command can be repeated, also after an interruption.
 
-use std::fs;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -12,7 +10,7 @@ use clap::Args;
 use rustix::process::geteuid;
 
 use super::folder::{Folder, is_unused};
-use super::node_files::write_private;
+use super::staged::Staged;
 use crate::cli::progress::phase;
 use crate::cli::{path, report};
 use crate::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
@@ -20,13 +18,13 @@ use crate::observe::origin::Origin;
 use crate::observe::past::Past;
 use crate::runtime::check_authorizer;
 use crate::storage::MetaProperties;
-use crate::storage::backup::replace::{Owner, create_private, free_name, keep_old, replace_log};
+use crate::storage::backup::replace::{Owner, create_private, keep_old, replace_log};
 use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use crate::storage::formats::origin_file::Run;
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::fs::atomic;
 use crate::storage::fs::lock::{self, DirLock};
-use crate::storage::listing::{PARTITION_DIR, REPLACED};
+use crate::storage::listing::PARTITION_DIR;
 use crate::types::format::list;
 use crate::types::{Failure, NodeId};
 
@@ -85,10 +83,17 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> Result<ExitCode, Failure> {
         node.check_loss(&folder)?;
     }
     let staged = new
-        .map(|new| Staged::write(&args.config, new, owner))
+        .map(|new| Staged::write(&args.config, new, present.as_ref(), owner))
         .transpose()?;
     let mut lines = node.write(&folder, has_log, owner)?;
     lines.extend(staged.map(Staged::finish).transpose()?);
+    let reverted = new.zip(present.as_ref()).map(|(new, old)| new.reverts(old));
+    if let Some(keys) = reverted.filter(|keys| !keys.is_empty()) {
+        lines.push(format!(
+            "Warning: the old file had other values for {}. Check them.",
+            list(keys)
+        ));
+    }
     if node.identity.is_none() && owner.is_some_and(|owner| owner.user == 0) && geteuid().is_root()
     {
         lines
@@ -131,6 +136,22 @@ impl<'a> Node<'a> {
                 dir.display()
             )
             .into());
+        }
+        let is_own = |old: &NodeFile| old.is_broker() && old.directories() == file.directories();
+        if file.is_broker() && !present.is_some_and(is_own) {
+            return Err(format!(
+                "{name} is not the present file of broker {id}, with the directory {}: name the \
+                 file with which that broker starts",
+                dir.display()
+            )
+            .into());
+        }
+        let mut above = dir.ancestors().skip(1);
+        if let Some(other) = above.find(|path| path.join(META_PROPERTIES_FILE).exists()) {
+            let (own, other) = (dir.display(), other.display());
+            return Err(
+                format!("{own} lies inside the log directory {other}: choose another one").into(),
+            );
         }
         let identity = MetaProperties::read(&dir.join(META_PROPERTIES_FILE))?;
         let load = || Origin::Files(dir.clone()).load(None, &mut phase("Reading"));
@@ -219,9 +240,10 @@ impl<'a> Node<'a> {
 
     /// The owner of the new files. Those of another user would be unreadable for the node.
     fn owner(&self) -> Result<Option<Owner>, String> {
-        let owner = Owner::of(&self.dir.join(META_PROPERTIES_FILE));
+        let log = self.dir.join(PARTITION_DIR);
+        let owner = Owner::of(&log);
         let own = geteuid();
-        match owner.filter(|owner| self.identity.is_some() && owner.user != own.as_raw()) {
+        match owner.filter(|owner| log.exists() && owner.user != own.as_raw()) {
             Some(other) if !own.is_root() => Err(format!(
                 "{} belongs to the user {}: run this command as that user, or as root",
                 self.dir.display(),
@@ -315,66 +337,4 @@ impl<'a> Node<'a> {
         lines.extend(kept.map(|path| format!("The old log is in {}.", path.display())));
         Ok(lines)
     }
-}
-
-/// The new file of a node, beside the place that it will take. Dropping deletes it.
-struct Staged {
-    temporary: PathBuf,
-    /// Without links, so that a link keeps pointing to the file.
-    place: PathBuf,
-}
-
-impl Staged {
-    /// The file keeps the owner and the mode of the present one.
-    fn write(path: &Path, file: &NodeFile, owner: Option<Owner>) -> Result<Self, Failure> {
-        let place = path.canonicalize().or_else(|_| std::path::absolute(path));
-        let place = place.map_err(|error| format!("{}: {error}", path.display()))?;
-        let dir = place.parent().unwrap_or(&place);
-        create_private(dir, owner)?;
-        let staged = Self {
-            temporary: beside(&place, "new-"),
-            place: place.clone(),
-        };
-        write_private(&staged.temporary, &file.bytes())?;
-        let present = place.metadata().ok();
-        let owner = present.as_ref().map_or(owner, |_| Owner::of(&place));
-        Owner::give(owner, &staged.temporary)?;
-        if let Some(present) = present {
-            // Another user than root can at least keep the group.
-            let _ = std::os::unix::fs::chown(&staged.temporary, None, Some(present.gid()));
-            let set = fs::set_permissions(&staged.temporary, present.permissions());
-            set.map_err(|error| format!("{}: {error}", staged.temporary.display()))?;
-        }
-        Ok(staged)
-    }
-
-    /// Returns what it has done.
-    fn finish(self) -> Result<String, Failure> {
-        let (name, old) = (self.place.display(), beside(&self.place, REPLACED));
-        let kept = self
-            .place
-            .exists()
-            .then(|| fs::copy(&self.place, &old))
-            .transpose();
-        let renamed = kept.and_then(|kept| fs::rename(&self.temporary, &self.place).map(|()| kept));
-        let kept = renamed.map_err(|error| format!("cannot replace {name}: {error}"))?;
-        atomic::sync_parent(&self.place)?;
-        Ok(match kept {
-            Some(_) => format!("{name} is the new file. The old one is {}.", old.display()),
-            None => format!("{name} is the new file."),
-        })
-    }
-}
-
-impl Drop for Staged {
-    fn drop(&mut self) {
-        // A finished one no longer has this name.
-        let _ = fs::remove_file(&self.temporary);
-    }
-}
-
-/// A free name in the directory of `file`, such as `server.properties.replaced-1`.
-fn beside(file: &Path, kind: &str) -> PathBuf {
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
-    free_name(file.parent().unwrap_or(file), &format!("{name}.{kind}"))
 }

@@ -9,6 +9,7 @@ mod plan;
 mod ports;
 mod print;
 pub(super) mod relocate;
+mod staged;
 mod voters;
 
 use std::path::{Path, PathBuf};

@@ -73,8 +73,8 @@ pub(super) fn quorum(files: &Files) -> Quorum {
 pub(super) struct NewFiles<'a> {
     old: &'a Files,
     nodes: Vec<Derived<'a>>,
-    /// The controllers with a finding that may be true only on this machine.
-    doubts: BTreeMap<NodeId, Vec<Finding>>,
+    /// Warnings, and the errors that may exist only on this machine.
+    findings: BTreeMap<NodeId, Vec<Finding>>,
 }
 
 impl<'a> NewFiles<'a> {
@@ -135,17 +135,24 @@ impl<'a> NewFiles<'a> {
             is_static: new.is_static(),
             overrides,
         };
-        let (nodes, mut doubts) = (moved::derive(old, &target)?, BTreeMap::new());
+        let (nodes, mut findings) = (moved::derive(old, &target)?, BTreeMap::new());
         for node in &nodes {
             let found = match moved::check(node).map_err(|errors| refusal(node, &errors))? {
-                Checked::Broker => None,
-                Checked::Controller(config) => runtime::secure(&config).err(),
-                Checked::Unresolved(findings) => Some(findings),
+                Checked::Controller(config, mut warnings) => {
+                    let errors = runtime::secure(&config).err().unwrap_or_default();
+                    warnings.extend(errors.into_iter().filter(Finding::refuses));
+                    warnings
+                }
+                Checked::Other(findings) => findings,
             };
-            doubts.extend(found.map(|findings| (node.id, findings)));
+            findings.insert(node.id, found);
         }
         moved::check_apart(&nodes)?;
-        Ok(Self { old, nodes, doubts })
+        Ok(Self {
+            old,
+            nodes,
+            findings,
+        })
     }
 
     pub(super) fn ids(&self) -> BTreeSet<NodeId> {
@@ -203,18 +210,16 @@ impl<'a> NewFiles<'a> {
                 keys if keys.is_empty() => {}
                 keys => writeln!(out, "  without {}", OneLine(&list(keys)))?,
             }
-            for finding in self
-                .doubts
-                .get(&node.id)
-                .into_iter()
-                .flatten()
-                .filter(|finding| finding.refuses())
-            {
-                writeln!(
-                    out,
-                    "  fails on this machine: {}",
-                    OneLine(&finding.to_string())
-                )?;
+            for finding in &self.findings[&node.id] {
+                let kind = if finding.refuses() {
+                    "fails on this machine"
+                } else {
+                    "warning"
+                };
+                writeln!(out, "  {kind}: {}", OneLine(&finding.to_string()))?;
+            }
+            if node.file.is_broker() && node.file.is_controller() {
+                writeln!(out, "  This is a combined node, which only Java can run.")?;
             }
         }
         if !unread.is_empty() {
@@ -228,7 +233,7 @@ impl<'a> NewFiles<'a> {
         if !differences.is_empty() {
             writeln!(
                 out,
-                "\nThe old voters differ, and each passes on its own value:"
+                "\nThe old voters differ. A new voter has the value of the file named above:"
             )?;
         }
         differences
@@ -239,18 +244,27 @@ impl<'a> NewFiles<'a> {
     pub(super) fn verdict(&self) -> String {
         let mut missing = Vec::from_iter(quorum(self.old).voters.iter().map(|voter| voter.key.id));
         missing.retain(|id| !self.old.contains_key(id));
-        match (self.doubts.is_empty(), missing.is_empty()) {
-            (true, true) => "The new files pass all checks on this machine.".to_owned(),
-            (true, false) => format!(
+        let failing = self
+            .findings
+            .iter()
+            .filter(|(_, all)| all.iter().any(Finding::refuses));
+        let failing = Vec::from_iter(failing.map(|(id, _)| id));
+        let has_warnings = self.findings.values().any(|all| !all.is_empty());
+        if !failing.is_empty() {
+            format!(
+                "It is unknown whether these nodes can start: {}. Each needs its key stores and \
+                 other files. Run --dry-run on its machine, as its user and with its KAFKA_OPTS.",
+                list(failing)
+            )
+        } else if !missing.is_empty() {
+            format!(
                 "--config lacks the files of these voters: {}.",
                 list(missing)
-            ),
-            (false, _) => format!(
-                "It is unknown whether these controllers can start: {}. Each needs its key stores \
-                 and other files. Run --dry-run on its machine, as its user and with its \
-                 KAFKA_OPTS.",
-                list(self.doubts.keys())
-            ),
+            )
+        } else if has_warnings {
+            "The new files have no errors on this machine, but read the warnings.".to_owned()
+        } else {
+            "The new files pass all checks on this machine.".to_owned()
         }
     }
 }
@@ -259,7 +273,7 @@ fn refusal(node: &Derived<'_>, errors: &[Finding]) -> String {
     let lines = String::from_iter(errors.iter().map(|finding| format!("\n  {finding}")));
     format!(
         "node {} could not start with the file derived from {}. Change the copy of that file, or \
-         a voter's key with --override:{lines}",
+         change only the voter's with --override KEY=VALUE or --unset KEY:{lines}",
         node.id,
         node.base.path.display()
     )

@@ -29,10 +29,14 @@ pub(in crate::cli) struct MoveArgs {
     sources: Vec<PathBuf>,
     /// The present server.properties of all nodes. The command derives the new ones from them.
     #[arg(long, value_name = "FILE", num_args = 1.., value_parser = path::parser())]
+    #[arg(conflicts_with = "listener")]
     config: Vec<PathBuf>,
     /// A setting for the files of all new voters, or with ID: for one; may be repeated.
     #[arg(long = "override", value_name = "[ID:]KEY=VALUE", requires = "config")]
     overrides: Vec<Override>,
+    /// A key to remove from the files of all new voters, or with ID: of one; may be repeated.
+    #[arg(long, value_name = "[ID:]KEY", requires = "config", value_parser = Override::unset)]
+    unset: Vec<Override>,
     /// A new or empty directory, in which each node gets NEW_DIR/node-ID. Without --config, only
     /// voters get a folder, and NEW_DIR itself is that of a single voter.
     #[arg(long, value_name = "NEW_DIR", value_parser = path::parser())]
@@ -51,10 +55,11 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> Result<ExitCode, Failure> {
     let mut voters = args.voters.clone();
     let listeners = files.values().flat_map(|file| file.controller_listeners());
     voters.listener = voters.listener.or_else(|| { listeners }.next());
+    let overrides = [&args.overrides[..], &args.unset].concat();
     if args.sources.is_empty() {
         let mut quorum = node_files::quorum(&files);
         quorum.voters = voters.apply(&quorum)?;
-        let new = NewFiles::derive(&files, &quorum, &args.overrides)?;
+        let new = NewFiles::derive(&files, &quorum, &overrides)?;
         return Ok(report::print(|out| {
             new.print(out)?;
             writeln!(out, "\nDry run: nothing was written. {}", new.verdict())
@@ -78,7 +83,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> Result<ExitCode, Failure> {
     keep_directory_ids(&mut plan, &copies, &files)?;
     let new = plan
         .has_folders
-        .then(|| NewFiles::of_plan(&files, &plan, &args.overrides));
+        .then(|| NewFiles::of_plan(&files, &plan, &overrides));
     let new = new.transpose()?;
     if !args.dry_run {
         copies::check_stopped(&plan)?;
@@ -156,11 +161,11 @@ fn print(
             "With --config, this command writes the new files of all nodes."
         );
     };
+    let folders = new.ids().into_iter().map(|id| plan.directory(id));
     let apply = format!(
-        "Copy the folder node-ID in {} to each of the nodes {}. There, run `kraftd apply FOLDER \
-         FILE` with the path of the node's server.properties.",
-        plan.target.display(),
-        list(new.ids())
+        "Copy each folder to its node: {}. There, run `kraftd apply FOLDER FILE` with the path of \
+         the node's server.properties.",
+        list(folders.map(|folder| folder.display().to_string()))
     );
     print_steps([apply, START.to_owned()], out)
 }

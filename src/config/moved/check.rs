@@ -1,22 +1,23 @@
 //! The checks of derived files. They may run on another machine than the node.
 
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use super::derive::Derived;
 use super::file::NodeFile;
 use super::names::LISTENERS;
 use crate::config::providers::Environment;
-use crate::config::{Config, Finding, Purpose, assemble};
+use crate::config::{Config, Finding, Purpose, Severity, assemble};
+use crate::types::NodeId;
 
 const HTTP: &str = "kraftd.http.listener";
 
 /// What this machine can say about a file without errors.
 pub enum Checked {
-    /// Java reads the file.
-    Broker,
-    Controller(Box<Config>),
-    /// These findings come from `${...}`, and so may not exist on the node's machine.
-    Unresolved(Vec<Finding>),
+    /// The file of a controller, with the warnings about the keys that the move has set.
+    Controller(Box<Config>, Vec<Finding>),
+    /// The findings that may not exist on the node's machine, such as those of a `${...}`.
+    Other(Vec<Finding>),
 }
 
 /// # Errors
@@ -34,8 +35,15 @@ pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
         false => (Purpose::Start, None),
     };
     let mut findings = match load(purpose, file) {
-        Ok(_) if file.is_broker() => return Ok(Checked::Broker),
-        Ok(loaded) => return Ok(Checked::Controller(Box::new(loaded.config))),
+        Ok(_) if file.is_broker() => return Ok(Checked::Other(missing_files(derived))),
+        Ok(mut loaded) => {
+            let is_new = |key: &str| file.get(key) != derived.base.get(key);
+            loaded.warnings.retain(|warning| is_new(&warning.key));
+            return Ok(Checked::Controller(
+                Box::new(loaded.config),
+                loaded.warnings,
+            ));
+        }
         Err(findings) => findings,
     };
     findings.retain(|finding| !known.iter().flatten().any(|old| old.key == finding.key));
@@ -47,9 +55,25 @@ pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
     });
     match (errors.is_empty(), file.is_broker()) {
         (false, _) => Err(errors),
-        (true, true) => Ok(Checked::Broker),
-        (true, false) => Ok(Checked::Unresolved(unresolved)),
+        (true, true) => Ok(Checked::Other(missing_files(derived))),
+        (true, false) => Ok(Checked::Other(unresolved)),
     }
+}
+
+/// The files that the controller's settings add to a broker's file, and that are missing here.
+fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
+    let Derived { file, base, .. } = derived;
+    let keys = file.keys().filter(|key| key.ends_with("store.location"));
+    let paths = keys.filter_map(|key| Some((key, file.get(key)?)));
+    let missing =
+        paths.filter(|(key, path)| base.get(key) != Some(path) && !Path::new(path).exists());
+    Vec::from_iter(missing.map(|(key, path)| Finding {
+        severity: Severity::Error,
+        key: key.to_owned(),
+        value: Some(path.to_owned()),
+        rule: "is a controller's file, and does not exist".to_owned(),
+        fix: "copy it to the broker's machine".to_owned(),
+    }))
 }
 
 /// Two nodes on one machine must share no directory and no port.
@@ -58,38 +82,44 @@ pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
 /// The first two that do.
 pub fn check_apart(all: &[Derived<'_>]) -> Result<(), String> {
     for voter in all.iter().filter(|node| node.file.is_controller()) {
-        let (hosts, own) = (voter.file.hosts(), claims(&voter.file));
-        for other in all.iter().filter(|other| other.id != voter.id) {
-            let host = other
-                .file
-                .hosts()
-                .into_iter()
-                .find(|host| hosts.contains(host));
-            if let (Some(host), Some(claim)) = (host, own.intersection(&claims(&other.file)).next())
+        let (id, hosts) = (voter.id, voter.file.hosts());
+        for other in all.iter().filter(|other| other.id != id) {
+            let mut shared = other.file.hosts().into_iter();
+            if let Some(host) = shared.find(|host| hosts.contains(host))
+                && let Some(clash) = clash(id, &voter.file, &other.file)
             {
-                return Err(format!(
-                    "nodes {} and {} would both use {claim} on {host}: give node {0} another port \
-                     in --voters, or another value with --override {0}:KEY=VALUE",
-                    voter.id, other.id
-                ));
+                return Err(format!("on {host}, nodes {id} and {} {clash}", other.id));
             }
         }
     }
     Ok(())
 }
 
-fn claims(file: &NodeFile) -> BTreeSet<String> {
-    let directories = file.directories().into_iter();
-    let directories =
-        directories.map(|dir| format!("{} (log.dirs)", dir.components().as_path().display()));
+/// A broker does not start with a foreign folder inside its log directory.
+fn clash(id: NodeId, own: &NodeFile, other: &NodeFile) -> Option<String> {
+    let theirs = other.directories();
+    let is_shared = |dir: &PathBuf| {
+        let overlaps = |their: &PathBuf| dir.starts_with(their) || their.starts_with(dir);
+        theirs.iter().any(overlaps) && !dir.to_string_lossy().contains("${")
+    };
+    if let Some(dir) = own.directories().into_iter().find(is_shared) {
+        return Some(format!(
+            "would share the directory {}: name another one with --override {id}:log.dirs=PATH",
+            dir.display()
+        ));
+    }
+    let port = ports(own).intersection(&ports(other)).next().copied()?;
+    Some(format!(
+        "would both use port {port}: change it in --voters, or with --override \
+         {id}:{HTTP}=HOST:PORT"
+    ))
+}
+
+fn ports(file: &NodeFile) -> BTreeSet<u16> {
     // Java ignores the key for HTTP.
     let http = file.get(HTTP).filter(|_| !file.is_broker());
-    let http = http.and_then(|address| Some(address.rsplit_once(':')?.1.to_owned()));
-    let ports = file
-        .endpoints(LISTENERS)
-        .into_iter()
-        .map(|endpoint| endpoint.port);
-    let ports = ports.chain(http).filter(|port| port != "0");
-    let all = directories.chain(ports.map(|port| format!("port {port}")));
-    BTreeSet::from_iter(all.filter(|claim| !claim.contains("${")))
+    let http = http.and_then(|address| address.rsplit(':').next()?.parse().ok());
+    let endpoints = file.endpoints(LISTENERS).into_iter();
+    let ports = endpoints.filter_map(|endpoint| endpoint.port.parse().ok());
+    BTreeSet::from_iter(ports.chain(http).filter(|port| *port != 0))
 }

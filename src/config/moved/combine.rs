@@ -18,8 +18,8 @@ const ACCESS: [&str; 4] = [
     "principal.builder.class",
 ];
 
-/// The keys with these starts name files of one machine, or belong to those files.
-const STORES: [&str; 2] = ["ssl.key", "ssl.truststore."];
+/// The start of the keys for a key store, whose certificate names one machine.
+const KEY_STORE: &str = "ssl.key";
 
 /// `decided` has the keys for which the operator gives a value.
 pub(super) fn combined(
@@ -47,6 +47,11 @@ pub(super) fn combined(
         match keys::find_prefixed(key).map(|known| known.reader) {
             Some(Reader::Tls | Reader::Sasl | Reader::Java) => {}
             _ if [PROTOCOL_MAP, PROVIDERS].contains(&key) => {}
+            // Brokers read these too. A further key can shorten their retention.
+            Some(Reader::Topics | Reader::Validation) => {
+                conflicts
+                    .extend(Some(key).filter(|key| broker.effective(key) != voter.effective(key)));
+            }
             _ if key == CONTROLLER_NAMES || broker.get(key).is_none() => file.inherit(key, voter),
             _ if broker.get(key) == voter.get(key) => {}
             _ => drop(conflicts.insert(key)),
@@ -66,7 +71,7 @@ pub(super) fn combined(
         lines if lines.is_empty() => Ok(file),
         lines => Err(format!(
             "{} and {} differ, but a combined node has one value for both roles. Choose it with \
-             --override KEY=VALUE:{lines}",
+             --override KEY=VALUE, or with --unset KEY:{lines}",
             broker.path.display(),
             voter.path.display()
         )),
@@ -96,18 +101,16 @@ fn join_lists(file: &mut NodeFile, voter: &NodeFile, key: &str) {
 }
 
 /// Gives one controller listener the TLS and SASL settings that it had, below its own prefix. A
-/// broker keeps its own stores, with which it has reached the controllers so far.
+/// broker keeps its own key store, with which it has reached the controllers so far.
 fn secure(file: &mut NodeFile, broker: &NodeFile, voter: &NodeFile, prefix: &str) {
     let (own, wanted) = (security_keys(broker, prefix), security_keys(voter, prefix));
+    let has_key_store = own.iter().any(|name| name.starts_with(KEY_STORE));
     for name in own.union(&wanted) {
-        let is_own_store = |start: &&str| {
-            name.starts_with(start) && own.iter().any(|other| other.starts_with(start))
-        };
         let prefixed = format!("{prefix}{name}");
         let value = voter.get(&prefixed).or_else(|| voter.effective(name));
         let present = broker.get(&prefixed).or_else(|| broker.effective(name));
         if let Some(value) = value.filter(|value| Some(*value) != present)
-            && !STORES.iter().any(is_own_store)
+            && !(has_key_store && name.starts_with(KEY_STORE))
         {
             file.set(&prefixed, value);
         }

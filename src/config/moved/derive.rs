@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use super::combine;
-use super::file::{Endpoint, NodeFile};
+use super::file::{Endpoint, NodeFile, machine};
 use super::inherit::inherited;
 use super::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY, LISTENERS, ROLES, SERVERS, VOTERS,
@@ -15,32 +15,55 @@ use crate::types::NodeId;
 /// As in the package's file.
 pub(super) const DEFAULT_DIRECTORY: &str = "/var/lib/kraftd/data";
 
-/// `[ID:]KEY=VALUE`: a setting for all new voters, or for one.
+/// A setting for all new voters, or for one.
 #[derive(Clone, Debug)]
 pub struct Override {
     node: Option<NodeId>,
     key: String,
-    value: String,
+    /// `None` removes the key.
+    value: Option<String>,
+}
+
+impl Override {
+    /// Parses `[ID:]KEY`.
+    ///
+    /// # Errors
+    /// The text has another form, or the key cannot change.
+    pub fn unset(name: &str) -> Result<Self, &'static str> {
+        const FORM: &str = "write KEY or ID:KEY, as in 11:log.dirs";
+        let (node, key) = match name.split_once(':') {
+            Some((id, key)) => (Some(NodeId(id.trim().parse().or(Err(FORM))?)), key.trim()),
+            None => (None, name.trim()),
+        };
+        match key {
+            _ if key.is_empty() || key.contains('=') => Err(FORM),
+            ROLES | "node.id" | "broker.id" | VOTERS => Err("--voters decides this key"),
+            CONTROLLER_NAMES => Err("a move keeps the names of the listeners"),
+            "log.dir" => Err("use log.dirs"),
+            _ => Ok(Self {
+                node,
+                key: key.to_owned(),
+                value: None,
+            }),
+        }
+    }
+
+    fn apply(&self, file: &mut NodeFile) {
+        match &self.value {
+            Some(value) => file.set(&self.key, value),
+            None => file.remove(&self.key),
+        }
+    }
 }
 
 impl FromStr for Override {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const FORM: &str = "write KEY=VALUE or ID:KEY=VALUE, as in 11:log.dirs=/data";
-        let (name, value) = text.split_once('=').ok_or(FORM)?;
-        let (node, key) = match name.split_once(':') {
-            Some((id, key)) => (Some(NodeId(id.trim().parse().or(Err(FORM))?)), key.trim()),
-            None => (None, name.trim()),
-        };
-        if key.is_empty() {
-            return Err(FORM);
-        }
-        if [ROLES, "node.id", "broker.id", VOTERS].contains(&key) {
-            return Err("--voters decides this key");
-        }
-        let (key, value) = (key.to_owned(), value.to_owned());
-        Ok(Self { node, key, value })
+        let form = "write KEY=VALUE or ID:KEY=VALUE, as in 11:log.dirs=/data";
+        let (name, value) = text.split_once('=').ok_or(form)?;
+        let value = Some(value.to_owned());
+        Self::unset(name).map(|unset| Self { value, ..unset })
     }
 }
 
@@ -126,7 +149,8 @@ pub fn derive<'a>(files: &'a Files, target: &Target<'_>) -> Result<Vec<Derived<'
         };
         listen(&mut file, voter, address);
         target.list_voters(&mut file);
-        (target.overrides_of(id)).for_each(|one| file.set(&one.key, &one.value));
+        (target.overrides_of(id)).for_each(|one| one.apply(&mut file));
+        check_directories(id, &file, own)?;
         let (base, voter) = (own.unwrap_or(voter), Some(voter));
         derived.push(Derived {
             id,
@@ -165,6 +189,25 @@ pub fn differences(files: &Files) -> Vec<String> {
     Vec::from_iter(keys.iter().map(describe))
 }
 
+fn check_directories(id: NodeId, file: &NodeFile, own: Option<&NodeFile>) -> Result<(), String> {
+    let directories = file.directories();
+    match own {
+        Some(own) if own.is_broker() && own.directories() != directories => Err(format!(
+            "node {id} is a broker, and must keep its directories: remove that --override. A \
+             kraftd controller needs an id of its own in --voters"
+        )),
+        None if directories
+            .iter()
+            .any(|dir| dir.is_relative() && !dir.to_string_lossy().starts_with("${")) =>
+        {
+            Err(format!(
+                "node {id} needs an absolute path in --override log.dirs=PATH"
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn check_listeners(file: &NodeFile) -> Result<(), String> {
     let is_plain = |text: &String| Endpoint::parse(text).is_some();
     let (names, own) = (file.controller_listeners(), file.endpoints(LISTENERS));
@@ -194,7 +237,7 @@ fn predecessor<'a>(
         let successors = taken.iter().filter(|other| other == old).count();
         (
             **old != id,
-            !file.hosts().contains(&address.host),
+            !file.hosts().contains(&machine(&address.host)),
             successors,
         )
     });

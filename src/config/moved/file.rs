@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use super::names::{ADVERTISED, CONTROLLER_NAMES, LISTENERS, ROLES, VOTERS};
+use super::names::{
+    ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY, LISTENERS, ROLES, SERVERS, VOTERS,
+};
 use crate::config::finding::shown_value;
 use crate::config::lines::{Line, bytes_and_lines};
 use crate::config::model::HostPort;
@@ -121,6 +123,23 @@ impl NodeFile {
         }
     }
 
+    /// Whether it has a password that `old` lacks.
+    pub fn adds_secret_to(&self, old: &Self) -> bool {
+        self.settings().any(|line| {
+            keys::find_prefixed(&line.key).is_some_and(|key| key.kind == keys::Kind::Password)
+                && !old.settings().any(|other| other.value == line.value)
+        })
+    }
+
+    /// The keys of `old` that this file lacks or changes, apart from those that every move changes.
+    pub fn reverts<'a>(&self, old: &'a Self) -> Vec<&'a str> {
+        let usual = [
+            ROLES, LISTENERS, ADVERTISED, EARLY, VOTERS, SERVERS, AUTO_JOIN,
+        ];
+        let keys = old.keys().filter(|key| !usual.contains(key));
+        Vec::from_iter(keys.filter(|key| self.get(key) != old.get(key)))
+    }
+
     /// The value, or else the default of the key.
     pub(super) fn effective(&self, key: &str) -> Option<&str> {
         self.get(key).or_else(|| keys::find(key)?.default)
@@ -235,7 +254,15 @@ impl NodeFile {
         let endpoints = [ADVERTISED, LISTENERS].map(|key| self.endpoints(key));
         let addresses = endpoints.iter().flatten().filter_map(Endpoint::address);
         let addresses = addresses.chain(self.controller_address());
-        Vec::from_iter(addresses.map(|address| address.host))
+        Vec::from_iter(addresses.map(|address| machine(&address.host)))
+    }
+}
+
+/// One name for the usual ways to write a host.
+pub(super) fn machine(host: &str) -> String {
+    match host {
+        "127.0.0.1" | "::1" => "localhost".to_owned(),
+        _ => host.to_lowercase(),
     }
 }
 

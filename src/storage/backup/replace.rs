@@ -4,8 +4,8 @@
 //! old one, and both change places in one step. Meanwhile a log has the name of a further partition
 //! of the metadata topic, which Java ignores. It refuses to start with other unknown folders.
 
-use std::fs::{self, DirBuilder, File};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, chown};
+use std::fs::{self, DirBuilder, File, Permissions};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -64,7 +64,11 @@ pub(crate) fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<(
     for name in names(from)? {
         let (source, copy) = (from.join(&name), to.join(&name));
         if source.is_file() {
-            let copied = fs::copy(&source, &copy).and_then(|_| File::open(&copy)?.sync_all());
+            let copied = fs::copy(&source, &copy).and_then(|_| {
+                // The folder may be read-only.
+                fs::set_permissions(&copy, Permissions::from_mode(0o644))?;
+                File::open(&copy)?.sync_all()
+            });
             copied.context("write", &copy)?;
             Owner::give(owner, &copy)?;
         }

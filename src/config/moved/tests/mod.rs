@@ -32,6 +32,7 @@ num.replica.fetchers=4
 plugin.secret=hunter2
 ";
 const APART: &str = "11@b-3:9094,12@b-1:9094,13@b-2:9094";
+const POLICY: &str = "create.topic.policy.class.name=com.example.Policy";
 const BACK: &str = "1@b-1:9093,2@b-2:9093,3@b-3:9093";
 
 fn read(texts: impl IntoIterator<Item = Vec<u8>>) -> Files {
@@ -54,7 +55,11 @@ fn moved(files: &Files, voters: &str, overrides: &[&str]) -> Result<Files, Strin
     let target = Target {
         voters: crate::config::voters::parse(&keys::split_list(voters)).unwrap(),
         is_static: true,
-        overrides: &Vec::from_iter(overrides.iter().map(|text| text.parse().unwrap())),
+        overrides: &Vec::from_iter(
+            overrides
+                .iter()
+                .map(|text| text.parse().or_else(|_| Override::unset(text)).unwrap()),
+        ),
     };
     let derived = derive(files, &target)?;
     for node in &derived {
@@ -151,10 +156,14 @@ fn way_back_restores_the_settings() {
 
 #[test]
 fn way_back_keeps_later_settings_of_the_controllers() {
-    let old = combined(|text| text.replace("listener.name.controller.ssl.client", "#"));
+    let old = combined(|text| {
+        text.replace("listener.name.controller.ssl.client", "#")
+            + "ssl.truststore.location=/keys/all.p12"
+    });
     let later = [
         "delete.topic.enable=false",
         "ssl.client.auth=required",
+        "ssl.truststore.location=/keys/nodes.p12",
         "ssl.keystore.location=/keys/controller.p12",
     ];
     let back = moved(&moved(&old, APART, &later).unwrap(), BACK, &[]).unwrap();
@@ -162,6 +171,10 @@ fn way_back_keeps_later_settings_of_the_controllers() {
         ("delete.topic.enable", Some("false")),
         ("listener.name.controller.ssl.client.auth", Some("required")),
         ("ssl.client.auth", None),
+        (
+            "listener.name.controller.ssl.truststore.location",
+            Some("/keys/nodes.p12"),
+        ),
         ("ssl.keystore.location", Some("/keys/b-1.p12")),
         ("listener.name.controller.ssl.keystore.location", None),
     ] {
@@ -173,6 +186,7 @@ fn way_back_keeps_later_settings_of_the_controllers() {
 fn way_back_needs_a_choice_between_two_values() {
     for line in [
         "default.replication.factor=2",
+        "log.retention.ms=1000",
         "authorizer.class.name=",
         "allow.everyone.if.no.acl.found=true",
     ] {
@@ -181,6 +195,16 @@ fn way_back_needs_a_choice_between_two_values() {
         assert!(why.contains(&format!("controller has {line}")), "{why}");
         assert!(text(&moved(&apart, BACK, &[line]).unwrap(), 2).contains(line));
     }
+}
+
+#[test]
+fn unset_key_stays_in_the_file_of_the_broker() {
+    let key = "create.topic.policy.class.name";
+    let new = moved(&combined(|text| text + POLICY), APART, &[key]).unwrap();
+    assert_eq!(
+        [1, 11].map(|id| text(&new, id).contains(key)),
+        [true, false]
+    );
 }
 
 #[test]
@@ -200,9 +224,22 @@ fn files_that_could_not_start_are_refused() {
     let plain = combined(|text| text);
     let with = |line: &'static str| combined(move |text| text + line);
     for (files, voters, overrides, words) in [
-        (&plain, "11@b-1:9092", &[][..], "port 9092 on b-1"),
+        (&plain, "11@b-1:9092", &[][..], "both use port 9092"),
         (&plain, "11@b-1:1,12@b-1:2", &[], DEFAULT_DIRECTORY),
-        (&plain, APART, &["log.dirs=/data/b/"], "/data/b (log.dirs)"),
+        (
+            &plain,
+            APART,
+            &["log.dirs=/data/b/own"],
+            "share the directory",
+        ),
+        (&plain, APART, &["log.dirs=data"], "absolute path"),
+        (
+            &plain,
+            BACK,
+            &["log.dirs=/new"],
+            "must keep its directories",
+        ),
+        (&with(POLICY), APART, &[], "Java plugins"),
         (&plain, APART, &["7:num.partitions=2"], "no new voter"),
         (&plain, APART, &["num.partitions=0"], "num.partitions"),
         (&with("authorizer.class.name=a.B"), APART, &[], AUTHORIZER),
