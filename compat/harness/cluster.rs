@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::client::{call, connect, describe_quorum, until_serves_tools};
 use super::driver::Driver;
 use super::is_full;
-use super::java::{JAVA_OPTIONS, OLDEST, java, release};
+use super::java::{JAVA_OPTIONS, OLDEST, java, kraftd_path, release};
 use super::machine::Machine;
 use super::ports::free_port;
 use super::process::{Server, run};
@@ -315,8 +315,7 @@ impl Broker {
     }
 }
 
-/// The binary under test: `COMPAT_KRAFTD`, or else the one of this build.
+/// The binary under test.
 pub(crate) fn kraftd() -> Command {
-    let other = std::env::var_os("COMPAT_KRAFTD");
-    Command::new(other.unwrap_or_else(|| env!("CARGO_BIN_EXE_kraftd").into()))
+    Command::new(kraftd_path())
 }

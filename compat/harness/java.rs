@@ -13,6 +13,13 @@ fn compat() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("compat")
 }
 
+/// The binary under test: `COMPAT_KRAFTD`, or else the one of this build.
+pub(super) fn kraftd_path() -> PathBuf {
+    let other = std::env::var_os("COMPAT_KRAFTD");
+    let path = other.unwrap_or_else(|| env!("CARGO_BIN_EXE_kraftd").into());
+    std::path::absolute(path).expect("a path")
+}
+
 /// The ends of the range of releases that kraftd supports.
 pub(crate) const OLDEST: &str = "3.9.2";
 const NEWEST: &str = "4.4.0";
@@ -98,6 +105,10 @@ pub(crate) const SCRIPTS: [(&str, &str); 8] = [
         "org.apache.kafka.tools.LeaderElectionCommand",
     ),
     (
+        "kafka-metadata-quorum.sh",
+        "org.apache.kafka.tools.MetadataQuorumCommand",
+    ),
+    (
         "kafka-reassign-partitions.sh",
         "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
     ),
@@ -111,7 +122,7 @@ pub(crate) fn shell(dir: &Path, body: impl Fn(&str) -> String) -> Command {
     std::fs::create_dir_all(&bin).expect("a writable directory");
     let own = (
         "kraftd",
-        format!("exec {} \"$@\"", word(env!("CARGO_BIN_EXE_kraftd"))),
+        format!("exec {} \"$@\"", word(&kraftd_path().to_string_lossy())),
     );
     for (name, body) in SCRIPTS
         .map(|(name, main)| (name, body(main)))

@@ -1,6 +1,7 @@
 //! Certificates, and the key and trust stores that hold them: made by `openssl` and `keytool`.
 
 use std::fs;
+use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -154,7 +155,8 @@ impl Ca {
     pub(crate) fn issue_for(&self, name: &str, host: &str) -> PathBuf {
         let ca = self.certificate();
         let key = self.dir.join(format!("{}.key", self.name));
-        let host = format!("subjectAltName=DNS:{host}");
+        let kind = host.parse::<IpAddr>().map_or("DNS", |_| "IP");
+        let host = format!("subjectAltName={kind}:{host}");
         let signer = ["-CA", text(&ca), "-CAkey", text(&key), "-addext", &host];
         let (key, certificate) = self.request(name, &signer);
         join(&key, &certificate);
