@@ -52,12 +52,12 @@ test: cargo java python $(LINTING) ## lint, quick, compat, sim-short and suite-q
 
 # Each is a target, with its variables after colons. long-compat includes the tests of observer.
 ALL := test rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
-  long-compat chaos:TIME=120:JAVA_VOTER=1 twins drills:KILLS=3 outages watched runbooks suite strimzi kerberos monitoring \
+  long-compat chaos:TIME=120:JAVA_VOTER=1 twins drills:KILLS=3 outages watched slips runbooks suite strimzi kerberos monitoring \
   page package deployments
 SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick observer drills \
   drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2 \
   quorum-twins:KAFKA=3.9.2 outages:COMPAT=full outages:COMPAT=full:KAFKA=3.9.2 \
-  watched:COMPAT=full watched:KAFKA=3.9.2
+  watched:COMPAT=full watched:KAFKA=3.9.2 slips:KAFKA=3.9.2
 
 .PHONY: test-all
 test-all: $(LINTING) ## make test, then each other test once; continues where it stopped (FRESH=1 starts anew)
@@ -82,7 +82,7 @@ golden: cargo ## rewrite the scripted traces, tables and recorded outputs; revie
 lint: lint-rest ## format and clippy
 	cargo clippy --all-targets -- -D warnings
 
-OWN_TARGETS := sick::chaos sick::scenes twins:: outages:: watched:: log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
+OWN_TARGETS := sick::chaos sick::scenes twins:: outages:: watched:: slips::table log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
 # Only the full form has time for these; other tests of the short form cover most of their behaviour.
 REPEATED := $(if $(COMPAT)$(T),,secure::mistakes wait_outlasts quorum::rolling log_ends::files state_matches_metadata_shell state_at_offset_matches_java \
   commands_answer_with_what scripted_restarts quorum::takeover files::snapshots quorum_survives_leader_faults \
@@ -215,6 +215,10 @@ watched: cargo java preload ## full disks, slow brokers, floods and mistakes: na
 	cargo test --test compat --no-run
 	unshare --map-root-user --mount cargo test --test compat -- --test-threads=2 --nocapture watched:: \
 	  | awk '1; /, load / { n++ } END { if (!n) { print "No scene has passed."; exit 1 } }'
+
+.PHONY: slips
+slips: cargo java ## the guide's procedures with one step skipped, repeated or half done (SCENES="parts of names" KAFKA=3.9.2 JOBS=3)
+	cargo test --test compat -- --nocapture slips::table
 
 .PHONY: bench-sick
 bench-sick: cargo java preload ## the time to the next write with a hung disk, slow disks and a slow link, beside Java (ROUNDS=3 T=part of a name)

@@ -14,4 +14,5 @@ mod platforms;
 mod quorum;
 mod secure;
 mod sick;
+mod slips;
 mod twins;

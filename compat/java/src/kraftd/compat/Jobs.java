@@ -73,6 +73,7 @@ final class Jobs implements AutoCloseable {
                 Tools.run(args, print);
             }
             case "access" -> Access.run(admin(args.get(0)), args, print);
+            case "add-reader", "rights", "settings" -> new Inventory(admin(args.get(0)), print).run(job, args);
             case "reset" -> reset();
             case "storage" -> storage(args);
             case "replay" -> Replay.replay(args.get(0), Integer.parseInt(args.get(1)),
@@ -155,7 +156,10 @@ final class Jobs implements AutoCloseable {
     private Admin admin(String address) {
         return admins.computeIfAbsent(address, key -> {
             Properties to = copy(common);
-            to.put("bootstrap.servers", key);
+            // The client file names the controllers if the jobs go there.
+            if (!to.containsKey("bootstrap.controllers")) {
+                to.put("bootstrap.servers", key);
+            }
             to.put("default.api.timeout.ms", "60000");
             return Admin.create(to);
         });

@@ -1,0 +1,98 @@
+//! Runs the `sh` blocks of the guide as they stand, and the commands that kraftd prints.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use super::files::{ADMIN, write};
+use super::record::Answer;
+use super::site::Site;
+use crate::harness::{CLUSTER_ID, Timeout, run, shell, tool_script};
+
+/// Ends the loops of the guide, which wait for ever.
+const LIMITED: &str = r#"exec timeout 240 sh -euc "$0""#;
+/// A finding that lasts so long is no passing effect of an election or a start.
+const SETTLE_MAX: Duration = Duration::from_secs(15);
+
+/// An `sh` block of the guide.
+#[derive(Clone, Copy)]
+pub(super) struct Block {
+    page: &'static str,
+    heading: &'static str,
+    /// Among the `sh` blocks below the heading, from 0.
+    position: usize,
+}
+
+pub(super) const fn block(page: &'static str, heading: &'static str, position: usize) -> Block {
+    Block {
+        page,
+        heading,
+        position,
+    }
+}
+
+impl Block {
+    fn text(self) -> String {
+        let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guide");
+        let page = fs::read_to_string(guide.join(self.page)).expect("a page of the guide");
+        let mut sections = page.split("\n## ");
+        let section = sections.find(|section| section.lines().next() == Some(self.heading));
+        let rest = section.and_then(|section| section.split("```sh\n").nth(self.position + 1));
+        let text = rest.and_then(|rest| rest.split("```").next());
+        let (heading, position) = (self.heading, self.position);
+        let text = text.unwrap_or_else(|| panic!("\"{heading}\" has no block {position}"));
+        text.to_owned()
+    }
+}
+
+const SAVE_PROFILE: Block = block("first-look.md", "Save a profile", 0);
+
+impl Site {
+    /// Runs a block on a node, with more variables than those of the guide's first page.
+    pub(super) fn step(&mut self, block: Block, id: i32, more: &[(&str, &str)]) -> Answer {
+        self.command(&block.text(), id, more)
+    }
+
+    pub(super) fn command(&mut self, script: &str, id: i32, more: &[(&str, &str)]) -> Answer {
+        let files = &self.files;
+        let controller_login = files.path("logins/controllers.properties");
+        write(&controller_login, &files.controller_login_lines());
+        let mut shell = shell(&files.path(""), tool_script);
+        shell
+            .args([LIMITED, script])
+            .env("KRAFTD_PROFILES", files.path("profiles"))
+            .env("CONTROLLERS", files.controller_addresses(&self.voters))
+            .env("BROKER", files.client_addresses(&self.brokers))
+            .env("CONTROLLER_LOGIN", controller_login)
+            .env("BROKER_LOGIN", files.broker_login(ADMIN))
+            .env("CONFIG", files.config(id))
+            .env("DIR", files.dir(id))
+            .env("HTTP", files.http_address(id))
+            .env("CLUSTER_ID", CLUSTER_ID)
+            .env("ID", id.to_string())
+            .envs(more.iter().copied());
+        let ended = run(&mut shell);
+        let (script, code, text) = (script.trim(), ended.code, ended.out + &ended.err);
+        self.note(format!("{id}$ {script} {more:?}\n{text}exit {code:?}"));
+        if code == Some(0) { Ok(text) } else { Err(text) }
+    }
+
+    /// Repeats a command that only reads until it succeeds, or else returns its last failure.
+    pub(super) fn settled(&mut self, script: &str) -> Answer {
+        let mut timeout = Timeout::new(SETTLE_MAX);
+        loop {
+            let answer = self.command(script, self.voters[0], &[]);
+            if answer.is_ok() || !timeout.lasts() {
+                return answer;
+            }
+            self.record.journal.pop();
+            std::thread::park_timeout(Duration::from_secs(1));
+        }
+    }
+
+    /// The block ends with `kraftd status`, whose verdict does not matter here.
+    pub(super) fn save_profile(&mut self) {
+        let (Ok(text) | Err(text)) = self.step(SAVE_PROFILE, self.voters[0], &[]);
+        assert!(self.files.path("profiles").exists(), "{text}");
+    }
+}

@@ -1,0 +1,141 @@
+//! An operator follows a procedure of the guide, but skips, repeats or half-does one step, or
+//! restores a node's old file. The operator then does what kraftd says. At the end, Java clients
+//! look for all messages, topics, users and ACLs, and a user without rights must still be denied.
+//!
+//! `SCENES` selects slips by parts of their names. `COMPAT_LOGS=DIR` keeps each slip's commands
+//! with their output, and the logs of its nodes.
+
+mod clients;
+mod files;
+mod guide;
+mod majority;
+mod moves;
+mod record;
+mod recovery;
+mod secured;
+mod short_stop;
+mod site;
+mod switch;
+mod voters;
+
+use std::sync::Mutex;
+use std::{env, thread};
+
+use self::record::Outcome::{self, Cured, Harmless, Refused};
+use self::site::Site;
+use crate::harness::Voters::{Dynamic, Static};
+use crate::harness::{OLDEST, now, release};
+
+/// A slip waits for about half of its time.
+const JOBS: usize = 3;
+
+struct Slip {
+    name: &'static str,
+    expected: Outcome,
+    play: fn() -> Site,
+}
+
+#[rustfmt::skip]
+fn slips() -> Vec<Slip> {
+    let slip = |name, expected, play| Slip { name, expected, play };
+    let without_snapshot = if release() == OLDEST { Refused } else { Harmless };
+    vec![
+        slip("secured/static", Harmless, || secured::there_and_back(Static)),
+        slip("secured/dynamic", Harmless, || secured::there_and_back(Dynamic)),
+        slip("move/copied-before-stop", Refused, moves::copied_before_stop),
+        slip("move/run-twice", Refused, moves::run_twice),
+        slip("move/repeated-from-stale-copies", Refused, moves::repeated_from_stale_copies),
+        slip("move/minimal-file", Refused, moves::minimal_file),
+        slip("move/nested-copy", Refused, moves::nested_copy),
+        slip("move/controller-formatted", Refused, moves::controller_formatted),
+        slip("move/old-file-at-first-start", Refused, moves::old_file_at_first_start),
+        slip("move/old-file-on-all-static", Refused, || moves::old_file_later(1, Static)),
+        slip("move/old-file-on-all-dynamic", Harmless, || moves::old_file_later(1, Dynamic)),
+        slip("move/old-file-on-one-static", Refused, || moves::old_file_later(2, Static)),
+        slip("move/old-file-on-one-dynamic", Harmless, || moves::old_file_later(2, Dynamic)),
+        slip("move/one-node-skipped", Refused, || moves::node_skipped(2)),
+        slip("move/only-node-skipped", Refused, || moves::node_skipped(1)),
+        slip("back/old-file-static", Harmless, || moves::back_with_old_file(Static)),
+        slip("back/old-file-dynamic", Harmless, || moves::back_with_old_file(Dynamic)),
+        slip("back/node-skipped", Refused, moves::back_with_node_skipped),
+        slip("majority/broker-left-running", Refused, majority::broker_left_running),
+        slip("majority/recovered-twice", Refused, majority::recovered_twice),
+        slip("majority/applied-again-later", Harmless, majority::applied_again_later),
+        slip("majority/applied-on-one-voter", Refused, majority::applied_on_one_voter),
+        slip("majority/old-voter-returns", Harmless, majority::old_voter_returns),
+        slip("majority/older-copy-chosen", Refused, majority::older_copy_chosen),
+        slip("majority/newer-copy-not-named", Cured, majority::newer_copy_not_named),
+        slip("switch/login-skipped", Refused, switch::login_skipped),
+        slip("switch/directory-formatted", Refused, switch::directory_formatted),
+        slip("switch/one-directory-emptied", Harmless, switch::one_directory_emptied),
+        slip("switch/only-directory-emptied", Cured, switch::only_directory_emptied),
+        slip("switch/all-restarted-at-once", Harmless, switch::all_restarted_at_once),
+        slip("switch/kraftd-started-beside-java", Refused, switch::kraftd_started_beside_java),
+        slip("java/snapshot-skipped", without_snapshot, switch::snapshot_skipped),
+        slip("java/started-beside-kraftd", Refused, switch::java_started_beside_kraftd),
+        slip("voter/wrong-one-formatted", Refused, voters::wrong_voter_formatted),
+        slip("voter/formatted-standalone", Refused, voters::formatted_standalone),
+        slip("voter/formatted-twice", Refused, voters::formatted_twice),
+        slip("voter/other-cluster-id", Refused, voters::other_cluster_id),
+        slip("voter/removal-skipped", Refused, voters::removal_skipped),
+    ]
+}
+
+impl Slip {
+    /// Returns its row of the table: `Err` if the slip does not end as expected.
+    fn judge(&self) -> Result<String, String> {
+        let (name, start) = (self.name, now());
+        let (play, player) = (self.play, thread::Builder::new().name(name.to_owned()));
+        let player = player.spawn(move || play().conclude()).expect("a thread");
+        let Ok(record) = player.join() else {
+            return Err(format!("{name:36}FAILED"));
+        };
+        let (outcome, seconds) = (record.outcome(), start.elapsed().as_secs());
+        let row = format!("{name:36}{outcome:15}{seconds:4} s");
+        println!("{row}  {}", record.evidence());
+        if outcome == self.expected && record.unexplained.is_empty() {
+            return Ok(row);
+        }
+        eprintln!("{}", record.journal.join("\n"));
+        eprintln!("{}", record.unexplained.join("\n"));
+        match outcome == self.expected {
+            true => Err(format!("{row}  FAILED: no remedy, or a finding remains")),
+            false => Err(format!("{row}  FAILED: expected {}", self.expected)),
+        }
+    }
+}
+
+/// For `make slips`.
+#[test]
+fn table_has_the_expected_outcomes() {
+    let parts = env::var("SCENES").unwrap_or_default();
+    let mut slips = slips();
+    slips.retain(|slip| parts.split(' ').any(|part| slip.name.contains(part)));
+    assert!(!slips.is_empty(), "no slip has {parts} in its name");
+    let (waiting, rows) = (Mutex::new(slips.iter().enumerate()), Mutex::new(Vec::new()));
+    let next = || waiting.lock().expect("no panic").next();
+    let jobs = env::var("JOBS").ok().and_then(|jobs| jobs.parse().ok());
+    thread::scope(|scope| {
+        for _ in 0..jobs.unwrap_or(JOBS) {
+            scope.spawn(|| {
+                while let Some((position, slip)) = next() {
+                    let row = slip.judge();
+                    rows.lock().expect("no panic").push((position, row));
+                }
+            });
+        }
+    });
+    let mut rows = rows.into_inner().expect("no panic");
+    rows.sort();
+    println!("\nSlips with Kafka {}:", release());
+    for (_, Ok(row) | Err(row)) in &rows {
+        println!("{row}");
+    }
+    assert!(rows.iter().all(|(_, row)| row.is_ok()), "see FAILED above");
+}
+
+#[test]
+fn combined_node_moves_and_goes_back_with_its_old_file() {
+    let record = moves::back_with_old_file(Static).conclude();
+    assert_eq!(record.outcome(), Harmless, "{}", record.journal.join("\n"));
+}
