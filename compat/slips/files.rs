@@ -20,13 +20,16 @@ pub(super) const METADATA: &str = "__cluster_metadata-0";
 
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 /// Short timeouts and few threads, and three defaults for topics.
-const COMMON: [&str; 11] = [
+const COMMON: [&str; 13] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "auto.create.topics.enable=false",
     "broker.heartbeat.interval.ms=250",
     "broker.session.timeout.ms=5000",
     "log.cleaner.dedupe.buffer.size=2097152",
     "log.index.size.max.bytes=4096",
+    // The retention deletes a restored segment whose time index is wrong.
+    "log.initial.task.delay.ms=0",
+    "log.retention.check.interval.ms=250",
     "num.io.threads=2",
     "num.network.threads=1",
     "num.partitions=2",

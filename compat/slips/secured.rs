@@ -9,7 +9,7 @@ use super::files::{BROKERS, CONTROLLERS, Files, write};
 use super::short_stop::Move;
 use super::site::Site;
 use super::switch::{PROTECTIONS, create_login, grant};
-use crate::harness::Voters;
+use crate::harness::{OLDEST, Voters, release};
 
 /// Ids, addresses and directories, which a move must change.
 const OWN: [&str; 10] = [
@@ -30,6 +30,15 @@ const OF_BROKER_LISTENER: [&str; 3] = [
     "inter.broker.listener.name",
     "sasl.mechanism.inter.broker.protocol",
     "listener.name.client.scram-sha-512.sasl.jaas.config",
+];
+
+/// Kafka 3.9 hides the value of the first. For the others, kraftd has the defaults of Kafka 4.
+const OTHER_IN_OLDEST: [&str; 5] = [
+    "config.providers",
+    "group.share.partition.max.record.locks",
+    "log.message.timestamp.after.max.ms",
+    "metric.reporters",
+    "sasl.oauthbearer.expected.audience",
 ];
 
 type Settings = BTreeMap<String, String>;
@@ -57,10 +66,14 @@ fn settings(site: &mut Site) -> Vec<Settings> {
 
 /// The settings of `before` that have another value in `after`.
 fn changes(before: &[Settings], after: &[Settings]) -> Vec<String> {
+    let may_change = |name: &str| {
+        let is_oldest = release() == OLDEST;
+        OF_BROKER_LISTENER.contains(&name) || (is_oldest && OTHER_IN_OLDEST.contains(&name))
+    };
     let mut changes = Vec::new();
     for (old, new) in before.iter().zip(after) {
         for (name, value) in old {
-            if new.get(name) != Some(value) && !OF_BROKER_LISTENER.contains(&&**name) {
+            if new.get(name) != Some(value) && !may_change(name) {
                 changes.push(format!("{name}: {value}, then {:?}", new.get(name)));
             }
         }
