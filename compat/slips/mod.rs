@@ -24,7 +24,7 @@ use std::{env, thread};
 use self::record::Outcome::{self, Cured, Harmless, Refused};
 use self::site::Site;
 use crate::harness::Voters::{Dynamic, Static};
-use crate::harness::{OLDEST, now, release};
+use crate::harness::{now, release};
 
 /// A slip waits for about half of its time.
 const JOBS: usize = 3;
@@ -38,7 +38,6 @@ struct Slip {
 #[rustfmt::skip]
 fn slips() -> Vec<Slip> {
     let slip = |name, expected, play| Slip { name, expected, play };
-    let without_snapshot = if release() == OLDEST { Refused } else { Harmless };
     vec![
         slip("secured/static", Harmless, || secured::there_and_back(Static)),
         slip("secured/dynamic", Harmless, || secured::there_and_back(Dynamic)),
@@ -71,7 +70,7 @@ fn slips() -> Vec<Slip> {
         slip("switch/only-directory-emptied", Cured, switch::only_directory_emptied),
         slip("switch/all-restarted-at-once", Harmless, switch::all_restarted_at_once),
         slip("switch/kraftd-started-beside-java", Refused, switch::kraftd_started_beside_java),
-        slip("java/snapshot-skipped", without_snapshot, switch::snapshot_skipped),
+        slip("java/snapshot-skipped", Harmless, switch::snapshot_skipped),
         slip("java/started-beside-kraftd", Refused, switch::java_started_beside_kraftd),
         slip("voter/wrong-one-formatted", Refused, voters::wrong_voter_formatted),
         slip("voter/formatted-standalone", Refused, voters::formatted_standalone),

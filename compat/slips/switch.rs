@@ -192,12 +192,7 @@ fn restart_as_java(site: &mut Site) -> Answer {
 
 pub(super) fn snapshot_skipped() -> Site {
     let mut site = begin_way_back();
-    let answer = restart_as_java(&mut site);
-    if site.refuses(&answer, "") {
-        site.start(&[FIRST]).expect("kraftd starts");
-        write_snapshot(&mut site);
-        restart_as_java(&mut site).expect("Java starts");
-    }
+    restart_as_java(&mut site).expect("Java starts");
     site
 }
 
