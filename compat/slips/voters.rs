@@ -103,7 +103,7 @@ pub(super) fn other_cluster_id() -> Site {
     site.step(FORMAT_STATIC, LOST, &other)
         .expect("an empty disk");
     site.spawn(&[LOST]);
-    let remedy = "format it again";
+    let remedy = "compare the cluster.id";
     let answer = site.until_ready_or(LOST, Some(remedy));
     if site.refuses(&answer, remedy) {
         site.wipe(LOST);
