@@ -91,7 +91,7 @@ pub(crate) fn run_java(release: &str, main: &str, args: &[&str]) -> Ended {
 }
 
 /// Kafka's scripts, with their main classes.
-pub(crate) const SCRIPTS: [(&str, &str); 8] = [
+pub(crate) const SCRIPTS: [(&str, &str); 9] = [
     ("kafka-acls.sh", "org.apache.kafka.tools.AclCommand"),
     ("kafka-cluster.sh", "org.apache.kafka.tools.ClusterTool"),
     ("kafka-configs.sh", "org.apache.kafka.tools.ConfigCommand"),
