@@ -1,4 +1,4 @@
-//! One broker with four listeners and an authorizer, set up by the commands of docs/leaders.md.
+//! One broker with four listeners and an authorizer, and the login of docs/guide/switch.md.
 
 use std::fs;
 
@@ -39,8 +39,13 @@ fn documented_access_works_and_each_mistake_is_recognised() {
         until_led(site.setup.broker_port, 2, 2);
         site.driver.job(&["send", &address, "full", "1", "2"]);
 
-        let commands = site.block(0).replace("\\\n", "");
-        let [user, identity, acl] = Vec::from_iter(commands.lines()).try_into().unwrap();
+        let user = &site.block(0).replace("\\\n", "");
+        let allow = format!(
+            "kafka-acls.sh --bootstrap-server {address} --add --allow-principal User:kraftd"
+        );
+        let identity =
+            &format!("{allow} --operation Describe --operation DescribeConfigs --cluster");
+        let acl = &format!("{allow} --operation Read --topic *");
         site.until_note(Some("QueryRejected"));
         site.run(user);
         site.until_note(Some(if release == OLDEST {

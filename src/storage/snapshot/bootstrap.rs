@@ -144,7 +144,7 @@ mod tests {
             let fault = load(dir.path()).unwrap_err();
             assert_eq!(fault.kind, FaultKind::Damaged);
             assert!(fault.sentence.contains(path.to_str().unwrap()), "{fault}");
-            assert!(fault.sentence.contains("format them again"), "{fault}");
+            assert!(fault.sentence.contains("format it again"), "{fault}");
             std::fs::remove_file(&path).unwrap();
         }
     }
