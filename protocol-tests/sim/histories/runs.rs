@@ -57,6 +57,9 @@ pub(crate) fn run(config: &Config, seed: u64) {
         voters.until_commits_on(&winners);
         if directories.iter().any(|own| *own > directories[winners[0]]) {
             voters.until("a voter of a later run stops", |voters| voters.has_left);
+            if !directories.contains(&Directory::Empty) {
+                voters.lose_a_disk(winners[0]);
+            }
         }
     }
     voters.wait(5_000);
@@ -168,6 +171,22 @@ impl Voters {
         }
         self.lag_ms = 0;
         (0..count).for_each(|at| self.restart(at));
+    }
+
+    /// A voter that has served is formatted, and meets the voters of later runs before the others.
+    fn lose_a_disk(&mut self, lost: usize) {
+        let count = self.hosts.len();
+        (0..count).for_each(|at| self.kill(at));
+        self.hosts[lost].disk.memory = formatted(self.hosts[lost].key, &self.config);
+        for at in self.may_leave.clone().into_iter().chain([lost]) {
+            self.restart(at);
+        }
+        self.wait(3_000);
+        for at in 0..count {
+            if !self.hosts[at].is_up() {
+                self.restart(at);
+            }
+        }
     }
 
     fn until_commits_on(&mut self, nodes: &[usize]) {
