@@ -14,8 +14,9 @@ from signal import SIGKILL, SIGTERM
 from harness import CLUSTER_ID, KAFKA, ROOT, TARGET, Client, blocks, configure, free_address
 from harness import run, sh, start, stop, until
 
-# deployments.py runs those of install.md.
-PAGES = [page for page in (ROOT / "docs/guide").glob("*.md") if page.name != "install.md"]
+# deployments.py runs those of install.md, and `make power-cuts` those of power-cut.md.
+ELSEWHERE = "install.md", "power-cut.md"
+PAGES = [page for page in (ROOT / "docs/guide").glob("*.md") if page.name not in ELSEWHERE]
 BLOCKS = {key: block for page in PAGES for key, block in blocks(page).items()}
 RELEASE = KAFKA.rsplit(".", 1)[0]
 if RELEASE == "3.9":
