@@ -23,6 +23,8 @@ const BACKOFF_TICKS: u32 = 5;
 
 /// A slow start takes so many heartbeats.
 const LOADING_TICKS: u32 = 8;
+/// A cold broker answers after so many heartbeats.
+const COLD_TICKS: u32 = 5;
 
 /// How a broker treats the controller's queries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,6 +71,8 @@ pub(crate) struct Broker {
     pub quirk: Quirk,
     /// The heartbeats until it has loaded its logs.
     loading: u32,
+    /// The heartbeats until it answers a query.
+    pub cold: u32,
     backoff: u32,
     has_stopped_cleanly: bool,
     lives: u64,
@@ -138,7 +142,7 @@ impl Broker {
             }
             replica.flushed = replica.log;
         }
-        self.loading = 0;
+        (self.loading, self.cold) = (0, 0);
         match how {
             Action::StartOnEmptyDisk => {
                 (self.disks, self.has_stopped_cleanly) = (self.disks + 1, false)
@@ -148,6 +152,7 @@ impl Broker {
             Action::StartMute => self.quirk = Quirk::Mute,
             Action::StartAtOtherAddress => self.quirk = Quirk::OtherAddress,
             Action::StartThrottling => self.quirk = Quirk::Throttling,
+            Action::StartCold => self.cold = COLD_TICKS,
             Action::StartSlowly => self.loading = LOADING_TICKS,
             _ => {}
         }
@@ -175,6 +180,7 @@ impl Broker {
             }
         }
         if self.serves() || self.process == Process::Loading {
+            self.cold = self.cold.saturating_sub(1);
             self.heartbeat(controller);
         }
     }

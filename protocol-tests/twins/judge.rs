@@ -24,6 +24,8 @@ pub(crate) enum Harm {
     StoppedBroker,
     NoLeader,
     RevivedMessages,
+    /// The other controller has not acknowledged them, so their producer would send them again.
+    LostExtraWrites,
     /// Only producers with `acks=1` had an acknowledgement.
     LostAppends,
     LostMessages,
@@ -35,6 +37,7 @@ pub(crate) enum Harm {
 pub(crate) enum Exception {
     HeldDisk,
     EarlierFencing,
+    WritesAfterFencing,
     Wait,
     FailureDuringWait,
     FailureAfterRescue,
@@ -43,9 +46,10 @@ pub(crate) enum Exception {
 }
 
 impl Exception {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::HeldDisk,
         Self::EarlierFencing,
+        Self::WritesAfterFencing,
         Self::Wait,
         Self::FailureDuringWait,
         Self::FailureAfterRescue,
@@ -57,6 +61,7 @@ impl Exception {
         match self {
             Self::HeldDisk => "| a replica that could lead returns on a new disk",
             Self::EarlierFencing => "| a second failure follows a crash",
+            Self::WritesAfterFencing => "| all replicas fail within one session",
             Self::Wait => {
                 "| an election is doubtful, and a broker that seems to run does not answer"
             }
@@ -79,7 +84,43 @@ pub(crate) enum Verdict {
     Worse(Harm),
 }
 
+/// What the users of one controller have paid, whatever the other controller has done.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Cost {
+    /// Messages that were acknowledged with `acks=all`, and lost.
+    pub erased: usize,
+    /// Heartbeat intervals without a leader, in partitions that get one under both controllers.
+    pub outage: usize,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Costs {
+    pub kraftd: Cost,
+    pub java: Cost,
+}
+
+impl Costs {
+    pub(crate) fn add(&mut self, more: Self) {
+        for (sum, more) in [(&mut self.kraftd, more.kraftd), (&mut self.java, more.java)] {
+            sum.erased += more.erased;
+            sum.outage += more.outage;
+        }
+    }
+}
+
 impl Fate {
+    /// The messages that this controller has acknowledged and lost.
+    pub(crate) const fn erased(&self) -> Messages {
+        self.acknowledged & !self.kept & !(self.expired | self.purged)
+    }
+
+    fn cost(&self, other: &Self) -> Cost {
+        Cost {
+            erased: self.erased().count_ones() as usize,
+            outage: self.outage * usize::from(self.has_leader && other.has_leader),
+        }
+    }
+
     /// Those of `messages` that only `other` has kept, although it need not have deleted them.
     const fn lacks(&self, other: &Self, messages: Messages) -> Messages {
         messages & other.kept & !self.kept & !(self.expired | self.purged)
@@ -100,6 +141,10 @@ impl Fate {
             Some(Harm::NoLeader)
         } else if self.has_leader && self.purged & other.purged & self.kept & !other.kept != 0 {
             Some(Harm::RevivedMessages)
+        } else if self.erased() & !other.acknowledged != 0
+            && self.erased().count_ones() > other.erased().count_ones()
+        {
+            Some(Harm::LostExtraWrites)
         } else {
             (other.has_leader && self.outage > other.outage + TOLERATED_TICKS)
                 .then_some(Harm::LaterLeader)
@@ -171,13 +216,23 @@ impl Judge {
         }
     }
 
-    /// A scene is worse if one partition is worse in one respect.
     pub(crate) fn verdict(&self, stage: &Stage, steps: &[Step]) -> Verdict {
+        self.weigh(stage, steps, &mut Costs::default())
+    }
+
+    /// A scene is worse if one partition is worse in one respect.
+    pub(crate) fn weigh(&self, stage: &Stage, steps: &[Step], costs: &mut Costs) -> Verdict {
         let (ours, java) = (
             stage.play(&self.kraftd, steps),
             stage.play(&self.java, steps),
         );
         let pairs = ours.partitions.iter().zip(&java.partitions).enumerate();
+        for (_, (ours, java)) in pairs.clone() {
+            costs.add(Costs {
+                kraftd: ours.cost(java),
+                java: java.cost(ours),
+            });
+        }
         let of_partitions = pairs.map(|(at, (ours, java))| match ours.harm(java) {
             _ if ours.unproven > 0 => Verdict::Worse(Harm::UnprovenOverruling),
             None => java.harm(ours).map_or(Verdict::Equal, Verdict::Better),
@@ -217,9 +272,13 @@ impl Judge {
                 TRUSTED_DISKS => ours
                     .is_due_to_hold(case.java)
                     .then_some(Exception::HeldDisk),
-                CRASH_DETECTION => self
-                    .is_due_to_timing(case, ours)
-                    .then_some(Exception::EarlierFencing),
+                CRASH_DETECTION => {
+                    self.is_due_to_timing(case, ours)
+                        .then(|| match ours.harm(case.java) {
+                            Some(Harm::LostExtraWrites) => Exception::WritesAfterFencing,
+                            _ => Exception::EarlierFencing,
+                        })
+                }
                 _ => ours
                     .situation(case.java)
                     .or_else(|| ours.situation(&without)),

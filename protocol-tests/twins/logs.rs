@@ -94,5 +94,6 @@ pub(crate) fn answer(
         }
     });
     let identity = Responder::Broker(NodeId(broker.id)).check(query.broker);
-    (broker.serves() && broker.quirk != Quirk::Mute).then(|| identity.map(|()| ends.collect()))
+    let answers = broker.serves() && broker.quirk != Quirk::Mute && broker.cold == 0;
+    answers.then(|| identity.map(|()| ends.collect()))
 }

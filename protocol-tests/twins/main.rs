@@ -21,7 +21,7 @@ mod true_log;
 use std::collections::BTreeMap;
 use std::thread;
 
-use judge::{Exception, Judge, Verdict};
+use judge::{Costs, Exception, Judge, Verdict};
 use play::Stage;
 use scene::{Action, Step, Variant};
 
@@ -36,6 +36,7 @@ struct Group {
     count: usize,
     /// Those without a rare action.
     usual: usize,
+    costs: Costs,
     /// Of the shortest scene.
     variant: Variant,
     steps: Vec<Step>,
@@ -46,6 +47,7 @@ type Tally = BTreeMap<Verdict, Group>;
 fn add(tally: &mut Tally, verdict: Verdict, mut new: Group) {
     if let Some(old) = tally.remove(&verdict) {
         (new.count, new.usual) = (new.count + old.count, new.usual + old.usual);
+        new.costs.add(old.costs);
         if old.steps.len() <= new.steps.len() {
             (new.variant, new.steps) = (old.variant, old.steps);
         }
@@ -70,13 +72,16 @@ fn play_all(
             let at = steps.len().saturating_sub(start.len() + 1);
             counts[at] += 1;
             if counts[at].is_multiple_of(strides[at]) {
+                let mut costs = Costs::default();
+                let verdict = judge.weigh(&stage, steps, &mut costs);
                 let group = Group {
+                    costs,
                     count: 1,
                     usual: usize::from(!steps.iter().any(|step| step.action.is_rare())),
                     variant,
                     steps: steps.to_vec(),
                 };
-                add(&mut tally, judge.verdict(&stage, steps), group);
+                add(&mut tally, verdict, group);
             }
         },
     );
@@ -101,30 +106,48 @@ fn check(variants: impl Iterator<Item = Variant>, start: &[Step], strides: &[usi
             }
         }
     });
-    let total: usize = tally.values().map(|group| group.count).sum();
-    println!("{total} scenes; the second column counts those without a rare action");
-    for (
-        verdict,
-        Group {
+    print(judge, &tally);
+    assert!(!tally.keys().any(|it| matches!(it, Verdict::Worse(_))));
+    tally
+}
+
+/// One table in one piece, because two tests print at once.
+fn print(judge: &Judge, tally: &Tally) {
+    let columns = |count: usize, usual: usize, Costs { kraftd, java }| {
+        let numbers = [
             count,
             usual,
-            variant,
-            steps,
-        },
-    ) in &tally
-    {
+            kraftd.erased,
+            java.erased,
+            kraftd.outage,
+            java.outage,
+        ];
+        String::from_iter(numbers.map(|number| format!("{number:>9}")))
+    };
+    let mut lines = vec![
+        "      scenes         lost messages    outage intervals".to_owned(),
+        "      all    usual   kraftd     Java   kraftd     Java".to_owned(),
+    ];
+    let (mut count, mut usual, mut costs) = (0, 0, Costs::default());
+    for (verdict, group) in tally {
+        (count, usual) = (count + group.count, usual + group.usual);
+        costs.add(group.costs);
+        let (variant, steps) = (group.variant, &group.steps);
         let words = Vec::from_iter(steps.iter().map(Step::to_string)).join(", ");
-        println!("{count:>8} {usual:>8} {verdict:?}, such as: {words}; {variant:?}");
+        let numbers = columns(group.count, group.usual, group.costs);
+        lines.push(format!(
+            "{numbers} {verdict:?}, such as: {words}; {variant:?}"
+        ));
         if let Verdict::Worse(_) = verdict {
-            let stage = Stage::new(*variant, &judge.java);
+            let stage = Stage::new(variant, &judge.java);
             let [ours, java] = [&judge.kraftd, &judge.java].map(|rules| stage.play(rules, steps));
             for (ours, java) in ours.partitions.iter().zip(&java.partitions) {
-                println!("  kraftd: {ours:?}\n  Java:   {java:?}");
+                lines.push(format!("  kraftd: {ours:?}\n  Java:   {java:?}"));
             }
         }
     }
-    assert!(!tally.keys().any(|it| matches!(it, Verdict::Worse(_))));
-    tally
+    lines.push(columns(count, usual, costs) + " in all");
+    println!("{}", lines.join("\n"));
 }
 
 /// Only long scenes compare three replicas, so these begin with all brokers down.

@@ -18,6 +18,7 @@ const SESSION_TICKS: usize = 6;
 const UNNOTICED_TICKS: usize = 2;
 /// A comparison of 5 s spans at most so many heartbeat intervals.
 pub(crate) const COMPARE_TICKS: usize = 3;
+pub(crate) const MINUTE_TICKS: usize = 30;
 /// The first message is flushed everywhere, the second nowhere.
 const FIRST_MESSAGES: (Messages, Messages) = (0b01, 0b11);
 
@@ -199,7 +200,7 @@ impl Stage {
         for broker in &mut play.brokers {
             broker.planned.push_back(Action::Start);
         }
-        for _ in 0..3 * SESSION_TICKS {
+        for _ in 0..3 * SESSION_TICKS + MINUTE_TICKS {
             if play.tick_changes_nothing() {
                 break;
             }

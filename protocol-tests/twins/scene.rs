@@ -25,6 +25,8 @@ pub(crate) enum Action {
     StartWithoutEpochs,
     /// The broker works, but answers no query.
     StartMute,
+    /// The broker works, but its first answer takes longer than the usual wait.
+    StartCold,
     /// For the controller, the address of the broker leads to the next one.
     StartAtOtherAddress,
     /// The broker throttles each query with several questions.
@@ -37,13 +39,14 @@ pub(crate) enum Action {
     Compact,
 }
 
-const RARE_STARTS: [Action; 7] = {
+const RARE_STARTS: [Action; 8] = {
     use Action::*;
     [
         StartAfterRetention,
         StartTrimmed,
         StartWithoutEpochs,
         StartMute,
+        StartCold,
         StartAtOtherAddress,
         StartThrottling,
         StartSlowly,

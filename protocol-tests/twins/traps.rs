@@ -305,3 +305,13 @@ fn choice_that_hangs_before_the_wait_is_a_listed_exception() {
         Verdict::Excepted(Harm::LostMessages, Exception::FailureDuringWait)
     );
 }
+
+/// Java acknowledges nothing while the crashed broker 1 counts as in sync.
+#[test]
+fn loss_of_the_writes_after_an_early_fencing_is_a_listed_exception() {
+    let scene = [(Crash, 1), (Crash, 2), (Crash, 3), LATER, (Start, 1)];
+    for (ours, java, verdict) in fates_with(3, 2, true, &scene) {
+        assert_eq!((ours.erased().count_ones(), java.erased()), (1, 0));
+        assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
+    }
+}
