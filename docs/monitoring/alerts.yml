@@ -263,6 +263,14 @@ groups:
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="reassigning"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
+      - alert: KraftPossibleLoss
+        expr: max by (job, topic) (kraftd_culprits{check="possible-loss"}) > 0
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftpossibleloss
+          summary: 'An election in {{ $labels.topic }} of {{ $labels.job }} may have lost messages'
+          description: A longer log had no proof, or a broker did not answer. Run `kraftd status --all`.
+
       - alert: KraftPartitionEmptied
         expr: max by (job, topic) (kraftd_culprits{check="partition-emptied"}) > 0
         labels: {severity: warning}

@@ -131,6 +131,9 @@ checks! {
         MigrationUnfinished "migration-unfinished"
         RecentUncleanElection "recent-unclean-election"
         RecentRescue "recent-rescue"
+        RecentComparison "recent-comparison"
+        PossibleLoss "possible-loss"
+        TransactionsAtRisk "transactions-at-risk"
         InternalTopicDeleted "internal-topic-deleted"
         UpgradeAvailable "upgrade-available"
         UpgradeBlocked "upgrade-blocked"
@@ -140,6 +143,18 @@ checks! {
 }
 
 impl Check {
+    /// The advice about messages that may be lost. It stands above all other advice, in this order.
+    pub const LOSSES: [Self; 4] = [
+        Self::PartitionEmptied,
+        Self::PossibleLoss,
+        Self::RecentUncleanElection,
+        Self::TransactionsAtRisk,
+    ];
+
+    pub fn is_loss(self) -> bool {
+        Self::LOSSES.contains(&self)
+    }
+
     /// Whether it reports a newer metadata.version.
     pub const fn is_upgrade(self) -> bool {
         matches!(

@@ -51,6 +51,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     ];
     let found = found.into_iter().flatten().chain(flapping(subject));
     let found = found
+        .chain(super::comparisons::findings(subject))
         .chain(restarting(subject))
         .chain(deleted_internal_topics(subject))
         .chain(super::settings::findings(subject))

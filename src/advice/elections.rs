@@ -18,14 +18,14 @@ use crate::types::{PartitionId, Timestamp, Uuid};
 pub(super) const LOSS_MS: u64 = 24 * 3_600_000;
 
 /// The last election of a topic.
-struct Last<'a, T> {
-    topic: TopicRef<'a>,
-    time: Timestamp,
-    election: &'a T,
+pub(super) struct Last<'a, T> {
+    pub topic: TopicRef<'a>,
+    pub time: Timestamp,
+    pub election: &'a T,
 }
 
 /// The newest first.
-fn recent<'a, T>(
+pub(super) fn recent<'a, T>(
     subject: &Subject<'a>,
     all: &'a BTreeMap<Uuid, (Timestamp, T)>,
 ) -> Vec<Last<'a, T>> {
@@ -43,7 +43,11 @@ fn recent<'a, T>(
     found
 }
 
-fn with_topics<T>(subject: &Subject<'_>, found: &[Last<'_, T>], finding: Finding) -> Finding {
+pub(super) fn with_topics<T>(
+    subject: &Subject<'_>,
+    found: &[Last<'_, T>],
+    finding: Finding,
+) -> Finding {
     let topics = found.iter().take(subject.listed_max());
     Finding {
         since: found.first().map(|last| Since::exactly(last.time)),

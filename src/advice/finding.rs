@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::check::Check;
 use super::condition::Condition;
 use super::remedy::{self, Bootstrap, Remedy};
-use super::survey::Listed;
+use super::survey::{Listed, PartitionName};
 use super::timeline::Since;
 
 /// The worst first.
@@ -56,6 +56,8 @@ pub struct Finding {
     pub brokers: Vec<i32>,
     pub controller: Option<i32>,
     pub topics: Vec<Arc<str>>,
+    /// Those of past elections; `effects` has the partitions that suffer now.
+    pub partitions: Vec<PartitionName>,
 }
 
 /// The partitions for which `condition` is the worst result of a cause.
@@ -85,6 +87,7 @@ impl Finding {
             brokers: Vec::new(),
             controller: None,
             topics: Vec::new(),
+            partitions: Vec::new(),
         }
     }
 

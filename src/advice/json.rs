@@ -121,6 +121,7 @@ fn finding<'a>(finding: &'a Finding, at: Bootstrap<'a>) -> Json<'a> {
         "brokers": finding.brokers,
         "controller": finding.controller,
         "topics": null,
+        "partitions": null,
     });
     let topics = Json::array(finding.topics.iter().map(|it| Json::Text(it)));
     Json::with(
@@ -128,6 +129,10 @@ fn finding<'a>(finding: &'a Finding, at: Bootstrap<'a>) -> Json<'a> {
         [
             ("commands", Json::array(finding.commands(at))),
             ("topics", topics),
+            (
+                "partitions",
+                Json::array(finding.partitions.iter().map(ToString::to_string)),
+            ),
         ],
     )
 }

@@ -12,7 +12,8 @@ use crate::controller::partitions::stop::{allows_unclean, is_true};
 use crate::image::{ConfigMap, Image, TopicRef};
 
 /// All consumer groups or transactions depend on these.
-pub(super) const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+pub(super) const INTERNAL: [&str; 2] = ["__consumer_offsets", TRANSACTIONS];
+pub(super) const TRANSACTIONS: &str = "__transaction_state";
 pub(super) const CLEANUP: &str = "cleanup.policy";
 
 /// The keys of a topic that list its throttled replicas.

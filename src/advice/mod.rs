@@ -9,6 +9,7 @@ pub mod agreement;
 mod candidates;
 mod check;
 mod cluster;
+mod comparisons;
 mod condition;
 mod counts;
 mod cut_off;

@@ -7,12 +7,14 @@ use foldhash::quality::FixedState;
 use indexmap::IndexMap;
 use smallvec::SmallVec;
 
+use super::comparisons::Endings;
 use super::layout::INTERNAL;
 use super::producer_ids::Blocks;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
 use crate::image::configs;
 use crate::records::batch::Batch;
+use crate::records::comparison::Comparison;
 use crate::records::rescue::Rescue;
 use crate::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
 use crate::types::format::clock;
@@ -239,9 +241,12 @@ pub struct Timeline {
     pub(super) rescues: BTreeMap<Uuid, (Timestamp, Rescue)>,
     /// The last partition of each topic whose only replica has begun in another directory.
     pub(super) emptied: BTreeMap<Uuid, (Timestamp, i32)>,
+    /// How the comparisons have ended, but for rescues without a doubt.
+    pub(super) endings: Endings,
     pub producers: Blocks,
-    /// The rescue that the previous record has announced.
+    /// What the previous record has announced.
     announced: Option<Rescue>,
+    compared: Option<Comparison>,
     pub(super) internal: InternalPast,
     /// The time of a change of a leader, while only changes of partitions have followed it.
     leader_moved: Option<Timestamp>,
@@ -290,12 +295,19 @@ impl Timeline {
         self.advance(offset, offset.next(), time);
         let moved = self.leader_moved.take().filter(|it| *it == time);
         let announced = std::mem::replace(&mut self.announced, Rescue::of(record));
+        let compared = std::mem::replace(&mut self.compared, Comparison::of(record));
         match record {
             Record::PartitionChange(it) => {
                 let has_moved = moved.is_some() || it.leader != NO_LEADER_CHANGE;
                 self.leader_moved = has_moved.then_some(time);
                 // The same record can end the outage.
                 self.check_emptied(it, time);
+                if let Some(ended) = compared
+                    && ended.announces(it.topic_id, it.partition_id, it.leader)
+                    && (announced.is_none() || ended.doubt().is_some())
+                {
+                    self.endings.add(ended, time);
+                }
                 self.change_partition(it, time, announced);
             }
             Record::Partition(it) if it.isr.len() < it.replicas.len() => {
@@ -303,7 +315,11 @@ impl Timeline {
                 past.set_isr(&it.isr, time, true);
             }
             Record::Topic(it) => self.internal.create(&it.name, it.topic_id, time),
-            Record::RemoveTopic(it) => self.internal.delete(it.topic_id, time, self.is_whole()),
+            Record::RemoveTopic(removed) => {
+                self.endings.forget(removed.topic_id);
+                self.internal
+                    .delete(removed.topic_id, time, self.is_whole());
+            }
             Record::RegisterBroker(new) => {
                 let is_whole = self.is_whole();
                 let past = self.broker_mut(new.broker_id);

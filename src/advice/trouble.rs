@@ -14,7 +14,7 @@ use super::sick;
 use super::subject::Subject;
 use super::survey::{Cause, Listed, Lists, Scope, Survey};
 use super::timeline::{BrokerEvent, Since};
-use super::{cut_off, moves, outages, progress};
+use super::{comparisons, cut_off, moves, outages, progress};
 use crate::image::{BrokerPhase, Partition};
 use crate::node::Replica;
 use crate::types::NoteKind;
@@ -85,6 +85,7 @@ fn mention_election(
             " The controller compares the logs, and elects by itself. For {}.",
             note.note
         );
+        finding.advice += &comparisons::awaited(subject);
         finding.remedies.push(Action::AwaitComparison.into());
     }
     let runs = |it: Partition<'_>| {
@@ -102,8 +103,8 @@ fn mention_election(
     }
 }
 
-const WAIT_ADVICE: &str = "The wait lasts up to 5 s, up to 5 minutes while a broker loads its \
-    logs, or as long as kraftd.election.compare.ms says.";
+const WAIT_ADVICE: &str = "The wait lasts up to a minute after the start of a broker, up to 5 \
+    minutes while a broker loads its logs, or as long as kraftd.election.compare.ms says.";
 const REFILLED: &str = "A leader fills such a replica. An offline partition needs the old disk or \
     `kraftd elect`: do not enable unclean elections, and see `kraftd status` without --topic.";
 

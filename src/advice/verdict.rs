@@ -104,6 +104,11 @@ impl Verdict {
         )
     }
 
+    /// The advice about messages that may be lost.
+    pub fn losses(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|found| found.check.is_loss())
+    }
+
     /// The findings that are not only advice.
     pub fn problems(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|it| it.is_problem())
@@ -119,8 +124,10 @@ fn rank(finding: &Finding) -> impl Ord + use<> {
         .map(|it| (it.condition as usize, Reverse(it.partitions.count)));
     let is_of_metadata = effect.is_some() || (finding.is_problem() && !finding.brokers.is_empty());
     let effect = effect.unwrap_or((usize::MAX, Reverse(0)));
+    let loss = Check::LOSSES.iter().position(|loss| *loss == finding.check);
     (
         finding.severity,
+        loss.unwrap_or(usize::MAX),
         is_of_metadata,
         matches!(
             finding.check,

@@ -1,4 +1,4 @@
-//! A verdict for a terminal: the answer, the other problems, explanations, then advice.
+//! A verdict for a terminal: the answer, the other problems, losses, explanations, then advice.
 
 use crate::advice::explain::Explanation;
 use crate::advice::remedy::{Bootstrap, Connection, Shared};
@@ -54,6 +54,14 @@ pub(super) fn text(
         _ => {}
     }
     lines.extend(fine.map(|it| format!("  {it}")));
+    for finding in verdict.losses() {
+        lines.push(format!(
+            "Possible loss: {} [{}]",
+            lowercase(&finding.text),
+            finding.check
+        ));
+        lines.extend(details(finding, subject, bootstrap, "  "));
+    }
     lines.extend(
         verdict
             .unchecked
@@ -79,7 +87,10 @@ pub(super) fn text(
         lines.extend([String::new(), remedy.sentence()]);
         lines.extend(remedy.command(bootstrap).map(|it| format!("  {it}")));
     }
-    let advice = verdict.findings.iter().filter(|it| !it.is_problem());
+    let advice = verdict
+        .findings
+        .iter()
+        .filter(|found| !found.is_problem() && !found.check.is_loss());
     for (at, finding) in advice.filter(|finding| !is_prominent(finding)).enumerate() {
         if at == 0 {
             lines.extend([String::new(), "Advice".to_owned()]);
@@ -123,7 +134,9 @@ fn details(
             lines.push(format!("  All: {}", list(effect.partitions.names())));
         }
     }
-    if !finding.is_problem() && is_cut(finding.topics.len()) {
+    if is_cut(finding.partitions.len()) {
+        lines.push(format!("All: {}", list(&finding.partitions)));
+    } else if !finding.is_problem() && is_cut(finding.topics.len()) {
         lines.push(format!("Topics: {}", list(&finding.topics)));
     }
     lines.push(finding.advice.clone());

@@ -198,7 +198,7 @@ impl Image {
                 self.unregister_controller(NodeId(record.controller_id))?;
             }
         }
-        // The tagged fields of a NoOpRecord are audit or rescue records, and no state.
+        // The tagged fields of a NoOpRecord are kraftd's own records, and no state.
         self.has_omitted_fields |= record.has_unknown_tags() && !matches!(record, Record::NoOp(_));
         Ok(())
     }

@@ -3,7 +3,7 @@
 //! The log records no causes. The controller writes the change of a broker and the changes of its
 //! partitions into one batch, so neighbours that involve the broker count as its effects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -14,6 +14,7 @@ use super::throttles::{Throttles, named};
 use crate::image::PartitionValue;
 use crate::image::diff::{BrokerField, PartitionField};
 use crate::records::audit::Audit;
+use crate::records::comparison::Doubt;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::{count, examples, list};
 use crate::types::{Offset, OneLine, Timestamp, quote};
@@ -193,6 +194,8 @@ struct Draft {
     emptied: Vec<String>,
     /// The number of rescues, and the log ends of the first one.
     rescues: Option<(usize, String)>,
+    /// The partitions whose comparison has ended with a doubt.
+    doubts: BTreeMap<Doubt, Vec<String>>,
 }
 
 impl Draft {
@@ -218,6 +221,7 @@ impl Draft {
             moved: BTreeSet::new(),
             throttles: Throttles::of(&event.change),
             rescues: None,
+            doubts: BTreeMap::new(),
             emptied: Vec::new(),
         }
     }
@@ -257,6 +261,10 @@ impl Draft {
             let (total, _) = self.rescues.get_or_insert_with(first);
             *total += 1;
         }
+        if let Some(doubt) = change.doubt() {
+            let name = format!("{}-{}", change.topic, change.index);
+            self.doubts.entry(doubt).or_default().push(name);
+        }
         self.emptied.extend(
             change
                 .is_emptied()
@@ -287,7 +295,17 @@ impl Draft {
                 examples(&self.emptied, self.emptied.len())
             )
         });
-        let effects = list(counted.chain(unclean).chain(rescues).chain(emptied));
+        let doubts = self.doubts.iter().map(|(doubt, names)| {
+            let names = examples(names, names.len());
+            format!("a possible loss in {names} ({})", doubt.clause())
+        });
+        let effects = list(
+            counted
+                .chain(unclean)
+                .chain(rescues)
+                .chain(doubts)
+                .chain(emptied),
+        );
         let sentence = &mut line.sentence;
         if let Some(throttles) = self.throttles.filter(|it| it.changes > 1) {
             (sentence.subject, sentence.rest) = (Subject::None, throttles.words());

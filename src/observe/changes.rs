@@ -200,6 +200,7 @@ fn topic(change: &TopicChange<'_>) -> impl Iterator<Item = Change> {
             is_unclean: both
                 .is_some_and(|(a, b)| a.is_unclean_election(b.leader(), b.recovering())),
             rescue: None,
+            comparison: None,
         })))
     });
     whole.into_iter().chain(partitions)

@@ -18,6 +18,7 @@ use crate::image::{Image, QuotaEntity, configs, quota_record};
 use crate::raft::ControlRecord;
 use crate::records::audit::Audit;
 use crate::records::batch::{Batch, RawRecord};
+use crate::records::comparison::Comparison;
 use crate::records::rescue::Rescue;
 use crate::records::{ConfigRecord, Record};
 use crate::types::{Epoch, Offset, Timestamp, Uuid};
@@ -182,6 +183,7 @@ impl Feed {
             group: None,
             audits: BTreeMap::new(),
             rescues: BTreeMap::new(),
+            comparisons: BTreeMap::new(),
             events: Vec::new(),
         };
         // A bad record becomes an event.
@@ -220,6 +222,7 @@ struct Collector<'a> {
     audits: BTreeMap<Offset, Arc<Audit>>,
     /// By the offset of their elections.
     rescues: BTreeMap<Offset, Rescue>,
+    comparisons: BTreeMap<Offset, Comparison>,
     events: Vec<Event>,
 }
 
@@ -235,6 +238,8 @@ impl Visitor for Collector<'_> {
         }
         self.rescues
             .extend(Rescue::of(record).map(|rescue| (offset.next(), rescue)));
+        self.comparisons
+            .extend(Comparison::of(record).map(|ended| (offset.next(), ended)));
         if !is_needed(self.topic, image, record) {
             return Admission::Ignore;
         }
@@ -299,6 +304,13 @@ impl Collector<'_> {
             {
                 change.is_unclean &= rescue.is_unclean;
                 change.rescue = Some(Box::new(rescue));
+            }
+            if let Change::Partition(change) = &mut event.change
+                && let Some(ended) = self.comparisons.remove(&event.offset)
+                && let Some(after) = &change.values.after
+                && ended.announces(change.topic_id, change.index.0, after.leader)
+            {
+                change.comparison = Some(Box::new(ended));
             }
         }
         self.events

@@ -201,6 +201,7 @@ mod tests {
             fields: Vec::new(),
             is_unclean: false,
             rescue: None,
+            comparison: None,
         };
         let event = |offset| match offset {
             0 => event_at(0, Change::KraftVersion(1)),

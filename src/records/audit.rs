@@ -2,10 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::metadata::{NoOpRecord, Record};
+use super::metadata::Record;
+use super::tagged;
 
-/// The number of the tagged field.
-const TAG: u32 = 27_506;
 const VERSION: u64 = 1;
 
 /// The origin of the records that follow it in its batch. The texts come from outside.
@@ -25,14 +24,8 @@ impl Audit {
     /// `None` for other records, and for a field that this release cannot read.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
-        let Record::NoOp(record) = record else {
-            return None;
-        };
-        let mut tags = record.unknown_tags.as_slice().iter();
-        let (_, bytes) = tags.find(|(tag, _)| *tag == TAG)?;
-        let fields: Value = serde_json::from_slice(bytes).ok()?;
+        let fields = tagged::read(record, tagged::AUDIT, VERSION)?;
         let text = |key| Some(fields.get(key)?.as_str()?.to_owned());
-        fields.get("version").filter(|it| **it == VERSION)?;
         Some(Self {
             principal: text("principal")?,
             address: text("address")?,
@@ -44,12 +37,7 @@ impl Audit {
     /// The record that goes before those of the request.
     #[must_use]
     pub fn record(&self) -> Record {
-        let mut record = NoOpRecord::default();
-        let pushed = record
-            .unknown_tags
-            .push(TAG, self.json().to_string().into());
-        pushed.expect("it is the only tag");
-        record.into()
+        tagged::record([(tagged::AUDIT, self.json())])
     }
 
     /// The content of the tagged field.

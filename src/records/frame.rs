@@ -5,6 +5,7 @@
 use serde_json::{Value, json};
 
 use super::audit::Audit;
+use super::comparison::Comparison;
 use super::fault::RecordFault;
 use super::metadata::Record;
 use super::rescue::Rescue;
@@ -128,11 +129,14 @@ impl VersionedRecord {
     }
 
     /// The JSON form that `kafka-dump-log --cluster-metadata-decoder` prints as the payload. It
-    /// does not know the fields of an audit or rescue record, which are added.
+    /// does not know the fields of an audit, rescue or comparison record, which are added.
     #[must_use]
     pub fn json(&self) -> Value {
         let audit = Audit::of(&self.record).map(|it| it.json());
-        let own = audit.or_else(|| Rescue::of(&self.record).map(|rescue| rescue.json()));
+        let mut own = audit.or_else(|| Rescue::of(&self.record).map(|rescue| rescue.json()));
+        if let Some(comparison) = Comparison::of(&self.record) {
+            own.get_or_insert_default()["comparison"] = comparison.json();
+        }
         json!({
             "type": self.record.name(),
             "version": self.version,

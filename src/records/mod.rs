@@ -6,6 +6,7 @@
 
 pub mod audit;
 pub mod batch;
+pub mod comparison;
 pub mod control;
 pub mod fault;
 pub mod frame;
@@ -14,6 +15,7 @@ pub mod readings;
 pub mod rescue;
 pub mod rpc;
 pub mod schema;
+mod tagged;
 pub mod text;
 pub mod wire;
 

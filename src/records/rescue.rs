@@ -3,14 +3,13 @@
 
 use serde_json::{Value, json};
 
-use super::metadata::{NoOpRecord, Record};
+use super::metadata::Record;
+use super::tagged::{self, nullable, small};
 use crate::types::Uuid;
 use crate::types::ids::{base64url, parse_base64url};
 use crate::types::log_end::{Details, EpochEnd, LogEnd};
 use crate::types::proof::{Proof, prove};
 
-/// The number of the tagged field.
-const TAG: u32 = 27_507;
 const VERSION: u64 = 1;
 
 /// A replica with what it has answered.
@@ -36,13 +35,7 @@ impl Rescue {
     /// `None` for other records, and for a field that this release cannot read.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
-        let Record::NoOp(record) = record else {
-            return None;
-        };
-        let mut tags = record.unknown_tags.as_slice().iter();
-        let (_, bytes) = tags.find(|(tag, _)| *tag == TAG)?;
-        let fields: Value = serde_json::from_slice(bytes).ok()?;
-        fields.get("version").filter(|found| **found == VERSION)?;
+        let fields = tagged::read(record, tagged::RESCUE, VERSION)?;
         let mut proofs = Proof::ALL.into_iter();
         Some(Self {
             topic_id: parse_base64url(fields["topicId"].as_str()?)?,
@@ -54,15 +47,10 @@ impl Rescue {
         })
     }
 
-    /// The record that goes before that of the election.
+    /// The record without a comparison, as kraftd 0.4.0 wrote it.
     #[must_use]
     pub fn record(&self) -> Record {
-        let mut record = NoOpRecord::default();
-        let pushed = record
-            .unknown_tags
-            .push(TAG, self.json().to_string().into());
-        pushed.expect("it is the only tag");
-        record.into()
+        tagged::record([(tagged::RESCUE, self.json())])
     }
 
     /// Whether this is the election that the rescue announces.
@@ -147,21 +135,10 @@ impl Candidate {
     }
 }
 
-fn small(value: &Value) -> Option<i32> {
-    value.as_i64()?.try_into().ok()
-}
-
-/// `None` for a value that is neither null nor valid.
-fn nullable<T>(value: &Value, parse: fn(&Value) -> Option<T>) -> Option<Option<T>> {
-    match value {
-        Value::Null => Some(None),
-        other => parse(other).map(Some),
-    }
-}
-
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use crate::records::NoOpRecord;
 
     /// Broker 2 has 100 messages of partition 0, and broker 1 only 50.
     pub(crate) fn sample() -> Rescue {
@@ -201,7 +178,7 @@ pub(crate) mod tests {
             let (mut record, text) = (NoOpRecord::default(), rescue.json().to_string());
             record
                 .unknown_tags
-                .push(TAG, text.replace(old, new).into())
+                .push(tagged::RESCUE, text.replace(old, new).into())
                 .unwrap();
             assert_eq!(Rescue::of(&record.into()), None, "{new}");
         }

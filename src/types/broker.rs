@@ -114,6 +114,8 @@ pub enum NoteKind {
     /// The controller has `allow.everyone.if.no.acl.found=true`, and the broker is no super user.
     /// The sentence is its principal.
     NoSuperUser = 16,
+    /// An election waits for the broker to start or to answer.
+    Awaited = 17,
 }
 
 impl NoteKind {
@@ -137,6 +139,7 @@ impl NoteKind {
             Self::QueryThrottled,
             Self::Crashed,
             Self::NoSuperUser,
+            Self::Awaited,
         ];
         all.into_iter().find(|it| *it as i8 == number)
     }

@@ -9,7 +9,8 @@ use crate::http::facts::Facts;
 /// The series of one check.
 const CULPRITS_MAX: usize = 10;
 /// The advice that has an alert.
-const WITH_ALERT: [Check; 8] = [
+const WITH_ALERT: [Check; 9] = [
+    Check::PossibleLoss,
     Check::DiskHigh,
     Check::RackDistant,
     Check::PartitionEmptied,

@@ -183,6 +183,7 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
 fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
     let is_fencing = |(a, b): (&Broker, &Broker)| a.epoch == b.epoch && b.fenced && !a.fenced;
     match &event.change {
+        Change::Partition(change) if change.doubt().is_some() => Some(("unclean", "Possible loss")),
         Change::Partition(change) if change.rescue.is_some() => Some(("election", "Rescue")),
         Change::Partition(it) if it.is_unclean => Some(("unclean", "Unclean election")),
         Change::Leader(..) => Some(("election", "Election")),

@@ -43,6 +43,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
         }
         @if is_overview {
             (problems(page, verdict.problems().skip(1)))
+            (losses(page, verdict))
             @for found in verdict.findings.iter().filter(|found| is_prominent(found)) {
                 p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice)) }
             }
@@ -123,8 +124,25 @@ fn problems<'a>(page: &Page<'_>, problems: impl Iterator<Item = &'a Finding>) ->
     }
 }
 
+fn losses(page: &Page<'_>, verdict: &Verdict) -> Markup {
+    html! {
+        @if verdict.losses().next().is_some() {
+            ul.findings.box aria-label="Possible losses" {
+                @for found in verdict.losses() {
+                    li {
+                        p { b { (state(Severity::Degraded, "Possible loss")) } " " (found.text) }
+                        div.details { (details(page, found)) }
+                    }
+                }
+            }
+        }
+    }
+}
+
 fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
-    let is_folded = |finding: &&Finding| !finding.is_problem() && !is_prominent(finding);
+    let is_folded = |finding: &&Finding| {
+        !finding.is_problem() && !is_prominent(finding) && !finding.check.is_loss()
+    };
     let advice = Vec::from_iter(verdict.findings.iter().filter(is_folded));
     html! {
         @if let Some(first) = advice.first() {
@@ -152,6 +170,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
     let shared = verdict.shared_remedies();
     html! {
         (problems(page, verdict.problems()))
+        (losses(page, &verdict))
         @if !verdict.explanations.is_empty() {
             details #why.box {
                 summary { b { "Why, replica by replica, and all remedies" } }

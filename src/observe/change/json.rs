@@ -114,6 +114,12 @@ impl Change {
         if let Some(rescue) = self.partition().and_then(|change| change.rescue.as_ref()) {
             fields["rescue"] = rescue.json();
         }
+        if let Some(ended) = self
+            .partition()
+            .and_then(|change| change.comparison.as_ref())
+        {
+            fields["comparison"] = ended.json();
+        }
         fields
     }
 }

@@ -18,6 +18,7 @@ use crate::image::{
     configs,
 };
 use crate::raft::VoterNode;
+use crate::records::comparison::{Comparison, Doubt};
 use crate::records::rescue::Rescue;
 use crate::types::ids::is_reserved;
 use crate::types::{Epoch, NodeId, Offset, PartitionId, Uuid};
@@ -91,9 +92,16 @@ pub struct PartitionChange {
     pub is_unclean: bool,
     /// The new leader has messages that Kafka's choice lacked. Only the log shows that.
     pub rescue: Option<Box<Rescue>>,
+    /// How the comparison before a doubtful election has ended.
+    pub comparison: Option<Box<Comparison>>,
 }
 
 impl PartitionChange {
+    /// Why the election may have erased messages of another replica.
+    pub fn doubt(&self) -> Option<Doubt> {
+        self.comparison.as_ref()?.doubt()
+    }
+
     /// Whether the change is an unclean election, and no rescue.
     pub const fn is_plainly_unclean(&self) -> bool {
         self.is_unclean && self.rescue.is_none()

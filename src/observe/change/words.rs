@@ -171,14 +171,9 @@ fn whole_partition(change: &PartitionChange) -> String {
     }
 }
 
-fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
-    use PartitionField as F;
-    let (Some((a, b)), mut fields) = (change.values.both(), change.fields.clone()) else {
-        return Vec::new();
-    };
-    fields.sort_by_key(|it| !matches!(it, F::Leader | F::LeaderEpoch));
-    let list = |name: &str, old: &[i32], new: &[i32]| field(name, numbers(old), numbers(new));
-    let how = match &change.rescue {
+/// The kind of an election and the end of its comparison, to follow "elected".
+fn election(change: &PartitionChange) -> String {
+    let kind = match &change.rescue {
         Some(rescue) if rescue.is_unclean => {
             format!(" in an unclean election with a rescue ({})", rescue.ends())
         }
@@ -186,6 +181,23 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
         None if change.is_unclean => " in an unclean election".to_owned(),
         None => String::new(),
     };
+    match &change.comparison {
+        Some(ended) if ended.doubt().is_some() => {
+            format!("{kind} with a possible loss ({}: {ended})", ended.outcome())
+        }
+        Some(ended) if change.rescue.is_none() => format!("{kind} ({})", ended.outcome()),
+        _ => kind,
+    }
+}
+
+fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
+    use PartitionField as F;
+    let (Some((a, b)), mut fields) = (change.values.both(), change.fields.clone()) else {
+        return Vec::new();
+    };
+    fields.sort_by_key(|it| !matches!(it, F::Leader | F::LeaderEpoch));
+    let list = |name: &str, old: &[i32], new: &[i32]| field(name, numbers(old), numbers(new));
+    let how = election(change);
     let isr = match change.isr_change() {
         (true, false) => "ISR shrank",
         (false, true) => "ISR grew",

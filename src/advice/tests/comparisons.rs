@@ -1,0 +1,96 @@
+//! How comparisons have ended, and for whom they wait.
+
+use super::Cluster;
+use crate::advice::Scope;
+use crate::records::comparison::Standing::{self, *};
+use crate::records::comparison::{Comparison, tests::sample};
+use crate::types::{BrokerNote, NodeId, Note, NoteKind, PartitionId};
+
+fn cluster() -> Cluster {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1, 2, 3][..]; 8]);
+    cluster
+}
+
+impl Cluster {
+    fn compare(&mut self, partition: i32, standings: [Standing; 3]) {
+        let ended = Comparison {
+            topic_id: self.image.topic_by_name("t").unwrap().id(),
+            partition,
+            ..sample(&standings)
+        };
+        self.add(ended.record(None));
+        self.change("t", |change| {
+            (change.partition_id, change.leader) = (partition, 1)
+        });
+    }
+}
+
+#[test]
+fn each_ending_has_its_own_words() {
+    for (third, check, words) in [
+        (Answered, "recent-comparison", "none had more: t-0."),
+        (Unproven, "possible-loss", "but had no proof: t-0."),
+        (Silent, "possible-loss", "did not answer: t-0."),
+        (Down, "possible-loss", "still starting: t-0."),
+    ] {
+        let mut cluster = cluster();
+        cluster.compare(0, [Answered, Answered, third]);
+        let text = cluster.finding(check).text;
+        assert!(text.ends_with(words), "{text}");
+        assert_eq!(cluster.checks()[0] == "possible-loss", third != Answered);
+    }
+}
+
+#[test]
+fn loss_names_each_partition_and_outlasts_later_elections_for_a_day() {
+    let mut cluster = cluster();
+    for partition in 0..8 {
+        cluster.compare(partition, [Answered, Unproven, Silent]);
+        cluster.compare(partition, [Answered; 3]);
+        cluster.wait(3_600);
+    }
+    assert_eq!(cluster.finding("possible-loss").partitions.len(), 8);
+    assert_eq!(cluster.verdict(Scope::Topic("t")).losses().count(), 1);
+    cluster.wait(22 * 3_600);
+    assert!(cluster.finding("possible-loss").text.ends_with(": t-7."));
+    cluster.wait(3_600);
+    assert!(!cluster.checks().contains(&"possible-loss"));
+}
+
+#[test]
+fn transactions_are_at_risk_only_with_a_coordinator_and_an_election() {
+    for (has_coordinator, has_election) in [(true, true), (true, false), (false, true)] {
+        let mut cluster = cluster();
+        if has_coordinator {
+            cluster.topic("__transaction_state", &[&[1, 2, 3]]);
+        }
+        if has_election {
+            cluster.compare(0, [Answered; 3]);
+        }
+        let is_reported = cluster.checks().contains(&"transactions-at-risk");
+        assert_eq!(is_reported, has_coordinator && has_election);
+    }
+}
+
+#[test]
+fn wait_names_its_brokers_and_its_end() {
+    let mut cluster = cluster();
+    cluster.take_offline("t", &[], 1);
+    cluster.change_broker(3, 1, 0);
+    let note = Note::Comparison {
+        is_on_hold: false,
+        topic: "t".into(),
+        index: PartitionId(0),
+        numbers: String::new(),
+    };
+    let awaited = [2, 3].map(|id| BrokerNote::plain(NodeId(id), NoteKind::Awaited, ""));
+    cluster.quorum.notes.extend(awaited);
+    cluster.quorum.notes.push(BrokerNote {
+        broker: NodeId(1),
+        note,
+    });
+    let advice = cluster.verdict(Scope::Cluster).findings.remove(0).advice;
+    let words = "for the answer of broker 2, and for the start of broker 3. kraftd.election";
+    assert!(advice.contains(words), "{advice}");
+}

@@ -1,0 +1,245 @@
+//! How the comparison before a doubtful election has ended: a tagged field of the NoOpRecord before
+//! the election. Java's nodes and tools ignore the field.
+
+use std::fmt;
+
+use serde_json::{Value, json};
+
+use super::metadata::Record;
+use super::rescue::Rescue;
+use super::tagged::{self, nullable, small};
+use crate::types::Uuid;
+use crate::types::ids::{base64url, parse_base64url};
+
+const VERSION: u64 = 1;
+
+/// What a comparison has shown of one replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// The replica has answered, and has shown no more than the leader has.
+    Answered,
+    /// Its log is longer or newer than the leader's, but has no proof.
+    Unproven,
+    /// The brokers have not answered all questions about its log.
+    Unfinished,
+    /// The broker runs, and has not answered.
+    Silent,
+    /// The broker is not active, or the replica's directory is offline.
+    Down,
+}
+
+impl Standing {
+    const ALL: [Self; 5] = [
+        Self::Answered,
+        Self::Unproven,
+        Self::Unfinished,
+        Self::Silent,
+        Self::Down,
+    ];
+
+    const fn name(self) -> &'static str {
+        ["answered", "unproven", "unfinished", "silent", "down"][self as usize]
+    }
+
+    const fn doubt(self) -> Option<Doubt> {
+        match self {
+            Self::Answered => None,
+            Self::Unproven => Some(Doubt::NoProof),
+            Self::Unfinished | Self::Silent => Some(Doubt::NoAnswer),
+            Self::Down => Some(Doubt::Down),
+        }
+    }
+}
+
+/// Why an election may have erased messages that another replica had; the gravest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Doubt {
+    NoProof,
+    NoAnswer,
+    Down,
+}
+
+impl Doubt {
+    pub const ALL: [Self; 3] = [Self::NoProof, Self::NoAnswer, Self::Down];
+
+    #[must_use]
+    pub const fn clause(self) -> &'static str {
+        match self {
+            Self::NoProof => "another log was longer or newer, but had no proof",
+            Self::NoAnswer => "a running broker did not answer",
+            Self::Down => "a replica was down or still starting",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Compared {
+    pub broker: i32,
+    /// The end of its log, if the broker has reported it.
+    pub end: Option<i64>,
+    pub standing: Standing,
+}
+
+/// Its `Display` has a clause for each replica.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Comparison {
+    pub topic_id: Uuid,
+    pub partition: i32,
+    pub leader: i32,
+    /// Kafka's choice comes first.
+    pub replicas: Vec<Compared>,
+}
+
+impl Comparison {
+    /// `None` for other records, and for a field that this release cannot read.
+    #[must_use]
+    pub fn of(record: &Record) -> Option<Self> {
+        let fields = tagged::read(record, tagged::COMPARISON, VERSION)?;
+        let replicas = fields["replicas"].as_array()?.iter().map(|replica| {
+            let mut standings = Standing::ALL.into_iter();
+            Some(Compared {
+                broker: small(&replica["broker"])?,
+                end: nullable(replica.get("endOffset")?, Value::as_i64)?,
+                standing: standings.find(|known| replica["result"] == known.name())?,
+            })
+        });
+        Some(Self {
+            topic_id: parse_base64url(fields["topicId"].as_str()?)?,
+            partition: small(&fields["partition"])?,
+            leader: small(&fields["leader"])?,
+            replicas: replicas.collect::<Option<_>>()?,
+        })
+    }
+
+    /// The record that goes before that of the election. A rescue shares the record.
+    #[must_use]
+    pub fn record(&self, rescue: Option<&Rescue>) -> Record {
+        let rescue = rescue.map(|rescue| (tagged::RESCUE, rescue.json()));
+        tagged::record(
+            rescue
+                .into_iter()
+                .chain([(tagged::COMPARISON, self.json())]),
+        )
+    }
+
+    /// Whether this is the election that the comparison announces.
+    #[must_use]
+    pub fn announces(&self, topic_id: Uuid, partition: i32, leader: i32) -> bool {
+        (self.topic_id, self.partition, self.leader) == (topic_id, partition, leader)
+    }
+
+    /// `None` if all replicas have answered, and none had more than the leader.
+    #[must_use]
+    pub fn doubt(&self) -> Option<Doubt> {
+        let is_rival = |replica: &&Compared| replica.broker != self.leader;
+        let mut rivals = self.replicas.iter().filter(is_rival);
+        // An election does not wait for the answer of the only running replica.
+        let is_alone = rivals.all(|rival| rival.standing == Standing::Down);
+        let needed = self
+            .replicas
+            .iter()
+            .filter(|replica| !is_alone || is_rival(replica));
+        needed.filter_map(|replica| replica.standing.doubt()).min()
+    }
+
+    /// How the comparison has ended, as a clause.
+    #[must_use]
+    pub fn outcome(&self) -> &'static str {
+        self.doubt()
+            .map_or("all replicas answered, and none had more", Doubt::clause)
+    }
+
+    /// The content of the tagged field.
+    #[must_use]
+    pub fn json(&self) -> Value {
+        let replicas = self.replicas.iter().map(|replica| {
+            let result = replica.standing.name();
+            json!({"broker": replica.broker, "endOffset": replica.end, "result": result})
+        });
+        json!({
+            "version": VERSION,
+            "topicId": base64url(self.topic_id),
+            "partition": self.partition,
+            "leader": self.leader,
+            "replicas": Value::from_iter(replicas),
+        })
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let clauses = self.replicas.iter().map(|replica| {
+            let what = match (replica.end, replica.standing) {
+                (Some(end), _) if replica.broker == self.leader => {
+                    format!("was elected with its log end at {end}")
+                }
+                (None, _) if replica.broker == self.leader => {
+                    "was elected without an answer".into()
+                }
+                (None, Standing::Down) => "was down or still starting".into(),
+                (None, _) => "did not answer".into(),
+                (Some(end), Standing::Unproven) => format!("ended at {end} without a proof"),
+                (Some(end), Standing::Unfinished) => format!("ended at {end} with questions open"),
+                (Some(end), Standing::Down) => format!("ended at {end} and then stopped"),
+                (Some(end), _) => format!("ended at {end}"),
+            };
+            format!("broker {} {what}", replica.broker)
+        });
+        f.write_str(&Vec::from_iter(clauses).join(", "))
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::Standing::*;
+    use super::*;
+
+    /// Broker 1 leads partition 0. The standings are those of the brokers from 1 on.
+    pub(crate) fn sample(standings: &[Standing]) -> Comparison {
+        let replicas = (1..).zip(standings).map(|(broker, &standing)| Compared {
+            broker,
+            end: (!matches!(standing, Silent | Down)).then_some(50 * i64::from(broker)),
+            standing,
+        });
+        Comparison {
+            topic_id: Uuid::from_u128(7),
+            partition: 0,
+            leader: 1,
+            replicas: replicas.collect(),
+        }
+    }
+
+    #[test]
+    fn gravest_standing_gives_the_doubt() {
+        for (standings, doubt) in [
+            ([Answered, Answered, Answered], None),
+            ([Answered, Silent, Unproven], Some(Doubt::NoProof)),
+            ([Answered, Down, Unfinished], Some(Doubt::NoAnswer)),
+            ([Silent, Answered, Down], Some(Doubt::NoAnswer)),
+            ([Silent, Down, Down], Some(Doubt::Down)),
+        ] {
+            assert_eq!(sample(&standings).doubt(), doubt, "{standings:?}");
+        }
+    }
+
+    #[test]
+    fn field_is_read_completely_or_not_at_all() {
+        let (comparison, rescue) = (
+            sample(&Standing::ALL),
+            super::super::rescue::tests::sample(),
+        );
+        let record = comparison.record(Some(&rescue));
+        assert_eq!(Comparison::of(&record).as_ref(), Some(&comparison));
+        assert_eq!(Rescue::of(&record), Some(rescue));
+        for (old, new) in [
+            ("\"version\":1", "\"version\":2"),
+            ("silent", "asleep"),
+            ("endOffset", "end"),
+            ("50", "\"50\""),
+        ] {
+            let text = comparison.json().to_string().replace(old, new);
+            let record = tagged::record([(tagged::COMPARISON, text.parse().unwrap())]);
+            assert_eq!(Comparison::of(&record), None, "{new}");
+        }
+    }
+}
