@@ -1,7 +1,7 @@
 //! Scenes in which a careless comparison of the logs elects the wrong replica.
 
 use crate::judge::{Exception, Harm, Judge, Verdict};
-use crate::play::{COMPARE_TICKS, Fate, Stage};
+use crate::play::{COMPARE_TICKS, Fate, MINUTE_TICKS, Stage};
 use crate::scene::Action::{self, *};
 use crate::scene::{Step, Variant};
 
@@ -64,6 +64,8 @@ fn intact_replica_wins_over_a_cut_tail_also_after_a_failover() {
     for (min_isr, end) in [
         (1, &[(Start, 2), (StartWithoutTail, 1)][..]),
         (1, &[(StartThrottling, 2), (StartWithoutTail, 1)]),
+        (1, &[(StartCold, 2), (StartWithoutTail, 1)]),
+        (1, &power_cut[..2]),
         (2, &power_cut[..2]),
         (2, &power_cut),
     ] {
@@ -156,8 +158,8 @@ fn log_of_another_broker_or_without_its_start_is_no_evidence() {
         ];
         for (ours, java, _) in fates(2, false, &scene) {
             assert_eq!(
-                (ours.leaders, ours.kept),
-                (java.leaders, java.kept),
+                (ours.leaders, ours.erased()),
+                (java.leaders, java.erased()),
                 "{other:?}"
             );
         }
@@ -165,7 +167,7 @@ fn log_of_another_broker_or_without_its_start_is_no_evidence() {
 }
 
 #[test]
-fn broker_that_never_answers_delays_an_election_by_at_most_the_wait() {
+fn broker_that_never_answers_delays_an_election_by_at_most_its_minute() {
     for (other, choice) in [
         (StartMute, Start),
         (Start, StartMute),
@@ -174,7 +176,7 @@ fn broker_that_never_answers_delays_an_election_by_at_most_the_wait() {
         let scene = [(Stop, 2), LATER, (Crash, 1), LATER, (other, 2), (choice, 1)];
         for (ours, java, _) in fates(2, false, &scene) {
             assert_eq!((ours.leaders, ours.has_leader), (11, true));
-            assert!((1..=COMPARE_TICKS).contains(&(ours.outage - java.outage)));
+            assert!((COMPARE_TICKS..=MINUTE_TICKS).contains(&(ours.outage - java.outage)));
         }
     }
 }

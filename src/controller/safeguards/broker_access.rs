@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Policy;
+use super::broker_runs::{Run, UNREACHABLE_MS};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::keys::BROKER_CLIENT_LISTENER;
@@ -24,8 +25,6 @@ const RETRY_MS_MAX: u64 = 1_000;
 /// The pause after a test that has not succeeded. It doubles, because brokers log each refusal.
 const TEST_PAUSE_MS: u64 = 2_000;
 const DOUBLINGS_MAX: u32 = 8;
-/// A broker counts as unreachable once its queries have failed for so long.
-const UNREACHABLE_MS: u64 = 20_000;
 /// After a throttled response, queries stay small for this time. Quotas apply to some seconds.
 const THROTTLED_MS: u64 = 60_000;
 /// `status` names a quota for this time after it has cost an election its comparison.
@@ -67,6 +66,7 @@ struct Source {
 #[derive(Debug, Default)]
 pub(in crate::controller) struct BrokerAccess {
     brokers: BTreeMap<NodeId, Source>,
+    runs: BTreeMap<NodeId, Run>,
     /// Until these times, fenced brokers count as starting. A fetch renews even an expired entry.
     pub starting: BTreeMap<NodeId, Instant>,
     /// For the shell.
@@ -110,6 +110,15 @@ impl BrokerAccess {
         let epoch = |id| view.image.broker(id).map(|it| it.epoch);
         self.brokers.retain(|id, it| epoch(*id) == Some(it.epoch));
         self.starting.retain(|id, _| epoch(*id).is_some());
+        self.runs.retain(|id, _| epoch(*id).is_some());
+    }
+
+    pub(super) fn run(&self, id: NodeId) -> Run {
+        self.runs.get(&id).copied().unwrap_or_default()
+    }
+
+    pub(super) fn unfenced(&mut self, id: NodeId, now: Instant) {
+        self.runs.entry(id).or_default().begin(now);
     }
 
     /// Whether a process of this fenced broker has lately shown that it wants to run.
@@ -119,7 +128,7 @@ impl BrokerAccess {
             && view.image.broker(id).is_some_and(|broker| broker.fenced)
     }
 
-    pub(super) fn is_unreachable(&self, view: &View<'_>, broker: &Broker) -> bool {
+    pub(super) fn keeps_failing(&self, view: &View<'_>, broker: &Broker) -> bool {
         self.known(broker).is_some_and(|source| {
             matches!(source.access, Access::Failed(since, _)
                 if view.now.instant.since(since) >= UNREACHABLE_MS)
@@ -163,8 +172,13 @@ impl BrokerAccess {
         }
     }
 
-    /// Tries the login and the rights on one replica of the broker, until they have worked once.
+    /// For a heartbeat of an active broker. Tries the login and the rights on one of its replicas,
+    /// until they have worked once.
     pub(super) fn test(&mut self, view: &View<'_>, broker: &Broker) {
+        if self.keeps_failing(view, broker) {
+            let run = self.runs.entry(broker.id).or_default();
+            run.beats_while_failing(broker, view.now.instant);
+        }
         let (source, now) = (self.of(broker), view.now.instant);
         if source.access == Access::Works || source.next_test > now {
             return;
@@ -196,6 +210,9 @@ impl BrokerAccess {
     }
 
     pub(super) fn answered(&mut self, now: Instant, broker: &Broker, answer: &LogAnswer) {
+        if !matches!(answer.ends, Err(QueryFailure::Failed(_))) {
+            self.runs.entry(broker.id).or_default().answered(broker);
+        }
         let source = self.of(broker);
         source.failures = if answer.ends.is_ok() {
             0
@@ -280,7 +297,7 @@ impl BrokerAccess {
                 Some((NoteKind::Unidentified, String::new()))
             }
             Access::Refused(why) => Some((NoteKind::QueryRejected, why.to_string())),
-            Access::Failed(_, why) if self.is_unreachable(view, broker) => {
+            Access::Failed(_, why) if self.keeps_failing(view, broker) => {
                 Some((NoteKind::QueryFailed, why.clone()))
             }
             _ if source.missed_at.is_some_and(is_recent) => {

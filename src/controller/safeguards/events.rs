@@ -188,6 +188,8 @@ impl Safeguards {
         self.comparisons
             .set_starting(view, broker.id, after.is_starting);
         if after.has_returned {
+            let access = &mut self.comparisons.access;
+            access.unfenced(broker.id, view.now.instant);
             self.readiness.watch(view, broker.id);
         }
     }

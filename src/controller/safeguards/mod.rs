@@ -59,6 +59,7 @@
 //!   topics and the limits.
 
 mod broker_access;
+mod broker_runs;
 mod crash_detection;
 mod demotion;
 mod draft;

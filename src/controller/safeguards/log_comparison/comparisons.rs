@@ -4,23 +4,23 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::doubts::{Deferred, Gate, Known, Shutdown};
-use super::verdict::{Copies, Missing, Replica, Verdict};
+use super::ending;
+use super::verdict::Verdict;
 use super::wait::{Comparator, Wait};
-use crate::controller::partitions::election::Claim;
 use crate::controller::safeguards::broker_access::BrokerAccess;
 use crate::controller::safeguards::{Draft, Policy};
 use crate::controller::{Settings, View};
-use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
-use crate::records::rescue::{Candidate, Rescue};
+use crate::image::{Broker, Image, PartitionKey, ScanPosition};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
-use crate::types::proof::{Proof, prove};
-use crate::types::{BrokerNote, Instant, NodeId, Note};
+use crate::types::{BrokerNote, Instant, NodeId, Note, NoteKind};
 
 /// The pause between two checks of all waits: this time, and a millisecond for so many waits.
 const SWEEP_MS: u64 = 100;
 const WAITS_PER_MS: usize = 200;
 /// Limit of the notes about waits, and of those about brokers that cannot be queried.
 const NOTES_MAX: usize = 10;
+/// Limit of the notes about awaited brokers, which have no text.
+const AWAITED_MAX: usize = 200;
 
 /// The elections after a comparison.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,6 +44,8 @@ pub(crate) struct Comparisons {
     pub(in crate::controller::safeguards) access: BrokerAccess,
     /// For each broker that is Java's choice, one waiting partition on hold and one other.
     examples: BTreeMap<(NodeId, bool), PartitionKey>,
+    /// For each broker whose answer is missing, one partition that has waited for it.
+    awaited: BTreeMap<NodeId, PartitionKey>,
     /// Where the last heartbeat of a doubted broker found a partition that keeps the doubt alive.
     last_members: BTreeMap<NodeId, ScanPosition>,
     tally: Tally,
@@ -67,6 +69,12 @@ impl Comparisons {
         access
             .starting
             .extend(fenced.map(|broker| (broker.id, soon)));
+        // The predecessor may also have waited for a broker that it had just unfenced.
+        for broker in image.brokers().values() {
+            if is_inheriting && !broker.fenced {
+                access.unfenced(broker.id, now);
+            }
+        }
         Self {
             known: Arc::new(known),
             is_off: false,
@@ -76,6 +84,7 @@ impl Comparisons {
             next_sweep: Instant::NEVER,
             access,
             examples: BTreeMap::new(),
+            awaited: BTreeMap::new(),
             last_members: BTreeMap::new(),
             tally: Tally::default(),
         }
@@ -187,7 +196,6 @@ impl Comparisons {
                 Some(_) => Instant::NEVER,
                 None => comparator.view.now.instant.plus_ms(comparator.wait_ms),
             },
-            extension: Instant(0),
             is_requested: false,
             denied_at: None,
             answers: Vec::new(),
@@ -263,6 +271,7 @@ impl Comparisons {
         if self.unchecked.is_empty() {
             self.unchecked = self.waits.keys().copied().collect();
             self.examples.retain(|_, key| self.waits.contains_key(key));
+            self.awaited.retain(|_, key| self.waits.contains_key(key));
             self.next_sweep = Instant::NEVER;
         }
         for _ in 0..view.settings.slice {
@@ -301,18 +310,22 @@ impl Comparisons {
         let Some(found) = found.filter(|found| found.state.leader() < 0) else {
             return drop(self.waits.remove(&key));
         };
-        let is_valid = comparator.update(&self.access, found, wait);
+        let is_valid = comparator.update(found, wait);
         let copies = comparator.copies(&self.known, &self.access, found, wait);
         let copies = copies.filter(|_| is_valid);
         match copies.map(|copies| (Comparator::verdict(wait, &copies), copies)) {
             Some((Verdict::Wait(missing), _)) => {
-                for Missing { broker, question } in missing {
-                    if let Some(broker) = view.image.broker(NodeId(broker)) {
-                        self.access.want(broker, key, question);
-                    }
-                }
-                self.next_sweep = self.next_sweep.min(wait.next_end(view.now.instant));
                 let is_on_hold = wait.deadline == Instant::NEVER;
+                for missing in missing {
+                    let id = NodeId(missing.broker);
+                    if let Some(broker) = view.image.broker(id).filter(|_| missing.can_answer) {
+                        self.access.want(broker, key, missing.question);
+                    }
+                    self.awaited.extend((!is_on_hold).then_some((id, key)));
+                }
+                if wait.deadline > view.now.instant {
+                    self.next_sweep = self.next_sweep.min(wait.deadline);
+                }
                 self.examples
                     .insert((NodeId(wait.choice.broker), is_on_hold), key);
                 return;
@@ -325,15 +338,14 @@ impl Comparisons {
                 for replica in copies.all() {
                     self.access.concluded(view, NodeId(replica.broker), key);
                 }
-                if let Verdict::Overrule(leader, proof) = verdict {
-                    self.tally.overruled += 1;
-                    let rescue = rescue(found, &copies, wait.choice.claim, leader, proof);
-                    let election = comparator.elect(found, leader);
-                    let both = election.map(|election| [rescue.record().at(0), election]);
-                    records.extend(both.into_iter().flatten());
-                } else {
-                    report_longer_log(found, &copies);
-                    records.extend(comparator.elect(found, copies.choice.broker));
+                let (leader, proof) = match verdict {
+                    Verdict::Overrule(leader, proof) => (leader, Some(proof)),
+                    _ => (copies.choice.broker, None),
+                };
+                self.tally.overruled += u64::from(proof.is_some());
+                if let Some(election) = comparator.elect(found, leader) {
+                    let ending = ending::record(found, &copies, wait.choice.claim, leader, proof);
+                    records.extend([ending, election]);
                 }
             }
         }
@@ -348,7 +360,20 @@ impl Comparisons {
         });
     }
 
-    /// The numbers of some waiting partitions, and the brokers that cannot be queried.
+    /// The brokers for which an election waits at this moment.
+    fn awaited(&self, comparator: &Comparator<'_>) -> impl Iterator<Item = NodeId> {
+        self.awaited.iter().filter_map(move |(id, key)| {
+            let (found, wait) = (comparator.view.image.find(*key)?, self.waits.get(key)?);
+            let copies = comparator.copies(&self.known, &self.access, found, wait)?;
+            let Verdict::Wait(missing) = Comparator::verdict(wait, &copies) else {
+                return None;
+            };
+            missing.iter().any(|one| one.broker == id.0).then_some(*id)
+        })
+    }
+
+    /// The numbers of some waiting partitions, the brokers for which they wait, and the brokers
+    /// that cannot be queried.
     pub(in crate::controller) fn notes(
         &self,
         comparator: &Comparator<'_>,
@@ -379,52 +404,11 @@ impl Comparisons {
                 let (kind, sentence) = self.access.obstacle(view, it)?;
                 Some(BrokerNote::plain(it.id, kind, sentence))
             });
-        waits.take(NOTES_MAX).chain(obstacles.take(NOTES_MAX))
-    }
-}
-
-/// The other replica drops messages, as under Java. Only this line shows how many.
-fn report_longer_log(FoundPartition { topic, index, .. }: FoundPartition<'_>, copies: &Copies<'_>) {
-    let (name, choice) = (topic.name(), copies.choice);
-    let Some(own) = choice.log else { return };
-    let others = copies.others.iter().filter_map(|other| other.log);
-    let mut longer = others.filter(|log| log.end > own.end).peekable();
-    if longer.peek().is_some() {
-        let why = match longer.any(|log| prove(log, own, false).is_err()) {
-            true => "the brokers have not answered all questions about the longer log in time",
-            false => "the longer log has no proof",
-        };
-        tracing::warn!(
-            "Electing Kafka's choice {} for {name}-{index}, because {why}: {copies}",
-            choice.broker
-        );
-    }
-}
-
-/// Logs an overruling, and returns its evidence.
-fn rescue(
-    FoundPartition { topic, index, .. }: FoundPartition<'_>,
-    copies: &Copies<'_>,
-    claim: Claim,
-    leader: i32,
-    proof: Proof,
-) -> Rescue {
-    let (name, choice) = (topic.name(), copies.choice.broker);
-    tracing::warn!(
-        "Electing broker {leader} instead of {choice} for {name}-{index} in a rescue: {copies}"
-    );
-    let candidate = |broker| {
-        let is_own = |replica: &&Replica<'_>| replica.broker == broker;
-        let log = copies.all().find(is_own).and_then(|replica| replica.log);
-        let log = log.expect("a proof needs both answers").clone();
-        Candidate { broker, log }
-    };
-    Rescue {
-        topic_id: topic.id(),
-        partition: index.0,
-        proof,
-        is_unclean: claim != Claim::Member,
-        leader: candidate(leader),
-        choice: candidate(choice),
+        let awaited = self.awaited(comparator).take(AWAITED_MAX);
+        let awaited = awaited.map(|id| BrokerNote::plain(id, NoteKind::Awaited, ""));
+        waits
+            .take(NOTES_MAX)
+            .chain(awaited)
+            .chain(obstacles.take(NOTES_MAX))
     }
 }

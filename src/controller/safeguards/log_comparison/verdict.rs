@@ -14,10 +14,12 @@ pub(super) struct Replica<'a> {
     pub log: Option<&'a LogEnd>,
 }
 
-/// What a running broker has yet to answer.
+/// What a broker has yet to answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Missing {
     pub broker: i32,
+    /// Otherwise the broker must start first.
+    pub can_answer: bool,
     /// Without a question, the start and the end of the log.
     pub question: Option<Question>,
 }
@@ -41,11 +43,12 @@ pub(super) struct Copies<'a> {
 }
 
 impl Replica<'_> {
-    fn missing(&self, question: Option<Question>) -> Option<Missing> {
-        self.can_lead.then_some(Missing {
+    const fn missing(&self, question: Option<Question>) -> Missing {
+        Missing {
             broker: self.broker,
+            can_answer: self.can_lead,
             question,
-        })
+        }
     }
 }
 
@@ -73,7 +76,7 @@ impl<'a> Copies<'a> {
         match self.choice.can_lead {
             true if self.others.iter().all(is_covered) => Verdict::Confirm,
             true => Verdict::Wait(Vec::from_iter(
-                silent.filter_map(|replica| replica.missing(Some(Question::Details))),
+                silent.map(|replica| replica.missing(Some(Question::Details))),
             )),
             false => Verdict::Void,
         }
@@ -101,7 +104,7 @@ impl<'a> Copies<'a> {
             };
             let needs = needs.into_iter().flatten();
             if needs.clone().all(|(one, _)| one.is_awaited) {
-                let questions = needs.filter_map(|(one, question)| one.missing(question));
+                let questions = needs.map(|(one, question)| one.missing(question));
                 missing.get_or_insert_with(Vec::new).extend(questions);
             }
         }

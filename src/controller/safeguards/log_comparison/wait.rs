@@ -1,17 +1,6 @@
 //! One election that waits for the answers of its replicas.
-//!
-//! A skipped wait costs only the chance of a rescue. So by default, an election waits for a replica
-//! only if its broker shows signs of life:
-//!
-//! | the broker | the election waits |
-//! |---|---|
-//! | is active, or starts | until the deadline |
-//! | has answered, and a proof needs more facts | twice as long |
-//! | still starts at the deadline | while the partition could take no `acks=all` write anyway |
-//! | is down, has lost the directory, refuses queries or has stayed unreachable | not at all |
-//!
-//! With a value in `kraftd.election.compare.ms`, the election waits that long for every replica.
 
+use super::deadlines::Deadlines;
 use super::doubts::Known;
 use super::verdict::{Copies, Replica, Verdict};
 use crate::controller::View;
@@ -29,8 +18,6 @@ use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
 /// A partition on hold tries a denied query again after this time.
 const DENIED_MS: u64 = 60_000;
-/// The longest wait for a broker that loads its logs, in multiples of the usual one: 5 minutes.
-const LOADING_WAITS_MAX: u64 = 60;
 
 #[derive(Debug)]
 pub(super) struct Answer {
@@ -43,10 +30,8 @@ pub(super) struct Answer {
 pub(super) struct Wait {
     pub leader_epoch: i32,
     pub choice: Choice,
-    /// Never during a hold.
+    /// The end of the usual wait; never during a hold.
     pub deadline: Instant,
-    /// A broker that has loaded its logs after the deadline may answer until this time.
-    pub extension: Instant,
     /// A client waits for the result.
     pub is_requested: bool,
     /// A broker has refused a right on the topic at this time. All brokers have the same ACLs.
@@ -69,14 +54,6 @@ impl Wait {
             epoch: broker.epoch,
             log,
         });
-    }
-
-    /// The next time at which the election stops waiting for a replica.
-    pub(super) fn next_end(&self, now: Instant) -> Instant {
-        let ends = [self.deadline, self.extension].into_iter();
-        ends.filter(|end| *end > now)
-            .min()
-            .unwrap_or(Instant::NEVER)
     }
 }
 
@@ -117,13 +94,8 @@ impl<'a> Comparator<'a> {
         !stays
     }
 
-    /// Moves the deadlines of the wait. Returns false if the election must start over.
-    pub(super) fn update(
-        &self,
-        access: &BrokerAccess,
-        found: FoundPartition<'_>,
-        wait: &mut Wait,
-    ) -> bool {
+    /// Moves the deadline of the wait. Returns false if the election must start over.
+    pub(super) fn update(&self, found: FoundPartition<'_>, wait: &mut Wait) -> bool {
         let (topic, partition) = (found.topic, found.state);
         let now = self.view.now.instant;
         let allows_unclean = || wait.is_requested || self.configs.allows_unclean(topic);
@@ -138,47 +110,12 @@ impl<'a> Comparator<'a> {
             .has_online_replica(partition, wait.choice.broker)
         {
             // The wait begins when the hold ends.
-            (wait.deadline, wait.extension) = (Instant::NEVER, Instant(0));
+            wait.deadline = Instant::NEVER;
             return self.wait_ms > 0 && !wait.is_requested;
         }
         // An operator can shorten a long wait.
         wait.deadline = wait.deadline.min(now.plus_ms(self.wait_ms));
-        if self.waits_for_all || wait.is_requested {
-            wait.extension = Instant(0);
-        } else if self.has_time_for_loading(access, found, wait) {
-            let limit = wait
-                .deadline
-                .plus_ms((LOADING_WAITS_MAX - 1) * self.wait_ms);
-            wait.extension = limit.min(now.plus_ms(self.wait_ms));
-        }
         true
-    }
-
-    /// Whether the broker of a replica loads its logs, while too few replicas run for a write with
-    /// `acks=all`. A topic with unclean elections has chosen availability.
-    fn has_time_for_loading(
-        &self,
-        access: &BrokerAccess,
-        found: FoundPartition<'_>,
-        wait: &Wait,
-    ) -> bool {
-        let (topic, partition) = (found.topic, found.state);
-        let (view, replicas) = (self.view, partition.replicas().iter());
-        let is_loading = |id: &i32| {
-            access.is_starting(view, NodeId(*id))
-                && self.rules.image.has_online_replica(partition, *id)
-        };
-        let running = replicas
-            .clone()
-            .filter(|id| self.rules.image.may_lead(partition, **id));
-        let has_answered = |broker| wait.answer_of(broker).is_some();
-        replicas.clone().any(is_loading)
-            && view
-                .image
-                .broker(NodeId(wait.choice.broker))
-                .is_some_and(has_answered)
-            && !self.configs.allows_unclean(topic)
-            && running.count() < self.configs.of_topic(topic).min_isr
     }
 
     /// `None` if Java's choice is no longer a replica.
@@ -192,30 +129,23 @@ impl<'a> Comparator<'a> {
         let partition = found.state;
         let (view, now) = (self.view, self.view.now.instant);
         let is_denied = wait.denied_at.is_some_and(|at| now.since(at) < DENIED_MS);
-        let (is_early, is_extended) = (now < wait.deadline, now < wait.extension);
         let awaits_all = self.waits_for_all || wait.deadline == Instant::NEVER;
-        // After a power cut, each login at a broker that has just started can take seconds.
-        let awaits_proof = !wait.is_requested && now < wait.deadline.plus_ms(self.wait_ms);
-        let awaits_starting =
-            is_early || (is_extended && self.has_time_for_loading(access, found, wait));
+        let deadlines = Deadlines {
+            view,
+            access,
+            found,
+            wait,
+            wait_ms: self.wait_ms,
+            allows_unclean: self.configs.allows_unclean(found.topic),
+        };
         let replicas = partition.replicas().iter().filter_map(|&id| {
             let broker = view.image.broker(NodeId(id))?;
             let is_online = self.rules.image.has_online_replica(partition, id);
             let can_lead =
                 broker.is_active() && (is_online || self.new_directory(found, id).is_some());
-            let is_worth_waiting = if awaits_all {
-                is_early
-            } else if can_lead {
-                let has_answered = wait.answer_of(broker).is_some();
-                (is_early || is_extended || (awaits_proof && has_answered))
-                    && !access.is_unreachable(view, broker)
-            } else if is_online {
-                awaits_starting && access.is_starting(view, broker.id)
-            } else {
-                // Its new disk may be a copy, and so have more than the new disk of the choice.
-                is_early
-                    && (broker.is_active() || access.is_starting(view, broker.id))
-                    && view.image.is_blank(found, wait.choice.broker)
+            let is_worth_waiting = match awaits_all {
+                true => now < wait.deadline,
+                false => deadlines.awaits(broker, can_lead),
             };
             Some(Replica {
                 broker: id,

@@ -1,10 +1,11 @@
 //! Queries, refusals and requested elections. `protocol-tests/twins` compares outcomes with Java's.
 
+mod deadlines;
+
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{ElectLeadersRequest, TopicName, UnregisterBrokerRequest};
 
 use crate::controller::brokers::unregister;
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
@@ -239,29 +240,6 @@ fn throttled_query_is_halved_and_a_fatal_quota_is_named() {
     }
 }
 
-/// Broker 3 is the last one in sync and ready, while the others load their logs.
-#[test]
-fn wait_for_loading_brokers_ends_after_five_minutes_or_with_enough_replicas() {
-    for (key, value, end_s) in [
-        (MIN_ISR, "2", 300),
-        (MIN_ISR, "1", 5),
-        (UNCLEAN, "true", 5),
-        (COMPARE_MS, "7000", 7),
-    ] {
-        let mut world = offline();
-        world.config(BROKER, "", MIN_ISR, "2");
-        world.config(BROKER, "", key, value);
-        (1..=2).for_each(|id| world.change(id, |it| it.fenced = 1));
-        world.change(3, |it| it.fenced = -1);
-        world.reset_soft();
-        while world.led_by(3) < 5 {
-            world.advance(answering);
-            assert!(world.now_ms < 400_000);
-        }
-        assert_eq!(world.now_ms / 1_000, end_s, "{key}={value}");
-    }
-}
-
 #[test]
 fn brokers_that_have_answered_get_a_second_wait_for_the_proof() {
     let without_details: Brokers = |query| {
@@ -369,7 +347,7 @@ fn changed_configuration_applies_to_a_running_wait() {
         world.config(BROKER, "", UNCLEAN, "true");
         world.soft.handovers.elect_later();
         (0..20).for_each(|_| drop(world.advance(answering)));
-        assert_eq!(world.note_kinds(), [NoteKind::Comparing]);
+        assert_eq!(world.note_kinds(), [NoteKind::Comparing, NoteKind::Awaited]);
         world.config(BROKER, "", key, value);
         (0..20).for_each(|_| drop(world.advance(answering)));
         assert_eq!((world.led_by(leader), world.note_kinds().len()), (5, 0));

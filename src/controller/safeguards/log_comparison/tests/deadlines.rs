@@ -1,0 +1,105 @@
+//! The rows of the wait, with the default times.
+
+use super::{Brokers, answering, offline};
+use crate::controller::Request;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
+use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::tests::World;
+use crate::keys::{BROKER, COMPARE_MS};
+use crate::records::rpc::BrokerHeartbeatRequest;
+use crate::types::NoteKind;
+use crate::types::log_end::{LogAnswer, QueryFailure};
+
+const FAILING: Brokers = |query| {
+    let ends = Err(QueryFailure::Failed("no connection".into()));
+    Some(LogAnswer { query, ends })
+};
+
+/// All brokers load their logs. Broker 3 is Kafka's choice.
+fn after_power_cut() -> World {
+    let mut world = offline();
+    (1..=2).for_each(|id| world.change(id, |change| change.fenced = 1));
+    world.reset_soft();
+    world
+}
+
+impl World {
+    fn ready(&mut self, ids: &[i32]) {
+        for &broker_id in ids {
+            let heartbeat = BrokerHeartbeatRequest {
+                broker_id,
+                broker_epoch: self.epoch(broker_id),
+                current_metadata_offset: i64::MAX,
+                ..Default::default()
+            };
+            self.take(2, Request::BrokerHeartbeat(heartbeat)).unwrap();
+        }
+    }
+
+    /// Returns the second in which all partitions have leaders, or `limit_s`.
+    fn elected_by(&mut self, limit_s: u64, brokers: Brokers) -> u64 {
+        while self.led_by(-1) > 0 && self.now_ms < limit_s * 1_000 {
+            self.advance(brokers);
+        }
+        self.now_ms / 1_000
+    }
+
+    fn awaited(&mut self) -> Vec<i32> {
+        let notes = self.rule(|view, soft| soft.safeguards.notes(view, &soft.brokers));
+        let awaited = notes
+            .iter()
+            .filter(|noted| noted.kind() == NoteKind::Awaited);
+        awaited.map(|noted| noted.broker.0).collect()
+    }
+}
+
+#[test]
+fn wait_ends_as_the_table_says() {
+    for (ready, brokers, key, value, end_s) in [
+        (&[3][..], answering as Brokers, MIN_ISR, "2", 300),
+        (&[3], answering, MIN_ISR, "1", 300),
+        (&[3], FAILING, MIN_ISR, "1", 60),
+        (&[3], answering, UNCLEAN, "true", 5),
+        (&[3], answering, COMPARE_MS, "7000", 7),
+        (&[3, 2], answering, MIN_ISR, "3", 5),
+        (&[3, 2, 1], answering, MIN_ISR, "1", 0),
+        (&[3, 2, 1], FAILING, MIN_ISR, "1", 60),
+        (&[3, 2, 1], FAILING, UNCLEAN, "true", 5),
+        (&[3, 2, 1], FAILING, COMPARE_MS, "7000", 7),
+    ] {
+        let mut world = after_power_cut();
+        world.config(BROKER, "", key, value);
+        world.ready(ready);
+        assert_eq!(
+            world.elected_by(400, brokers),
+            end_s,
+            "{ready:?} {key}={value}"
+        );
+    }
+}
+
+#[test]
+fn failures_within_the_minute_do_not_end_the_wait() {
+    let mut world = after_power_cut();
+    for second in (2..=50).step_by(2) {
+        world.ready(&[1, 2, 3]);
+        assert_eq!(world.elected_by(second, FAILING), second);
+    }
+    assert_eq!(world.awaited(), [1, 2, 3]);
+    assert!(world.elected_by(400, answering) <= 51);
+    assert_eq!(world.awaited(), [0; 0]);
+}
+
+#[test]
+fn minute_begins_at_the_unfencing_and_ends_with_the_five_minutes() {
+    for (ready_s, end_s) in [(100, 160), (280, 300)] {
+        let mut world = after_power_cut();
+        world.ready(&[3]);
+        world.elected_by(ready_s, answering);
+        assert_eq!(world.awaited(), [1, 2]);
+        world.ready(&[2]);
+        world.elected_by(ready_s + 1, FAILING);
+        assert_eq!(world.awaited(), [2]);
+        assert_eq!(world.elected_by(400, FAILING), end_s);
+    }
+}
