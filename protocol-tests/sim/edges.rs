@@ -91,7 +91,7 @@ impl Edge {
                 }
                 Comparison::Unproven => "a longer log without a proof does not lead",
             },
-            Self::LoadingBrokers => "a power cut waits for brokers that load their logs",
+            Self::LoadingBrokers => "a power cut waits for cold and loading brokers, and no others",
             Self::Proofs => "the proofs hold for random histories of a partition",
             Self::Ward(scene) => match scene {
                 Ward::HungDisk => "a broker with a hung disk is fenced until it is well",

@@ -9,10 +9,9 @@ use crate::brokers::FIRST;
 use crate::brokers::replica::{Key, Message, Replica, Role};
 use crate::clients::admin;
 use crate::edges::Comparison;
-use crate::laws::controller::logs_compared;
 
 /// The brokers of the only partition, in the order of its replicas. The first one leads.
-type Order = [usize; 3];
+pub(super) type Order = [usize; 3];
 
 impl World {
     pub(super) fn comparison(&mut self, scene: Comparison) {
@@ -30,58 +29,7 @@ impl World {
         self.until_all_kept(order[0], &messages);
     }
 
-    /// The election waits for brokers that load their logs, and for no others.
-    pub(super) fn load_after_a_power_cut(&mut self) {
-        let order @ [first, second, third] = self.order();
-        self.load_logs(order, false);
-        self.crash_in_turn(&[third, second, first]);
-        self.wait(self.settings.session_timeout_ms + 500);
-        self.start_in_turn(&[first]);
-        self.wait(self.settings.compare_ms);
-        self.start_in_turn(&[second, third]);
-        self.prove_slowly(order);
-        self.load_logs(order, true);
-        self.until_counted(logs_compared::EXCUSED_BY_FETCHES);
-        self.fetch_without_a_start(order);
-    }
-
-    /// The last leader has lost its tail, and the others load their logs for many usual waits. If
-    /// they are silent, the controller also fails over, and so misses their registrations.
-    fn load_logs(&mut self, [first, second, third]: Order, is_silent: bool) {
-        let messages = self.acknowledge_more(first);
-        self.crash_in_turn(&[third, second, first]);
-        self.cut_tail(first, 1);
-        let ms = if is_silent { 24 } else { 12 } * self.settings.compare_ms;
-        for at in [second, third] {
-            let troubles = &mut self.brokers[at].troubles;
-            (troubles.recovers_until, troubles.recovers_silently) = (self.now + ms, is_silent);
-            self.bring_back(at);
-        }
-        self.wait(2 * self.settings.compare_ms);
-        let leader = self.leaders().next();
-        if let Some(leader) = leader.filter(|_| is_silent && !self.now.is_multiple_of(3)) {
-            self.resign(leader);
-        }
-        self.start_in_turn(&[first]);
-        self.until_all_kept(first, &messages);
-    }
-
-    /// Two running brokers stop their heartbeats, and still fetch. The election must not wait.
-    fn fetch_without_a_start(&mut self, [first, second, third]: Order) {
-        for at in [third, second] {
-            self.brokers[at].troubles.recovers_until = u64::MAX;
-            self.until_fenced(at, true);
-        }
-        self.crash_in_turn(&[first]);
-        self.start_in_turn(&[first]);
-        self.wait(4 * self.settings.compare_ms);
-        for at in [third, second] {
-            self.brokers[at].troubles.recovers_until = 0;
-        }
-        self.until_in_sync();
-    }
-
-    fn until_all_kept(&mut self, at: usize, messages: &[Message]) {
+    pub(super) fn until_all_kept(&mut self, at: usize, messages: &[Message]) {
         self.until_in_sync();
         let log = &self.replica(at).log;
         law!(
@@ -90,24 +38,12 @@ impl World {
         );
     }
 
-    /// All brokers tell their log ends in time, and answer the further questions after the wait.
-    fn prove_slowly(&mut self, [first, second, third]: Order) {
-        self.until_in_sync();
-        let messages = self.acknowledge_more(first);
-        self.crash_in_turn(&[third, second, first]);
-        self.cut_tail(first, 1);
-        self.start_in_turn(&[third, second, first]);
-        self.queries.proofs_from = self.now + self.settings.compare_ms + 100;
-        self.until_all_kept(first, &messages);
-        self.until_counted(logs_compared::EXCUSED);
-    }
-
-    fn order(&self) -> Order {
+    pub(super) fn order(&self) -> Order {
         let (_, partition) = self.partition();
         [0, 1, 2].map(|at| (partition.replicas()[at] - FIRST) as usize)
     }
 
-    fn partition(&self) -> (Key, Partition<'_>) {
+    pub(super) fn partition(&self) -> (Key, Partition<'_>) {
         let found = admin::partitions(self.laws.images.newest()).next();
         let FoundPartition {
             topic,
@@ -125,7 +61,7 @@ impl World {
             .expect("a replica")
     }
 
-    fn until_leading(&mut self, at: usize) {
+    pub(super) fn until_leading(&mut self, at: usize) {
         self.until_cluster("the expected leader", |it| {
             let mut replicas = it.brokers[at].replicas.values();
             replicas.any(|it| matches!(it.role, Role::Leader(_)))
@@ -133,7 +69,7 @@ impl World {
     }
 
     /// Returns all acknowledged messages.
-    fn acknowledge_more(&mut self, leader: usize) -> Vec<Message> {
+    pub(super) fn acknowledge_more(&mut self, leader: usize) -> Vec<Message> {
         self.until_leading(leader);
         let (key, end) = (self.partition().0, self.replica(leader).log.len() + 2);
         self.until_cluster("messages", |it| it.laws.messages.count(key) >= end);
@@ -151,14 +87,14 @@ impl World {
         }
     }
 
-    fn until_fenced(&mut self, at: usize, is_fenced: bool) {
+    pub(super) fn until_fenced(&mut self, at: usize, is_fenced: bool) {
         self.until_cluster("a change of the fencing", |it| {
             let broker = it.laws.images.newest().broker(NodeId(it.brokers[at].id));
             broker.is_some_and(|it| it.fenced == is_fenced)
         });
     }
 
-    fn crash_in_turn(&mut self, brokers: &[usize]) {
+    pub(super) fn crash_in_turn(&mut self, brokers: &[usize]) {
         for &at in brokers {
             self.brokers[at].troubles.stays_down = true;
             self.stop_broker(at, -1);
@@ -166,14 +102,14 @@ impl World {
         }
     }
 
-    fn start_in_turn(&mut self, brokers: &[usize]) {
+    pub(super) fn start_in_turn(&mut self, brokers: &[usize]) {
         for &at in brokers {
             self.bring_back(at);
             self.until_fenced(at, false);
         }
     }
 
-    fn cut_tail(&mut self, at: usize, end: usize) {
+    pub(super) fn cut_tail(&mut self, at: usize, end: usize) {
         self.replica(at).truncate(end);
         let (key, broker) = (self.partition().0, &self.brokers[at]);
         self.laws

@@ -43,6 +43,7 @@ mod storage;
 mod study_setup;
 mod takeovers;
 mod traffic;
+mod waits;
 mod wall_clock;
 mod ward;
 mod watch;

@@ -1,5 +1,7 @@
 //! Faults with a random generator of their own, which leaves the other choices of a seed alone.
 
+use std::collections::BTreeMap;
+
 use kraftd::controller::Settings;
 use kraftd::keys::SICK_ACTION;
 use kraftd::types::SplitMix;
@@ -77,6 +79,10 @@ pub(super) struct Queries {
     pub exchanged: [i32; 2],
     /// No answer to the questions of a proof arrives before this time.
     pub proofs_from: u64,
+    /// The next such question moves that time so far ahead.
+    pub proof_delay_ms: Option<u64>,
+    /// Each query to these brokers fails until these times.
+    pub mute_until: BTreeMap<i32, u64>,
     /// The mean time between two causes of doubt; 0: none.
     pub doubt_every: u64,
 }
@@ -102,6 +108,8 @@ impl Queries {
             fault: Chance(is_random * pick(&mut rng, &[0, 30, 150])),
             exchanged: [0; 2],
             proofs_from: 0,
+            proof_delay_ms: None,
+            mute_until: BTreeMap::new(),
             has_refusals: Chance(400).hits(&mut rng),
             doubt_every: rate(
                 &mut rng,

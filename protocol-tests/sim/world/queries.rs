@@ -58,11 +58,15 @@ impl World {
                 && it.has_open_ports()
                 && !it.health.is_silent
                 && it.cut_until.max(it.rejected_until) <= self.now
+                && self.queries.mute_until.get(&responder) <= Some(&self.now)
         });
         let is_silent = |it: &Broker| it.id == query.broker.0 && it.health.is_silent;
         let timeout_ms = self.settings.session_timeout_ms / 2;
         let mut wait_ms = timeout_ms * u64::from(self.brokers.iter().any(is_silent));
         if query.partitions.iter().any(|one| one.questions.is_some()) {
+            if let Some(ms) = self.queries.proof_delay_ms.take() {
+                self.queries.proofs_from = self.now + ms;
+            }
             wait_ms += self.queries.proofs_from.saturating_sub(self.now);
         }
         let answered = match broker {

@@ -210,8 +210,8 @@ pub(super) fn is_done(
             soft.released.clear();
         }
     }
-    if logs_compared::is_in_time(image, settings, doubts, now) {
-        *counts.entry(logs_compared::EXCUSED).or_default() += 1;
+    for excuse in logs_compared::is_in_time(image, settings, doubts, now) {
+        *counts.entry(excuse).or_default() += 1;
     }
 }
 

@@ -13,6 +13,7 @@ use kraftd::controller::{Reply, Request, Settings};
 use kraftd::image::{ConfigResource, Image};
 use kraftd::types::Ticket;
 
+use super::broker_runs::Runs;
 use super::model::{self, Found, Key, NO_LEADER};
 use crate::shared::true_log::TrueLog;
 
@@ -63,10 +64,12 @@ pub(super) struct Wait {
     pub has_had_rival: bool,
     /// A request has allowed an unclean election.
     pub is_requested: bool,
-    /// When another replica has last seemed to run, and when one has last been loading while the
-    /// partition could take no `acks=all` write.
+    /// When another replica has last seemed to run, and when one has last been loading while no
+    /// other rival ran.
     pub rival_seen: u64,
     pub loading_seen: Option<u64>,
+    /// When a cold broker may last have owed an answer.
+    pub cold_seen: Option<u64>,
     pub is_denied: bool,
     pub answers: BTreeMap<i32, Answer>,
 }
@@ -87,6 +90,7 @@ pub(super) struct Doubts {
     pub signs: BTreeMap<i32, u64>,
     /// Since when a broker may be starting. A heartbeat that leaves it unfenced ends that.
     starting: BTreeMap<i32, u64>,
+    pub runs: Runs,
     pub waits: BTreeMap<Key, Wait>,
     /// The choices that the current decision may have deferred, and whether it surely has.
     pub deferred: Vec<(Key, i32, bool)>,
@@ -132,6 +136,9 @@ impl Doubts {
         for id in image.brokers().keys().filter(|_| !self.waits.is_empty()) {
             self.suspects.insert(id.0, false);
             self.signs.insert(id.0, now);
+            if image.broker(*id).is_some_and(|broker| !broker.fenced) {
+                self.runs.unfenced(id.0, now);
+            }
             self.cut.extend(left_in_sync(image, id.0));
         }
         let fenced = image.brokers().values().filter(|broker| broker.fenced);

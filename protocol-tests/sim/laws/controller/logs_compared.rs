@@ -4,18 +4,20 @@
 //! |---|---|
 //! | not early | the awaited replicas have answered, a query was refused, or the wait is over |
 //! | not late | an idle controller has no expired wait, and no request beyond half its timeout |
-//! | not in vain | without the key, no election waits for dead brokers |
+//! | not in vain | without the key, no election waits for dead or unreachable brokers |
+//! | cold | without the key, no election passes over a broker in its first minute |
 //! | choice | Java's choice leads, unless a rescue record names it. It is fixed while it runs |
 //! | hold | a choice on a replaced disk needs the answers of all replicas |
 //! | record | the change is that of Java's election if only this replica could lead |
 //!
-//! Without `kraftd.election.compare.ms`, the running replicas are awaited, and a wait can last
-//! longer while a broker loads its logs, or twice as long between two replicas that have answered.
+//! Without `kraftd.election.compare.ms`, the running replicas are awaited. A wait can last longer
+//! for a cold broker, for a broker that loads its logs while no other rival runs, or twice as long
+//! between two replicas that have answered.
+//!
 //! With that key, all replicas are awaited. An answer counts only for its broker epoch and its
 //! leader epoch. `overrulings_proven.rs` judges the messages.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 use kraftd::controller::{Request, Settings};
 use kraftd::image::Image;
@@ -23,22 +25,23 @@ use kraftd::records::rescue::Rescue;
 use kraftd::types::log_end::{LogQuery, NoLogEnd, QueryFailure};
 use kraftd::types::{NodeId, Ticket, Uuid};
 
+use super::broker_runs::UNREACHABLE_MS;
 use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms, waits_for_all};
 use super::model::{self, Found, NO_LEADER, State};
 use super::partitions_changed::{Due, Election, Wish};
-use super::{Decision, Soft};
+use super::{Decision, Soft, endings_recorded};
 use crate::brokers::answers::Answered;
 use crate::laws::overrulings_proven;
 
 pub(crate) const EXCUSED: &str = "excused a second wait for a proof";
 pub(crate) const EXCUSED_BY_FETCHES: &str = "excused a wait for a broker that only fetches";
+pub(crate) const EXCUSED_BY_COLD: &str = "excused a wait for a cold broker";
+pub(crate) const EXCUSED_BY_LOADING: &str = "excused a wait for a broker that loads its logs";
 
 /// The controller checks its waits this often.
 const CHECK_MS: u64 = 100;
-/// The wait for a loading broker, in multiples of the usual one.
-const LOADING_WAITS: u64 = 60;
-/// No broker can have stayed unreachable before this time.
-const UNREACHABLE_MS: u64 = 20_000;
+/// The longest wait, in multiples of the usual one.
+const WAITS_MAX: u64 = 60;
 
 impl Found<'_> {
     /// The directory that an active broker has reported for its offline replica.
@@ -99,32 +102,72 @@ impl Wait {
         old != new && !(self.choices.is_empty() && self.on_hold.is_empty())
     }
 
-    /// Notes what the wait may be for. `signs` are those of [`Doubts`].
-    fn watch(&mut self, found: &Found<'_>, signs: &BTreeMap<i32, u64>, session_ms: u64, now: u64) {
+    /// Notes what the wait may be for.
+    fn watch(&mut self, found: &Found<'_>, doubts: &Doubts, settings: &Settings, now: u64) {
+        let (image, runs) = (found.image, &doubts.runs);
+        let (wait_ms, last_check) = (wait_ms(image, settings), now.saturating_sub(CHECK_MS));
         let replicas = found.old.replicas.iter().copied();
-        let is_alive = |id| {
-            signs
-                .get(&id)
-                .is_some_and(|at| now <= at + session_ms + CHECK_MS)
+        let is_active = |id| model::is_active(image, id);
+        let has_sign = |id| {
+            let sign = doubts.signs.get(&id);
+            sign.is_some_and(|at| last_check <= at + settings.session_timeout_ms)
         };
-        let is_active = |id| model::is_active(found.image, id);
-        if replicas
-            .clone()
-            .filter(|id| is_active(*id) || is_alive(*id))
-            .count()
-            > 1
-        {
+        let alive = replicas.clone().filter(|&id| {
+            (is_active(id) || has_sign(id)) && !runs.is_unreachable(image, id, wait_ms, now)
+        });
+        if alive.clone().count() > 1 {
             self.rival_seen = now;
         }
-        let running = replicas.clone().filter(|id| found.may_lead(*id)).count();
-        self.has_had_rival |= running > 1 && found.allows_unclean();
-        let is_loading = replicas.clone().any(|id| !is_active(id) && is_alive(id));
-        if is_loading && running < found.min_isr() && !found.allows_unclean() {
+        let running = replicas.filter(|id| found.may_lead(*id));
+        let has_rival = running.clone().count() > 1;
+        if found.allows_unclean() {
+            self.has_had_rival |= has_rival;
+            return;
+        }
+        let is_cold = |id| is_active(id) && runs.is_cold(id, wait_ms, last_check);
+        let owes_answer = |id| self.answers.len() > 1 || !self.has_sure_answer(image, id);
+        if alive.clone().any(|id| is_cold(id) && owes_answer(id)) {
+            self.cold_seen = Some(now);
+        }
+        let can_compare = |id| is_cold(id) || self.answer(image, id).is_some();
+        if !has_rival && running.clone().any(can_compare) && !alive.clone().all(is_active) {
             self.loading_seen = Some(now);
         }
     }
 
-    fn answer(&self, image: &Image, id: i32) -> Option<&Answer> {
+    fn has_sure_answer(&self, image: &Image, id: i32) -> bool {
+        self.answer(image, id)
+            .is_some_and(|answer| answer.must_count)
+    }
+
+    /// Whether the comparison of `choice` with a rival lacks only answers of cold brokers.
+    fn lacks_cold_answer(&self, decision: &Decision<'_>, found: &Found<'_>, choice: i32) -> bool {
+        let (image, runs, now) = (found.image, &decision.doubts.runs, decision.now.instant.0);
+        let wait_ms = wait_ms(image, decision.settings);
+        let is_awaited = |id| {
+            self.answer(image, id).is_none()
+                && runs.is_cold(id, wait_ms, now)
+                && !runs.is_unreachable(image, id, wait_ms, now)
+                && decision.doubts.can_query(image, id)
+        };
+        let is_party =
+            |id| found.may_lead(id) && (is_awaited(id) || self.has_sure_answer(image, id));
+        let mut rivals = found
+            .old
+            .replicas
+            .iter()
+            .copied()
+            .filter(|id| *id != choice);
+        !(waits_for_all(image, decision.settings) || found.allows_unclean())
+            && !(self.is_requested || self.is_denied)
+            && self
+                .earliest_end
+                .is_some_and(|end| now < end + (WAITS_MAX - 1) * wait_ms)
+            && is_party(choice)
+            && rivals.any(|rival| is_party(rival) && (is_awaited(rival) || is_awaited(choice)))
+    }
+
+    pub(super) fn answer(&self, image: &Image, id: i32) -> Option<&Answer> {
         let epoch = model::broker(image, id)?.epoch.0;
         self.answers.get(&id).filter(|it| it.broker_epoch == epoch)
     }
@@ -132,6 +175,7 @@ impl Wait {
 
 /// After each decision.
 pub(super) fn note(it: &mut Decision<'_>, soft: &Soft) {
+    it.doubts.runs.follow(it.before, it.after, it.now.instant.0);
     let mut waits = std::mem::take(&mut it.doubts.waits);
     let all = match it.after.leaderless_count() {
         0 => Vec::new(),
@@ -145,7 +189,7 @@ pub(super) fn note(it: &mut Decision<'_>, soft: &Soft) {
         let mut wait = waits.remove(&key).unwrap_or_default();
         let old = Found::new(it.before, it.before.topic_by_id(key.0), key.1);
         if let Some(old) = old.filter(|old| old.old.leader == NO_LEADER && !it.records.is_empty()) {
-            wait.watch(&old, &it.doubts.signs, it.settings.session_timeout_ms, now);
+            wait.watch(&old, it.doubts, it.settings, now);
             let replicas = found.old.replicas.iter();
             let blank = replicas.filter(|id| found.is_blank(**id) && !old.is_blank(**id));
             it.doubts.blank.extend(blank.map(|id| (key, *id)));
@@ -158,7 +202,7 @@ pub(super) fn note(it: &mut Decision<'_>, soft: &Soft) {
         }
         wait.leader_epoch = found.old.leader_epoch;
         wait.is_requested |= !it.doubts.requests.is_empty();
-        wait.watch(found, &it.doubts.signs, it.settings.session_timeout_ms, now);
+        wait.watch(found, it.doubts, it.settings, now);
         if wait.since.is_none() {
             note_choices(it, soft, found, &mut wait);
         }
@@ -240,6 +284,18 @@ pub(super) fn queried(it: &mut Decision<'_>, query: &LogQuery) {
     }
 }
 
+pub(super) fn beats(decision: &mut Decision<'_>, request: &Request) {
+    if let Request::BrokerHeartbeat(beat) = request
+        && let Some(broker) = model::broker(decision.before, beat.broker_id)
+        && broker.is_active()
+        && broker.epoch.0 == beat.broker_epoch
+        && wait_ms(decision.before, decision.settings) > 0
+    {
+        let runs = &mut decision.doubts.runs;
+        runs.beats(beat.broker_id, beat.broker_epoch, decision.now.instant.0);
+    }
+}
+
 /// A broker of Kafka 4.4 can load its logs without a heartbeat.
 pub(super) fn fetched(decision: &mut Decision<'_>, id: NodeId) {
     let (session_ms, now) = (decision.settings.session_timeout_ms, decision.now.instant.0);
@@ -254,13 +310,13 @@ pub(super) fn answered(it: &mut Decision<'_>, Answered { answer, logs }: Answere
     if model::broker(it.before, id).is_none_or(|it| it.epoch.0 != broker_epoch) {
         return it.count("answer of an old broker epoch");
     }
-    let ends = match answer.ends {
-        Ok(ends) => ends,
-        Err(QueryFailure::Failed(_)) => return,
-        Err(QueryFailure::Rejected(_) | QueryFailure::Unidentified) => {
-            it.doubts.rejections.insert((id, broker_epoch));
-            return it.count("query rejected");
-        }
+    if matches!(answer.ends, Err(QueryFailure::Failed(_))) {
+        return it.doubts.runs.failed(id, broker_epoch, it.now.instant.0);
+    }
+    it.doubts.runs.answered(id, broker_epoch);
+    let Ok(ends) = answer.ends else {
+        it.doubts.rejections.insert((id, broker_epoch));
+        return it.count("query rejected");
     };
     it.doubts.rejections.remove(&(id, broker_epoch));
     for ((named, end), log) in answer.query.partitions.iter().zip(ends).zip(logs) {
@@ -301,8 +357,12 @@ pub(super) fn rescue_of(it: &Decision<'_>, found: &Found<'_>) -> Option<Rescue> 
 }
 
 /// Returns an event to count.
-fn is_proven(found: &Found<'_>, wait: &Wait, rescue: &Rescue) -> &'static str {
-    let (leader, choice) = (rescue.leader.broker, rescue.choice.broker);
+fn is_proven(found: &Found<'_>, wait: &Wait, rescue: &Rescue, leader: i32) -> &'static str {
+    law!(
+        rescue.leader.broker == leader,
+        "record: {rescue:?} elects {leader}"
+    );
+    let choice = rescue.choice.broker;
     let log = |id| wait.answer(found.image, id).map(|answer| &answer.log);
     let logs = log(leader)
         .zip(log(choice))
@@ -357,17 +417,19 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
         "not early: {}",
         scene()
     );
-    if let Some(rescue) = &rescue {
-        law!(
-            rescue.leader.broker == leader,
-            "record: {rescue:?} {}",
-            scene()
-        );
-        events.push(is_proven(found, wait, rescue));
-    } else {
-        let is_choice = is_released || (wait.choices.contains(&leader) && found.may_lead(leader));
-        law!(is_choice, "choice: {}", scene());
-    }
+    law!(
+        !wait.lacks_cold_answer(it, found, choice),
+        "cold: {}",
+        scene()
+    );
+    events.push(endings_recorded::holds(it, found, wait, leader, choice));
+    events.extend(
+        rescue
+            .as_ref()
+            .map(|rescue| is_proven(found, wait, rescue, leader)),
+    );
+    let is_choice = is_released || (wait.choices.contains(&leader) && found.may_lead(leader));
+    law!(is_choice || rescue.is_some(), "choice: {}", scene());
     let Some(own) = wait.answer(image, leader) else {
         return it.count("choice elected without its answer");
     };
@@ -406,15 +468,15 @@ pub(super) fn may_wait(doubts: &mut Doubts, found: &Found<'_>, due: &Due) -> boo
     wait.map(|it| it.is_due = true).is_some()
 }
 
-/// The controller is idle. Returns whether a wait goes on only for a proof.
+/// The controller is idle. Returns why waits go on beyond the usual time.
 pub(super) fn is_in_time(
     image: &Image,
     settings: &Settings,
     doubts: &mut Doubts,
     now: u64,
-) -> bool {
-    let mut is_excused = false;
-    for (key, wait) in &mut doubts.waits {
+) -> Vec<&'static str> {
+    let (mut excuses, mut waits) = (Vec::new(), std::mem::take(&mut doubts.waits));
+    for (key, wait) in &mut waits {
         wait.unnoticed.take_if(|at| now > *at + CHECK_MS);
         if wait.is_due {
             wait.begin(now);
@@ -426,19 +488,23 @@ pub(super) fn is_in_time(
         if let Some(found) = Found::new(image, image.topic_by_id(topic_id), index)
             && let Some(since) = wait.since.filter(|_| !waits_for_all(image, settings))
         {
-            wait.watch(&found, &doubts.signs, settings.session_timeout_ms, now);
+            wait.watch(&found, doubts, settings, now);
             law!(
                 now <= since.max(wait.rival_seen) + 2 * CHECK_MS,
                 "not in vain: at {now}, {key:?} still has {wait:?}"
             );
-            let longest = since + LOADING_WAITS * limit_ms;
-            end = end.max(
-                wait.loading_seen
-                    .map(|seen| longest.min(seen + limit_ms + CHECK_MS)),
-            );
-            if wait.answers.len() > 1 && end < Some(now) {
-                end = Some(since + 2 * limit_ms + CHECK_MS);
-                is_excused = true;
+            let longest = since + WAITS_MAX * limit_ms;
+            let for_proof = (wait.answers.len() > 1).then_some(since + 2 * limit_ms);
+            for (until, excuse) in [
+                (for_proof, EXCUSED),
+                (wait.cold_seen, EXCUSED_BY_COLD),
+                (wait.loading_seen, EXCUSED_BY_LOADING),
+            ] {
+                let until = until.map(|until| until.min(longest) + CHECK_MS);
+                if end < Some(now) && until >= Some(now) {
+                    end = until;
+                    excuses.push(excuse);
+                }
             }
         }
         law!(
@@ -453,5 +519,6 @@ pub(super) fn is_in_time(
             "not late: at {now}, {ticket:?} has no reply since {end}"
         );
     }
-    is_excused
+    doubts.waits = waits;
+    excuses
 }

@@ -9,6 +9,7 @@
 //! check each change by itself, and what must hold after the last step.
 
 mod background_work;
+mod broker_runs;
 mod brokers_registered;
 mod configs_altered;
 mod crashes_fenced;
@@ -16,6 +17,7 @@ mod decision;
 mod directories_assigned;
 mod doubts;
 mod elections_requested;
+mod endings_recorded;
 mod heartbeats_answered;
 mod isrs_altered;
 pub(crate) mod logs_compared;
@@ -190,6 +192,7 @@ impl Ledger {
             Cause::Request(ticket, version, request) => {
                 let reply = outcome.and_then(|result| result.as_ref().ok());
                 it.doubts.note_sign(&request, reply, it.now.instant.0);
+                logs_compared::beats(it, &request);
                 records_permitted::of_request(it, &request, outcome);
                 if !check_request(it, soft, (version, &request), outcome) {
                     let waits = logs_compared::requested(it, ticket, &request);
