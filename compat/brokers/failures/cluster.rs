@@ -123,6 +123,16 @@ impl Cluster {
         self.broker_lines.push((None, lines.to_owned()));
     }
 
+    /// Replaces the short session and heartbeat interval with Kafka's defaults.
+    pub(super) fn use_default_session(&mut self) {
+        self.add_to_all("broker.session.timeout.ms=9000\nbroker.heartbeat.interval.ms=2000");
+    }
+
+    /// Reserves the port of a further broker.
+    pub(super) fn add_broker(&mut self, id: i32) {
+        self.brokers.add(id);
+    }
+
     /// For [`Self::http`]. Java's controller ignores the key.
     pub(super) fn serve_http(&mut self) {
         self.setup.add_controller_line(&format!(

@@ -58,7 +58,10 @@ pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32
 
 /// SIGTERM to all brokers under load; each starts again when it has ended.
 pub(super) fn restart_all_at_once() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::new(Kind::under_test(), &BROKERS);
+    // With a short session, one pause of a busy JVM fences a broker, which no guard can prevent.
+    cluster.use_default_session();
+    cluster.launch(&[]);
     let addresses = BROKERS.map(|id| cluster.address_of(id)).join(",");
     let (replicas, config) = ("2,3,4;3,4,2;4,2,3", "min.insync.replicas=2");
     (cluster.driver).job(&["create-assigned", &addresses, "t", replicas, config]);
