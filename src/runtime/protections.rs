@@ -1,7 +1,7 @@
 //! Each controller tries its access to the brokers, also as a standby, and publishes which
 //! protections it would have as the leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::logins::Logins;
 use super::parts;
 use crate::advice::protections::judge::{Means, without_directory_ids};
-use crate::advice::protections::rights::sample;
+use crate::advice::protections::rights::{Doubts, doubts, sample, untried};
 use crate::config::Config;
 use crate::config::keys::BROKER_CLIENT_LISTENER;
 use crate::controller::Settings;
@@ -55,7 +55,9 @@ fn start<'a>(
     earlier: &BTreeMap<i32, Trial>,
 ) -> JoinSet<(Arc<Broker>, Trial)> {
     JoinSet::from_iter(brokers.map(|broker| {
-        let sample = sample(image, offset, broker, user(&trier.settings));
+        let passed = earlier.get(&broker.id.0).map(|last| last.passed.clone());
+        let passed = passed.unwrap_or_default();
+        let sample = sample(image, offset, broker, user(&trier.settings), &passed);
         let (trier, broker) = (trier.clone(), Arc::clone(broker));
         let has_hung = earlier.get(&broker.id.0).is_some_and(|last| last.has_hung);
         let trier = Trier {
@@ -65,6 +67,7 @@ fn start<'a>(
         async move {
             let mut trial = Box::pin(trier.run(&broker, &sample)).await;
             trial.has_hung |= has_hung;
+            trial.passed.extend(passed);
             (broker, trial)
         }
     }))
@@ -90,16 +93,23 @@ pub async fn try_file(
     let settings = parts::settings(config, cluster_id);
     let (policy, mut trials) = (Policy::resolve(image, &settings), BTreeMap::new());
     let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
-    for some in active.chunks(PARALLEL) {
-        let running = start(
-            &trier(policy, &login, cluster_id),
-            image,
-            offset,
-            some.iter().copied(),
-            &trials,
-        );
-        let results = running.join_all().await.into_iter();
-        trials.extend(results.map(|(broker, trial)| (broker.id.0, trial)));
+    let (doubts, mut open) = (&doubts(image, user(&login)), usize::MAX);
+    // One trial reads a limited number of topics.
+    while let left @ 1.. = untried(doubts, &trials).count()
+        && left < std::mem::replace(&mut open, left)
+        && trials.values().all(|trial| trial.obstacle.is_none())
+    {
+        for some in active.chunks(PARALLEL) {
+            let running = start(
+                &trier(policy, &login, cluster_id),
+                image,
+                offset,
+                some.iter().copied(),
+                &trials,
+            );
+            let results = running.join_all().await.into_iter();
+            trials.extend(results.map(|(broker, trial)| (broker.id.0, trial)));
+        }
     }
     let without_ids = &without_directory_ids(image);
     Ok(Means {
@@ -107,6 +117,7 @@ pub async fn try_file(
         user: user(&login),
         authorizer: settings.authorizer.as_ref(),
         trials: &trials,
+        doubts,
         without_ids,
     }
     .standings())
@@ -124,6 +135,8 @@ struct Attempt {
     at: Instant,
     pause: Duration,
     lacks_topic: bool,
+    /// A crash could explain its result.
+    has_failed: bool,
     /// The refused trials in a row.
     refusals: u32,
 }
@@ -167,11 +180,36 @@ impl Trials {
             epoch: broker.epoch,
             at: Instant::now(),
             pause: if is_open { RETRY } else { REPEAT },
+            has_failed: trial.may_be_passing(),
             lacks_topic: trial.lacks_topic,
         };
         let last = self.attempts.insert(broker.id.0, attempt);
         if !trial.may_be_passing() || last.is_some_and(|last| last.pause == RETRY) {
             self.results.insert(broker.id.0, trial);
+        }
+    }
+
+    /// The brokers that can end a doubt are tried soon, unless they have refused.
+    fn pursue(&mut self, image: &Image, doubts: &Doubts) {
+        let mut wanted = BTreeSet::new();
+        for example in untried(doubts, &self.results) {
+            match example.and_then(|name| image.topic_by_name(name)) {
+                Some(topic) => wanted.extend(topic.partitions().map(|(_, state)| state.leader())),
+                None => wanted.extend(self.results.keys()),
+            }
+        }
+        for (id, attempt) in &mut self.attempts {
+            let last = self.results.get(id).filter(|_| wanted.contains(id));
+            // After a failure, `learn` relies on the whole pause.
+            if let Some(last) = last.filter(|last| last.obstacle.is_none() && !attempt.has_failed) {
+                // A broker applies the ACLs a moment after it reports their offset.
+                let wait = if last.is_complete {
+                    PAUSE
+                } else {
+                    RIGHTS_PAUSE
+                };
+                attempt.pause = attempt.pause.min(attempt.at.elapsed() + wait);
+            }
         }
     }
 
@@ -188,10 +226,47 @@ impl Trials {
     }
 }
 
-/// Runs until the node ends.
+/// The results of reading all topics and all partitions.
+#[derive(Default)]
+struct Scan {
+    doubts: Doubts,
+    without_ids: Vec<i32>,
+    /// The sum of the topics' random ids.
+    topics: u128,
+    at: Option<Instant>,
+}
+
+impl Scan {
+    /// Returns whether the doubts have changed.
+    fn renew(&mut self, image: &Image, user: Option<&str>, has_other_rights: bool) -> bool {
+        let is_old = self.at.is_none_or(|at| at.elapsed() > 4 * RETRY);
+        if is_old {
+            (self.without_ids, self.at) = (without_directory_ids(image), Some(Instant::now()));
+        }
+        // Without ACLs, all topics have the same terms.
+        let count = if image.acls().by_id().is_empty() {
+            1
+        } else {
+            usize::MAX
+        };
+        let ids = image
+            .topics_unordered()
+            .take(count)
+            .map(|topic| topic.id().as_u128());
+        let topics = ids.fold(0, u128::wrapping_add);
+        if std::mem::replace(&mut self.topics, topics) == topics && !is_old && !has_other_rights {
+            return false;
+        }
+        let old = std::mem::replace(&mut self.doubts, doubts(image, user));
+        old.keys().ne(self.doubts.keys())
+    }
+}
+
+/// Runs until the node ends. A slow broker delays further trials, but not the verdicts.
 pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &PeerSettings) {
     let (mut trials, mut rights, mut switches) = (Trials::default(), None, None);
-    let (mut without_ids, mut scanned) = (Vec::new(), None::<Instant>);
+    let (mut scan, mut running) = (Scan::default(), JoinSet::<(Arc<Broker>, Trial)>::new());
+    let mut is_outdated = false;
     loop {
         sleep(PAUSE).await;
         let Some(live) = live.upgrade() else { return };
@@ -206,24 +281,31 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         let trier = trier(policy, login, &settings.cluster_id);
         let wanted = [trier.probes_ports, trier.sends_queries, trier.reads_disks];
         if switches.replace(wanted) != Some(wanted) {
-            trials = Trials::default();
+            (trials, running) = (Trials::default(), JoinSet::new());
         }
-        if rights
-            .replace(rights_of(image))
-            .is_some_and(|have_changed| have_changed(image))
-        {
+        while let Some(Ok((broker, trial))) = running.try_join_next() {
+            trials.learn(&broker, trial);
+        }
+        let before = rights.replace(rights_of(image));
+        let has_other_rights = before.is_some_and(|have_changed| have_changed(image));
+        is_outdated |= scan.renew(image, user(login), has_other_rights) || has_other_rights;
+        if is_outdated {
             trials.hurry();
-        }
-        if scanned.is_none_or(|at| at.elapsed() > 4 * RETRY) {
-            (without_ids, scanned) = (without_directory_ids(image), Some(Instant::now()));
+            for trial in trials.results.values_mut() {
+                trial.passed.retain(|terms| scan.doubts.contains_key(terms));
+            }
+            // The running trials began before the change.
+            is_outdated = !running.is_empty();
         }
         trials.forget_stopped(image);
+        trials.pursue(image, &scan.doubts);
         let means = Means {
             policy,
             user: user(login),
             authorizer: settings.authorizer.as_ref(),
             trials: &trials.results,
-            without_ids: &without_ids,
+            doubts: &scan.doubts,
+            without_ids: &scan.without_ids,
         };
         live.set_protections(means.standings());
         let due = image
@@ -231,10 +313,8 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             .values()
             .filter(|broker| trials.is_due(image, broker));
         let offset = Offset(published.end.0 - 1);
-        let running = start(&trier, image, offset, due.take(PARALLEL), &trials.results);
-        drop(published);
-        for (broker, trial) in running.join_all().await {
-            trials.learn(&broker, trial);
+        if running.is_empty() {
+            running = start(&trier, image, offset, due.take(PARALLEL), &trials.results);
         }
     }
 }

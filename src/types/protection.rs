@@ -1,5 +1,7 @@
 //! What kraftd protects beyond Java's controller, and whether one controller can do so.
 
+use std::collections::BTreeSet;
+
 use super::Offset;
 use super::log_end::{QueriedPartition, QueryFailure};
 
@@ -99,10 +101,18 @@ impl Standing {
     }
 }
 
+/// A hash of the metadata that decides an access: the ACLs of a topic, or those of the cluster with
+/// the login's credentials. A trial is evidence only while that metadata stays the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Terms(pub u64);
+
 /// What a controller tries at one broker. A resource is *unlisted* if no ACL matches it.
 #[derive(Clone, Debug)]
 pub struct Sample {
     pub partitions: Vec<QueriedPartition>,
+    /// For each of the partitions.
+    pub terms: Vec<Terms>,
+    pub login: Terms,
     pub has_unlisted_topic: bool,
     pub is_cluster_unlisted: bool,
     /// The name of an unlisted topic, which need not exist.
@@ -121,6 +131,10 @@ pub struct Trial {
     pub lacks_topic: bool,
     /// Whether a Fetch has succeeded.
     pub has_read: Option<bool>,
+    /// The broker has allowed the access on these terms, in this trial or an earlier one.
+    pub passed: BTreeSet<Terms>,
+    /// The broker had applied the ACLs, and has answered for each partition.
+    pub is_complete: bool,
     pub shows_disks: Option<bool>,
     pub shows_settings: Option<bool>,
     /// Whether it denies a resource that no ACL matches: `allow.everyone.if.no.acl.found` is off.

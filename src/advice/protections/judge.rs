@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::rights::{self, Rights};
+use super::rights::{self, Doubts, Rights};
 use crate::advice::subject;
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::election::UNCLEAN;
@@ -69,6 +69,8 @@ pub struct Means<'a> {
     pub authorizer: Option<&'a AuthorizerRules>,
     /// By broker. A broker without an entry was not tried yet.
     pub trials: &'a BTreeMap<i32, Trial>,
+    /// The result of [`rights::doubts`].
+    pub doubts: &'a Doubts,
     /// The result of [`without_directory_ids`].
     pub without_ids: &'a [i32],
 }
@@ -222,8 +224,21 @@ impl Means<'_> {
                 "there is no topic to try",
                 "Create a topic.",
             ),
-            false => Ok(()),
+            // Only READ is denied, which this protection does not need.
+            false if self.trials().any(|trial| trial.obstacle.is_some()) => Ok(()),
+            false => self.check_doubts(),
         }
+    }
+
+    fn check_doubts(&self) -> Checked {
+        let what = match rights::untried(self.doubts, self.trials).max() {
+            None => return Ok(()),
+            Some(None) => "its login".to_owned(),
+            Some(Some(topic)) => format!("the topic {topic}"),
+        };
+        let reason = format!("it has not tried {what} with the present rights yet");
+        let remedy = "Try again in some seconds. Only a topic with a leader can be tried.";
+        lack(Force::Unknown, reason, remedy)
     }
 
     fn check_disks(&self) -> Checked {

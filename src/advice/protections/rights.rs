@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
 
 use crate::advice::access::describe;
 use crate::controller::safeguards::queried;
@@ -13,7 +15,7 @@ use crate::controller::security::authorize::{
 };
 use crate::image::{Acl, Acls, Broker, Image, ScanPosition};
 use crate::types::log_end::Question;
-use crate::types::protection::{Sample, Trial};
+use crate::types::protection::{Sample, Terms, Trial};
 use crate::types::shell::word;
 use crate::types::{Offset, Principal};
 
@@ -71,9 +73,80 @@ fn listed<'a>(
     result
 }
 
+fn terms_of_topic(acls: &Acls, name: &str) -> Terms {
+    let mut hasher = DefaultHasher::new();
+    about(acls, Resource::Topic(name)).for_each(|acl| acl.hash(&mut hasher));
+    Terms(hasher.finish())
+}
+
+fn terms_of_login(image: &Image, user: Option<&str>) -> Terms {
+    let (acls, mut hasher) = (image.acls(), DefaultHasher::new());
+    let is_allowed = matches!(
+        listed(acls, user, DESCRIBING, Resource::Cluster),
+        Listed::Allowed
+    );
+    (!is_allowed)
+        .then(|| Vec::from_iter(about(acls, Resource::Cluster)))
+        .hash(&mut hasher);
+    let own = image
+        .scram()
+        .iter()
+        .filter(|((name, _), _)| Some(name.as_str()) == user);
+    own.for_each(|(_, credential)| credential.salt.hash(&mut hasher));
+    Terms(hasher.finish())
+}
+
+/// What only a broker can answer, each with one of its topics; the terms of the login have none.
+pub type Doubts = BTreeMap<Terms, Option<Arc<str>>>;
+
+/// The terms of the login, and of each topic whose ACLs may deny the user. Reads all topics.
+pub fn doubts(image: &Image, user: Option<&str>) -> Doubts {
+    let (acls, mut examples) = (image.acls(), BTreeMap::new());
+    for topic in image.topics_unordered() {
+        let narrowest = about(acls, Resource::Topic(topic.name()))
+            .map(Pattern::of)
+            .min();
+        let example = examples.entry(narrowest).or_insert(topic);
+        if example.partitions().all(|(_, state)| state.leader() < 0) {
+            *example = topic;
+        }
+    }
+    let doubted = examples.into_values().filter(|topic| {
+        !matches!(
+            listed(acls, user, READING, Resource::Topic(topic.name())),
+            Listed::Allowed
+        )
+    });
+    let of_topics = doubted.map(|topic| {
+        (
+            terms_of_topic(acls, topic.name()),
+            Some(topic.shared_name()),
+        )
+    });
+    of_topics
+        .chain([(terms_of_login(image, user), None)])
+        .collect()
+}
+
+/// The examples of the doubts that none of the trials has ended.
+pub fn untried<'a>(
+    doubts: &'a Doubts,
+    trials: &'a BTreeMap<i32, Trial>,
+) -> impl Iterator<Item = Option<&'a str>> {
+    let has_passed = |terms| trials.values().any(|trial| trial.passed.contains(terms));
+    let open = doubts.iter().filter(move |(terms, _)| !has_passed(*terms));
+    open.map(|(_, topic)| topic.as_deref())
+}
+
 /// What a trial of this broker reads: a few topics, and one for each pattern whose ACLs may deny
-/// the user. `offset` is the last one of the image.
-pub fn sample(image: &Image, offset: Offset, broker: &Broker, user: Option<&str>) -> Sample {
+/// the user, the `passed` ones last. `offset` is the last one of the image.
+pub fn sample(
+    image: &Image,
+    offset: Offset,
+    broker: &Broker,
+    user: Option<&str>,
+    passed: &BTreeSet<Terms>,
+) -> Sample {
     let acls = image.acls();
     let led = || {
         let all = image.partitions_with_leader_from(broker.id, ScanPosition::default());
@@ -84,7 +157,7 @@ pub fn sample(image: &Image, offset: Offset, broker: &Broker, user: Option<&str>
     let step = first.len().div_ceil(TOPICS_TRIED).max(1);
     let spread = first.into_iter().step_by(step);
     let mut chosen = BTreeMap::from_iter(spread.map(|found| (found.topic.name(), found)));
-    let (mut patterns, mut last_topic) = (BTreeSet::new(), None);
+    let (mut patterns, mut last_topic, mut doubted) = (BTreeSet::new(), None, Vec::new());
     for found in led().take_while(|_| !acls.by_id().is_empty()) {
         if last_topic.replace(found.topic.id()) == Some(found.topic.id()) {
             continue;
@@ -95,15 +168,16 @@ pub fn sample(image: &Image, offset: Offset, broker: &Broker, user: Option<&str>
         if patterns.insert(narrowest)
             && !matches!(listed(acls, user, READING, topic), Listed::Allowed)
         {
-            chosen.entry(name).or_insert(found);
-        }
-        if chosen.len() >= TOPICS_TRIED + PATTERNS_TRIED {
-            break;
+            doubted.push((name, found));
         }
     }
+    doubted.sort_by_cached_key(|(name, _)| passed.contains(&terms_of_topic(acls, name)));
+    chosen.extend(doubted.into_iter().take(PATTERNS_TRIED));
     let is_open = |name: &&str| is_unlisted(acls, Resource::Topic(name));
     let partitions = chosen.values();
     Sample {
+        terms: Vec::from_iter(chosen.keys().map(|name| terms_of_topic(acls, name))),
+        login: terms_of_login(image, user),
         has_unlisted_topic: chosen.keys().any(is_open),
         is_cluster_unlisted: is_unlisted(acls, Resource::Cluster),
         probe: PROBES.into_iter().find(is_open),

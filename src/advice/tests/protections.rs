@@ -28,6 +28,7 @@ fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
         user: None,
         authorizer: None,
         trials: &trials,
+        doubts: &BTreeMap::new(),
         without_ids: &[],
     }
     .standings()

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::advice::protections::judge::Means;
-use crate::advice::protections::rights::sample;
+use crate::advice::protections::rights::{doubts, sample};
 use crate::controller::safeguards::Policy;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::image::Acl;
 use crate::keys::BROKER_CLIENT_CONFIG;
-use crate::types::protection::{Obstacle, Protection, Trial};
+use crate::types::protection::{Force, Obstacle, Protection, Trial};
 use crate::types::{BrokerNote, NoteKind};
 
 /// Each entry is `USER+NAME` to allow everything, or `USER-NAME` to deny it. A name with a dot at
@@ -55,6 +55,7 @@ fn remedy(acls: &str, what: &str, keys: &str) -> String {
             ..AuthorizerRules::default()
         }),
         trials: &BTreeMap::from([(1, trial(keys[0])), (2, trial(keys[1]))]),
+        doubts: &BTreeMap::new(),
         without_ids: &[],
     };
     let standing = means.standings().remove(Protection::OutageReport as usize);
@@ -118,13 +119,90 @@ fn trial_reads_a_topic_of_each_pattern_that_may_deny() {
     }
     let broker = cluster.image.broker(NodeId(1)).unwrap();
     for (user, expected) in [(Some("k"), "own team"), (None, "granted own team")] {
-        let sample = sample(&cluster.image, cluster.end, broker, user);
+        let sample = sample(&cluster.image, cluster.end, broker, user, &[].into());
         let names = sample.partitions.iter().map(|queried| &*queried.topic);
         let listed = names.filter(|name| !name.starts_with("open"));
         let stems = Vec::from_iter(listed.filter_map(|name| name.split('.').next()));
         assert_eq!(stems.join(" "), expected);
         assert_eq!(sample.probe, Some("probe-kraftd"));
     }
+}
+
+/// Broker 1 allows all that a further trial reads.
+fn pass(cluster: &Cluster, trial: &mut Trial) {
+    let broker = cluster.image.broker(NodeId(1)).unwrap();
+    let sample = sample(
+        &cluster.image,
+        cluster.end,
+        broker,
+        Some("k"),
+        &trial.passed,
+    );
+    trial
+        .passed
+        .extend(sample.terms.into_iter().chain([sample.login]));
+    trial.has_read = Some(true);
+}
+
+fn best_copy(cluster: &Cluster, trial: &Trial) -> Force {
+    let means = Means {
+        policy: Policy::resolve(&cluster.image, &cluster.quorum),
+        user: Some("k"),
+        authorizer: None,
+        trials: &BTreeMap::from([(1, trial.clone()), (2, Trial::default())]),
+        doubts: &doubts(&cluster.image, Some("k")),
+        without_ids: &[],
+    };
+    means.standings()[Protection::BestCopy as usize].force
+}
+
+fn with_topics(acls: &str, topics: &str) -> Cluster {
+    let mut cluster = with_acls(acls);
+    topics
+        .split_whitespace()
+        .for_each(|name| cluster.topic(name, &[&[1, 2]]));
+    cluster
+}
+
+#[test]
+fn trial_is_no_evidence_for_acls_that_it_has_not_met() {
+    for (before, after, new_topic, expected) in [
+        ("", "k-a", "", Force::Unknown),
+        ("", "*-t.", "", Force::Unknown),
+        ("", "x+a", "", Force::Unknown),
+        ("k+*", "", "", Force::Unknown),
+        ("k+*", "k+* k-t.", "", Force::Unknown),
+        ("", "x+kafka-cluster", "", Force::Unknown),
+        ("x+u.", "x+u.", "u.a", Force::Unknown),
+        ("x+t.", "x+t.", "t.b", Force::On),
+        ("", "x+u.", "b", Force::On),
+        ("k+*", "k+* x+a", "b", Force::On),
+    ] {
+        let mut trial = Trial::default();
+        pass(&with_topics(before, "a t.a"), &mut trial);
+        let cluster = with_topics(after, &format!("a t.a {new_topic}"));
+        assert_eq!(best_copy(&cluster, &trial), expected, "{before} to {after}");
+        pass(&cluster, &mut trial);
+        assert_eq!(
+            best_copy(&cluster, &trial),
+            Force::On,
+            "{before} to {after}"
+        );
+    }
+}
+
+#[test]
+fn topic_that_a_trial_omits_is_unknown_until_a_later_one() {
+    let all = |start| String::from_iter((0..1_020).map(|number| format!("{start}t{number} ")));
+    let (mut cluster, mut trial) = (with_topics(&all("x+"), &all("")), Trial::default());
+    for expected in [Force::Unknown, Force::On] {
+        pass(&cluster, &mut trial);
+        assert_eq!(best_copy(&cluster, &trial), expected);
+    }
+    cluster.topic("offline", &[&[1, 2]]);
+    cluster.take_offline("offline", &[1], 1);
+    pass(&cluster, &mut trial);
+    assert_eq!(best_copy(&cluster, &trial), Force::Unknown);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::image::Broker;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
 use crate::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
-use crate::types::protection::{Obstacle, Sample, Trial};
+use crate::types::protection::{Obstacle, Sample, Terms, Trial};
 use crate::types::{ErrorCode, PartitionId, PortState, Uuid};
 use crate::wire::log_ends::Edge;
 
@@ -63,7 +63,12 @@ impl Trier {
         trial: &mut Trial,
     ) -> Result<(), QueryFailure> {
         let mut open = log_ends::open(&self.settings, to, log_ends::RESPONSE_BYTES_MAX).await?;
-        read_logs(&mut open, &sample.partitions, trial).await?;
+        let is_current = has_caught_up(&mut open, sample).await?;
+        let read = read_logs(&mut open, sample, trial).await?;
+        if is_current {
+            trial.is_complete = read.len() == sample.terms.len();
+            trial.passed.extend(read.into_iter().chain([sample.login]));
+        }
         if self.reads_disks {
             let described = open.connection.describe_settings(to.broker, &["node.id"]);
             let is_denied = matches!(described.await?, Err(ErrorCode::ClusterAuthorizationFailed));
@@ -103,21 +108,31 @@ async fn denies_unlisted(
         questions: None,
     }];
     // A broker that still has a removed ACL would deny the topic for that reason.
+    if !has_caught_up(open, sample).await? {
+        return Ok(None);
+    }
+    let ends = log_ends::sample(&mut open.connection, &probe, Edge::End).await?;
+    Ok(Some(ends == [Err(NoLogEnd::Denied)]))
+}
+
+/// Waits a moment for the broker to apply the ACLs of the sample.
+async fn has_caught_up(open: &mut Identified, sample: &Sample) -> Result<bool, PeerError> {
     for _ in 0..CATCH_UP_TRIES {
         if open.connection.describe_features().await?.epoch >= sample.offset.0 {
-            let ends = log_ends::sample(&mut open.connection, &probe, Edge::End).await?;
-            return Ok(Some(ends == [Err(NoLogEnd::Denied)]));
+            return Ok(true);
         }
         sleep(CATCH_UP_PAUSE).await;
     }
-    Ok(None)
+    Ok(false)
 }
 
+/// Returns the terms of each partition that it has read.
 async fn read_logs(
     open: &mut Identified,
-    partitions: &[QueriedPartition],
+    sample: &Sample,
     trial: &mut Trial,
-) -> Result<(), PeerError> {
+) -> Result<Vec<Terms>, PeerError> {
+    let (partitions, mut read) = (&sample.partitions, Vec::new());
     let denied = |results: &[Result<LogEnd, NoLogEnd>]| {
         let all = partitions.iter().zip(results);
         let denied = all.filter(|(_, found)| **found == Err(NoLogEnd::Denied));
@@ -126,7 +141,7 @@ async fn read_logs(
     };
     trial.lacks_topic = partitions.is_empty();
     if trial.lacks_topic {
-        return Ok(());
+        return Ok(read);
     }
     let ends = log_ends::sample(&mut open.connection, partitions, Edge::End).await?;
     trial.obstacle = denied(&ends).map(Obstacle::NoDescribe);
@@ -134,6 +149,8 @@ async fn read_logs(
         let logs = Box::pin(log_ends::read(open, partitions)).await?;
         trial.obstacle = denied(&logs).map(Obstacle::NoRead);
         trial.has_read = Some(logs.iter().any(Result::is_ok));
+        let results = sample.terms.iter().zip(&logs);
+        read.extend(results.filter_map(|(terms, log)| log.is_ok().then_some(*terms)));
     }
-    Ok(())
+    Ok(read)
 }

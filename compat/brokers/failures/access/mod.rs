@@ -1,5 +1,7 @@
 //! `/api/v1/access` beside real producers, consumers and admin clients, for random sets of ACLs.
 
+mod hidden_topics;
+
 use kafka_protocol::messages::CreateAclsRequest;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kraftd::types::SplitMix;

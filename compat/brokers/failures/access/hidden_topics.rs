@@ -1,0 +1,83 @@
+//! `kraftd protections` while an ACL hides one of many topics from the controller.
+
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::{
+    CreateAclsRequest, CreateTopicsRequest, DeleteAclsRequest, TopicName,
+};
+
+use crate::brokers::failures::cluster::Cluster;
+use crate::brokers::failures::status::eventually;
+use crate::harness::{Kind, call, connect};
+
+const ANY: i8 = 1;
+const TOPIC: i8 = 2;
+const READ: i8 = 3;
+const DENY: i8 = 2;
+const ALLOW: i8 = 3;
+const LITERAL: i8 = 3;
+const PREFIXED: i8 = 4;
+
+#[track_caller]
+fn until_protections(cluster: &Cluster, code: i32, text: &str) {
+    eventually(|| {
+        let ended = cluster.kraftd(&["protections"]);
+        (ended.code == Some(code) && ended.out.contains(text))
+            .then_some(())
+            .ok_or(ended.out)
+    });
+}
+
+#[test]
+fn each_kind_of_acl_turns_best_copy_off_until_its_removal() {
+    let mut cluster = Cluster::new(Kind::Kraftd, &[2]);
+    cluster.use_default_session();
+    cluster.add_to_all(crate::brokers::failures::AUTHORIZER);
+    let open = "super.users=User:admin\nallow.everyone.if.no.acl.found=true";
+    cluster.broker_lines.push((None, open.to_owned()));
+    cluster.launch(&["--release-version", "3.9"]);
+    (0..20).for_each(|number| cluster.create(&format!("t{number}.x"), "2", &[]));
+    for (topic, name, pattern, principal, permission) in [
+        ("t7.x", "t7.x", LITERAL, "User:ANONYMOUS", DENY),
+        ("t11.x", "t11.", PREFIXED, "User:*", DENY),
+        ("t13.x", "t13.x", LITERAL, "User:other", ALLOW),
+        ("later", "la", PREFIXED, "User:other", ALLOW),
+    ] {
+        until_protections(&cluster, 0, "all default protections");
+        let acl = AclCreation::default()
+            .with_resource_type(TOPIC)
+            .with_resource_name(name.into())
+            .with_resource_pattern_type(pattern)
+            .with_principal(principal.into())
+            .with_host("*".into())
+            .with_operation(READ)
+            .with_permission_type(permission);
+        let mut controller = connect(cluster.setup.controller_port, None).expect("it listens");
+        let request = CreateAclsRequest::default().with_creations(vec![acl]);
+        call(&mut controller, 3, &request).expect("a response");
+        if topic == "later" {
+            until_protections(&cluster, 0, "all default protections");
+            let new = CreatableTopic::default().with_name(TopicName(topic.into()));
+            let new = new.with_num_partitions(1).with_replication_factor(1);
+            let request = CreateTopicsRequest::default().with_topics(vec![new]);
+            call(&mut controller, 7, &request).expect("a response");
+        }
+        until_protections(
+            &cluster,
+            2,
+            &format!("denied it READ on the topic {topic}."),
+        );
+        let all = DeleteAclsFilter::default()
+            .with_resource_type_filter(ANY)
+            .with_resource_name_filter(None)
+            .with_pattern_type_filter(ANY)
+            .with_principal_filter(None)
+            .with_host_filter(None)
+            .with_operation(ANY)
+            .with_permission_type(ANY);
+        let request = DeleteAclsRequest::default().with_filters(vec![all]);
+        call(&mut controller, 3, &request).expect("a response");
+    }
+    until_protections(&cluster, 0, "all default protections");
+}
