@@ -5,6 +5,8 @@ pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
+    /// Not in [`Self::ALL`], so that the other scripts keep their numbers.
+    SecondProcess,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -76,6 +78,7 @@ impl Edge {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::RepeatedRegistration => "only another process's registration holds a shutdown",
+            Self::SecondProcess => "a second process with a broker's id changes no partition",
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -107,6 +110,7 @@ impl Edge {
         matches!(
             self,
             Self::RepeatedRegistration
+                | Self::SecondProcess
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

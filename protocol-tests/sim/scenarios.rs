@@ -232,7 +232,12 @@ impl Scenario {
         let ward = Ward::of_seed(seed).map(|it| Self::Edge(Edge::Ward(it)));
         // Random faults rarely give a proof that Kafka's choice is outdated.
         let proofs = (seed % 1_000 == 513).then_some(Self::Edge(Edge::Proofs));
-        Mishap::of_seed(seed).map(Self::Mishap).or(proofs).or(ward)
+        let second = (seed % 500 == 413).then_some(Self::Edge(Edge::SecondProcess));
+        Mishap::of_seed(seed)
+            .map(Self::Mishap)
+            .or(proofs)
+            .or(second)
+            .or(ward)
     }
 
     pub(crate) fn all() -> impl Iterator<Item = Self> {
@@ -248,7 +253,7 @@ impl Scenario {
             .chain(Takeover::ALL.map(Self::Takeover))
             .chain([Self::TwoHistories])
             .chain(Edge::ALL.map(Self::Edge))
-            .chain([Self::TwoRuns])
+            .chain([Self::TwoRuns, Self::Edge(Edge::SecondProcess)])
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

@@ -116,6 +116,9 @@ pub enum NoteKind {
     NoSuperUser = 16,
     /// An election waits for the broker to start or to answer.
     Awaited = 17,
+    /// The broker sends heartbeats, and another process tries to register its id. The sentence is
+    /// the address that this process advertises, if it has one.
+    SecondProcess = 18,
 }
 
 impl NoteKind {
@@ -140,6 +143,7 @@ impl NoteKind {
             Self::Crashed,
             Self::NoSuperUser,
             Self::Awaited,
+            Self::SecondProcess,
         ];
         all.into_iter().find(|it| *it as i8 == number)
     }

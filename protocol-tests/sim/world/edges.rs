@@ -24,6 +24,7 @@ impl World {
         }
         match edge {
             Edge::RepeatedRegistration => self.register_before_shutdowns(),
+            Edge::SecondProcess => self.run_a_second_process(),
             Edge::DoubtedSnapshot => self.crash_with_a_doubted_snapshot(),
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),

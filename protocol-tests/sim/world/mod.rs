@@ -38,6 +38,7 @@ mod recovery;
 mod rot;
 mod run;
 mod script;
+mod second_process;
 mod sickness;
 mod storage;
 mod study_setup;

@@ -177,7 +177,8 @@ pub(in crate::controller) fn renew_session(
         let offset = request.current_metadata_offset;
         soft.brokers.report(id, broker.fenced, offset);
         soft.handovers.cancel_fencing(id);
-        soft.safeguards.heartbeat_rejected(view, broker);
+        soft.safeguards
+            .heartbeat_rejected(view, broker, &request.offline_log_dirs);
     }
 }
 

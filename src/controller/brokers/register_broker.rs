@@ -13,7 +13,7 @@ use crate::image::{Broker, ScanPosition};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord, SupportedFeature};
 use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::types::ids::{base64url, is_reserved};
-use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid};
+use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid, quote};
 
 /// Registers a broker. It starts fenced unless the same incarnation updates its registration.
 ///
@@ -28,13 +28,19 @@ pub(in crate::controller) fn decide(
     request: BrokerRegistrationRequest,
 ) -> Result<Decision, ApiError> {
     let registered = view.image.broker(NodeId(request.broker_id.0));
+    let listener = request.listeners.first();
+    let address = listener.map(|first| format!("{}:{}", quote(&first.host), first.port));
     let registering = Registering {
         version,
         previous_epoch: registered.map(|it| it.epoch),
         request,
         position: ScanPosition::default(),
     };
-    step(view, soft, registering)
+    step(view, soft, registering).inspect_err(|error| {
+        if let (ErrorCode::DuplicateBrokerRegistration, Some(broker)) = (error.code, registered) {
+            soft.safeguards.id_claimed(view, broker, address);
+        }
+    })
 }
 
 impl Registering {

@@ -1,7 +1,7 @@
 //! AssignReplicasToDirs (KIP-858): a broker with several log directories reports the directory of
-//! its replicas. The hold on replaced disks refuses some reports.
+//! its replicas. The safeguards for replaced disks and for a second process refuse some reports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::{
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
@@ -43,10 +43,16 @@ pub(in crate::controller) fn decide(
     bounded_items(count)?;
     check_item_limit(request.directories.len() + topics().count())?;
     let configs = ElectionConfigs::new(view);
+    let mut foreign = BTreeSet::from_iter(request.directories.iter().map(|named| named.id));
+    foreign.retain(|named| {
+        soft.safeguards
+            .is_foreign(view, &soft.brokers, broker, *named)
+    });
     let mut changes = Changes {
         rules,
         broker,
-        offline: in_offline_directories(&request, broker),
+        offline: in_offline_directories(&request, broker, &foreign),
+        foreign,
         hold: Hold::new(view, &soft.brokers),
         refusals: Vec::new(),
         records: soft.safeguards.draft(view),
@@ -91,9 +97,14 @@ pub(in crate::controller) fn decide(
 /// a record gave its replica.
 type Offline = BTreeMap<(Uuid, PartitionId), Option<Uuid>>;
 
-fn in_offline_directories(request: &AssignReplicasToDirsRequest, broker: &Broker) -> Offline {
+fn in_offline_directories(
+    request: &AssignReplicasToDirsRequest,
+    broker: &Broker,
+    foreign: &BTreeSet<Uuid>,
+) -> Offline {
     let directories = request.directories.iter();
-    let offline = directories.filter(|it| !broker.has_online_dir(it.id));
+    let offline = directories
+        .filter(|named| !broker.has_online_dir(named.id) && !foreign.contains(&named.id));
     let topics = offline.flat_map(|it| &it.topics);
     let partitions = topics.flat_map(|topic| {
         let partitions = topic.partitions.iter();
@@ -108,6 +119,8 @@ struct Changes<'a> {
     rules: Rules<'a>,
     broker: &'a Broker,
     offline: Offline,
+    /// The directories of a second process.
+    foreign: BTreeSet<Uuid>,
     hold: Hold<'a>,
     refusals: Vec<Refusal>,
     records: Draft<'a>,
@@ -127,6 +140,13 @@ impl<'a> Changes<'a> {
             .ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if !old.replicas().contains(&self.broker.id.0) {
             return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        if self.foreign.contains(&directory) {
+            if old.directory_of(self.broker.id.0) == Some(directory) {
+                return Ok(());
+            }
+            self.refusals.push(Refusal::Foreign);
+            return Err(ErrorCode::LeaderNotAvailable);
         }
         if let Some(why) = safeguards.directory_report(
             &self.hold,

@@ -9,6 +9,7 @@ use super::draft::Draft;
 use super::log_comparison::wait::Comparator;
 use super::log_comparison::{Comparisons, Tally};
 use super::replaced_disks::{Hold, NewDisks, Refusal};
+use super::second_process::SecondProcesses;
 use super::shutdown_guard::Guard;
 use super::sick_brokers::Sickness;
 use super::wait_for_sync::Readiness;
@@ -25,6 +26,7 @@ pub struct Safeguards {
     pub(super) crashes: Crashes,
     pub(super) guard: Guard,
     pub(super) new_disks: NewDisks,
+    pub(super) second_processes: SecondProcesses,
     pub(super) comparisons: Comparisons,
     pub(super) sickness: Sickness,
     /// See [`Self::note_principal`].
@@ -100,6 +102,7 @@ impl Safeguards {
             crashes: Crashes::default(),
             guard: Guard::default(),
             new_disks: NewDisks::default(),
+            second_processes: SecondProcesses::default(),
             comparisons: Comparisons::new(settings, image, now),
             sickness: Sickness::new(settings, image),
             ordinary_users: BTreeMap::new(),
@@ -160,6 +163,8 @@ impl Safeguards {
         if broker.is_active() {
             self.comparisons.on_heartbeat(view, broker);
         }
+        self.second_processes
+            .on_heartbeat(view, broker, &request.offline_log_dirs);
         if !request.want_shut_down {
             self.guard.forget(broker.id);
         }
@@ -195,7 +200,13 @@ impl Safeguards {
     }
 
     /// The controller is overloaded, and has only renewed the session.
-    pub(in crate::controller) fn heartbeat_rejected(&mut self, view: &View<'_>, broker: &Broker) {
+    pub(in crate::controller) fn heartbeat_rejected(
+        &mut self,
+        view: &View<'_>,
+        broker: &Broker,
+        failed: &[Uuid],
+    ) {
+        self.second_processes.on_heartbeat(view, broker, failed);
         self.crashes.on_heartbeat(view, broker, broker.fenced);
     }
 
@@ -214,6 +225,16 @@ impl Safeguards {
     /// A new process waits for the end of the old one's session.
     pub(in crate::controller) fn registration_waits(&mut self, view: &View<'_>, id: NodeId) {
         self.comparisons.set_starting(view, id, true);
+    }
+
+    /// A process that advertises `address` wants the id of a broker that has a session.
+    pub(in crate::controller) fn id_claimed(
+        &mut self,
+        view: &View<'_>,
+        broker: &Broker,
+        address: Option<String>,
+    ) {
+        self.second_processes.on_refusal(view, broker, address);
     }
 
     /// A step of the registration of a new process. Returns the records that must come first.
@@ -257,6 +278,18 @@ impl Safeguards {
         records: &[VersionedRecord],
     ) {
         self.sickness.written(view, records);
+    }
+
+    /// Whether another process than the running broker reports this directory.
+    pub(in crate::controller) fn is_foreign(
+        &self,
+        view: &View<'_>,
+        sessions: &Sessions,
+        broker: &Broker,
+        directory: Uuid,
+    ) -> bool {
+        self.second_processes
+            .refuses(view, sessions, broker, directory)
     }
 
     /// A broker reports the directory of a replica. Returns why the report must be refused.

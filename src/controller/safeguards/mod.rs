@@ -7,6 +7,7 @@
 //! | `crash_detection` | `kraftd.broker.crash.detection` | on | sign, step | `crashes_fenced` |
 //! | `shutdown_guard` | `kraftd.shutdown.guard.ms` | off | heartbeat | `shutdowns_guarded` |
 //! | `replaced_disks` | `kraftd.trusted.disk.brokers` | on | report, step | `messages_never_lost` |
+//! | `second_process` | `kraftd.trusted.disk.brokers` | on | report | `second_processes` |
 //! | `log_comparison` | `kraftd.election.compare.ms` | on | election, answer | `logs_compared` |
 //! | `sick_brokers` | `kraftd.sick.broker.action` | report | ISR, answer | `sick_brokers_moved` |
 //! | `demotion` | `kraftd.demoted.brokers` | none | election, step | `partitions_changed` |
@@ -21,6 +22,8 @@
 //!   disk, unless the topic allows unclean elections. The rule refuses the report of the new
 //!   directory, also while the reporting broker or the leader seems dead. At a registration, it
 //!   pins the replicas without a directory id to the old disk. When the hold ends, it elects.
+//! * `second_process` refuses the report of a directory that the registered process has never
+//!   named, while that process sends heartbeats. Its replicas stay in sync.
 //! * `log_comparison` delays a doubtful election, in which Kafka's choice may lack committed
 //!   messages. It elects another replica if that replica has a proof, also one outside of the ISR
 //!   and the ELR, and also in a topic that forbids unclean elections.
@@ -69,6 +72,7 @@ mod log_comparison;
 mod notes;
 mod policy;
 mod replaced_disks;
+mod second_process;
 mod shutdown_guard;
 mod sick_brokers;
 mod wait_for_sync;

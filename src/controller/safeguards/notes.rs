@@ -82,8 +82,13 @@ impl Safeguards {
         let mut sick = Vec::from_iter(self.sickness.diagnoses());
         sick.sort_by_key(|it| it.illness);
         let users = self.ordinary_users.clone().into_iter();
+        let claimed = self
+            .second_processes
+            .confirmed(view, sessions)
+            .take(SENTENCES_MAX);
         (holds.map(note(NoteKind::Delayed)))
             .chain(settings)
+            .chain(claimed.map(note(NoteKind::SecondProcess)))
             .chain(unreachable.map(note(NoteKind::Unwatched)))
             .chain(disks.map(note(NoteKind::NewDisk)))
             .chain(crashed.map(note(NoteKind::Crashed)))

@@ -151,6 +151,8 @@ pub(in crate::controller) enum Refusal {
     CouldErase,
     /// The process may not be registered yet, or the leader seems dead.
     Early,
+    /// See `second_process.rs`.
+    Foreign,
 }
 
 type Key = (PartitionKey, NodeId);

@@ -104,11 +104,17 @@ pub(super) fn has_lost_records(image: &Image, request: (i16, &Registration)) -> 
 /// Returns false if the request needs further steps.
 pub(super) fn registration(
     it: &mut Decision<'_>,
-    soft: &Soft,
+    soft: &mut Soft,
     (version, request): (i16, &Registration),
     outcome: Outcome<'_>,
 ) -> bool {
     let due = error(it, soft, request);
+    if let Some((Code::DuplicateBrokerRegistration, _)) = due
+        && let Some(old) = model::broker(it.before, request.broker_id.0)
+    {
+        let requests = soft.requests.entry((old.id.0, old.epoch.0)).or_default();
+        requests.refusal(it.now.instant.0);
+    }
     let record = it.records().find_map(|it| match it {
         Record::RegisterBroker(record) => Some(record),
         _ => None,

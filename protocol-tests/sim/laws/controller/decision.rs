@@ -91,6 +91,8 @@ pub(super) struct Soft {
     pub sick_offsets: BTreeMap<i32, i64>,
     /// The time of the last heartbeat, by broker and epoch.
     pub contacts: BTreeMap<(i32, i64), u64>,
+    /// By broker and epoch.
+    pub requests: BTreeMap<(i32, i64), super::second_processes::Requests>,
     /// The offset that each broker has reported since the last change of its registration.
     pub offsets: BTreeMap<i32, i64>,
     /// The brokers in a controlled shutdown with this controller, each with the offset that the

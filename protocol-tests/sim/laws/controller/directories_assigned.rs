@@ -9,8 +9,9 @@ use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirs
 use kraftd::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use kraftd::types::{ErrorCode as Code, Uuid};
 
-use super::model::{self, Found, State};
+use super::model::{self, Found, Key, State};
 use super::partitions_changed::{Election, Plan, Wish};
+use super::second_processes::{REFUSED, must_refuse};
 use super::{Decision, Soft};
 
 impl Found<'_> {
@@ -94,6 +95,20 @@ fn codes_of(reply: &AssignReplicasToDirsResponse) -> Vec<i16> {
     partitions.map(|it| it.error_code).collect()
 }
 
+fn assignments(request: &AssignReplicasToDirsRequest) -> Vec<(Key, Uuid)> {
+    let mut named = Vec::new();
+    for directory in &request.directories {
+        for topic in &directory.topics {
+            let indexes = topic
+                .partitions
+                .iter()
+                .map(|partition| partition.partition_index);
+            named.extend(indexes.map(|index| ((topic.topic_id, index), directory.id)));
+        }
+    }
+    named
+}
+
 /// `reply` is `None` for LEADER_NOT_AVAILABLE.
 pub(super) fn holds(
     it: &mut Decision<'_>,
@@ -103,16 +118,12 @@ pub(super) fn holds(
 ) {
     let (id, image) = (request.broker_id.0, it.before);
     let broker = model::broker(image, id).expect("a registered broker");
-    let mut named = Vec::new();
-    for directory in &request.directories {
-        for topic in &directory.topics {
-            let keys = topic.partitions.iter();
-            named.extend(keys.map(|it| ((topic.topic_id, it.partition_index), directory.id)));
-        }
-    }
+    let named = assignments(request);
+    let mut foreign = Vec::from_iter(named.iter().map(|(_, directory)| *directory));
+    foreign.retain(|directory| must_refuse(it, soft, broker, *directory));
     let is_offline = |key| {
         let mut own = named.iter().filter(|it| it.0 == key);
-        own.any(|it| !model::is_online(broker, it.1))
+        own.any(|(_, place)| !model::is_online(broker, *place) && !foreign.contains(place))
     };
     let refusal = Code::LeaderNotAvailable.code();
     let codes = reply.map_or_else(|| vec![refusal; named.len()], codes_of);
@@ -129,6 +140,12 @@ pub(super) fn holds(
         let due = match &found {
             None if topic.is_none() => Some((Code::UnknownTopicId, "directory of no topic")),
             None => Some((Code::UnknownTopicOrPartition, "directory of no partition")),
+            Some(found) if found.old.replicas.contains(&id) && foreign.contains(&directory) => {
+                let is_change = found.old.directory(id) != Some(directory);
+                let due = is_change.then_some((Code::LeaderNotAvailable, REFUSED));
+                it.expect(due, code, request);
+                continue;
+            }
             Some(found) if found.old.replicas.contains(&id) => (found.must_hold(id, directory)
                 || (code == refusal
                     && (found.may_hold(id, directory)

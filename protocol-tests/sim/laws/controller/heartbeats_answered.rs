@@ -51,6 +51,8 @@ pub(super) fn refused(it: &Decision<'_>, soft: &mut Soft, request: &BrokerHeartb
         soft.evidence.remove(&request.broker_id);
         soft.crashed.remove(&request.broker_id);
         soft.contacts.insert((id, epoch), it.now.instant.0);
+        let requests = soft.requests.entry((id, epoch)).or_default();
+        requests.heartbeat(&request.offline_log_dirs);
         soft.offsets.insert(id, request.current_metadata_offset);
     }
 }

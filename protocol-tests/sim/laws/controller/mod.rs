@@ -26,6 +26,7 @@ mod partitions_changed;
 mod records_permitted;
 mod replicas_placed;
 mod replicas_reassigned;
+pub(crate) mod second_processes;
 mod security_altered;
 mod sick_brokers_moved;
 

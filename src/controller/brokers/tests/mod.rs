@@ -6,6 +6,7 @@ mod handover;
 mod incarnation;
 mod last_leaders;
 mod life;
+mod second_process;
 
 use kafka_protocol::messages::{
     BrokerRegistrationRequest, ControllerRegistrationRequest, broker_registration_request,

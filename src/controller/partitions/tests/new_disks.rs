@@ -27,7 +27,7 @@ impl World {
         self.report_directory(id, dir(10 + id), count)
     }
 
-    fn report_directory(
+    pub(in crate::controller) fn report_directory(
         &mut self,
         id: i32,
         directory: Uuid,
