@@ -49,6 +49,7 @@ checks! {
         BrokerUnconfirmed "broker-unconfirmed"
         ShutdownHeld "shutdown-held"
         RegistrationRefused "registration-refused"
+        SecondProcess "second-process"
         FetchRefused "fetch-refused"
         DiskReplaced "disk-replaced"
         DirectoryOffline "directory-offline"

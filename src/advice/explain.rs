@@ -14,7 +14,7 @@ use crate::controller::partitions::replica::ReplicaPhase;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::allows_unclean;
 use crate::image::{BrokerPhase, FoundPartition, Partition};
-use crate::types::NoteKind;
+use crate::types::{NodeId, NoteKind};
 
 /// An event of a broker this close to a change of its partition counts as the cause.
 const NEIGHBOUR_MS: u64 = 2_000;
@@ -225,6 +225,7 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
     };
     let action = |id: i32| match ReplicaPhase::of(rules.image, partition, id) {
         _ if would_erase(subject, partition, id) => Action::StopBroker(id),
+        _ if subject.quorum.has_note(NodeId(id), NoteKind::SecondProcess) => Action::Inspect(id),
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),
         ReplicaPhase::Down(_) if subject.quorum.cut_off(rules.image, id).is_some() => {
             Action::Inspect(id)

@@ -34,6 +34,7 @@ pub mod quorum;
 pub mod refusals;
 pub mod remedy;
 mod rules;
+mod second_process;
 pub mod series;
 pub mod settings;
 mod sick;

@@ -150,9 +150,9 @@ fn words(attempt: &Attempt) -> (&'static str, &'static str) {
         ),
         Stage::Registration => (
             "registration",
-            "Correct the broker and restart it. Each broker needs its own node.id, directories \
-             that were formatted for it, and a release that supports the cluster's \
-             metadata.version.",
+            "Correct the refused process, and start only that one again. Each broker needs its \
+             own node.id, directories that were formatted for it, and a release that supports the \
+             cluster's metadata.version.",
         ),
     }
 }

@@ -9,7 +9,7 @@ use super::finding::{Finding, Severity};
 use super::remedy::Shared;
 use super::subject::Subject;
 use super::survey::{Listed, Scope};
-use super::{agreement, cluster, moves, outages, topics, trouble};
+use super::{agreement, cluster, moves, outages, second_process, topics, trouble};
 use crate::image::FoundPartition;
 
 pub struct Verdict {
@@ -63,6 +63,7 @@ impl Verdict {
                 Scope::Topic(name) => it.topics.iter().any(|topic| **topic == *name),
                 Scope::Broker(id) => it.brokers.contains(&id),
             }));
+            second_process::add_findings(subject, &mut findings);
             affected = Some(survey.affected.clone());
             explanations = explain_topic(subject);
         }
@@ -116,7 +117,8 @@ impl Verdict {
 }
 
 /// Of equally bad problems, those of the quorum stay first, because they make the others stale.
-/// Then come the causes by their worst effect, and last the replicas that merely lag.
+/// Then come a second process with a broker's id, the causes by their worst effect, and last the
+/// replicas that merely lag.
 fn rank(finding: &Finding) -> impl Ord + use<> {
     let effect = finding
         .effects
@@ -129,6 +131,7 @@ fn rank(finding: &Finding) -> impl Ord + use<> {
         finding.severity,
         loss.unwrap_or(usize::MAX),
         is_of_metadata,
+        finding.check != Check::SecondProcess,
         matches!(
             finding.check,
             Check::ReplicaLagging | Check::ReplicaStuck | Check::FollowersLagging

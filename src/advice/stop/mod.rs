@@ -105,7 +105,8 @@ impl Question<'_> {
         wait_for.extend(&forecast.wait_for);
         let left = text::replicas_left(&forecast, &nodes).filter(|_| self.removes);
         let of_partitions = text::partitions(evidence, &forecast, self);
-        let mut objections = Vec::from_iter(left.into_iter().chain(voters).chain(of_partitions));
+        let claimed = text::claimed_id(evidence, &nodes).into_iter();
+        let mut objections = Vec::from_iter(claimed.chain(left).chain(voters).chain(of_partitions));
         if objections.is_empty() {
             objections.extend(text::assumed_min_isr(&forecast));
             if !unseen.is_empty() {

@@ -8,6 +8,7 @@ use crate::advice::condition::Condition;
 use crate::advice::layout::Weakness;
 use crate::advice::progress;
 use crate::advice::quorum::QuorumView;
+use crate::advice::second_process;
 use crate::advice::subject::{Subject, brokers_have};
 use crate::advice::survey::Listed;
 use crate::advice::topics::STATE_MIN_ISR;
@@ -141,6 +142,14 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
         Some(known) => format!("Wait for {state} {}", progress::sentence(known)),
         None => format!("Wait for {state}"),
     }
+}
+
+pub(super) fn claimed_id(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option<Objection> {
+    let mut notes = evidence.quorum.notes.iter();
+    let noted = notes
+        .find(|noted| noted.kind() == NoteKind::SecondProcess && nodes.contains(&noted.broker.0))?;
+    let finding = second_process::finding(evidence.image, noted);
+    Some(no(false, vec![finding.text, finding.advice]))
 }
 
 pub(super) fn replicas_left(forecast: &Forecast, nodes: &BTreeSet<i32>) -> Option<Objection> {

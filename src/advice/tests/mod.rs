@@ -8,6 +8,7 @@ mod meter;
 mod plan;
 mod protections;
 mod rights;
+mod second_process;
 mod sick;
 mod stop;
 mod strays;

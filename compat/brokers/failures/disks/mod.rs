@@ -1,5 +1,7 @@
 //! The advice on replaced disks, followed with Java brokers.
 
+mod second_process;
+
 use std::fs;
 
 use super::cluster::{Cluster, Row};
