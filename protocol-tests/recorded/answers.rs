@@ -37,6 +37,11 @@ const DIFFERENCES: &[(&str, &[&str], &str)] = &[
         "Java fails; kraftd rejects the credential",
     ),
     (
+        "AssignReplicasToDirs",
+        &["a directory that the broker does not have"],
+        "Java takes the replica offline; kraftd refuses the directory of a second process",
+    ),
+    (
         "BrokerRegistration",
         &["a broker's id below zero", "a broker's least id"],
         "Java registers it; kraftd rejects it",
