@@ -82,6 +82,27 @@ pub(super) struct Evidence {
     pub witnesses: BTreeSet<i32>,
 }
 
+/// What a controller has received during one broker epoch.
+#[derive(Default)]
+pub(super) struct Requests {
+    pub failed: Vec<kraftd::types::Uuid>,
+    /// The times of the refused registrations.
+    pub refusals: Vec<u64>,
+    /// So many of them precede the last heartbeat.
+    pub outlived: usize,
+}
+
+impl Requests {
+    pub(super) fn heartbeat(&mut self, failed: &[kraftd::types::Uuid]) {
+        self.failed.extend(failed);
+        self.outlived = self.refusals.len();
+    }
+
+    pub(super) fn refusal(&mut self, now: u64) {
+        self.refusals.push(now);
+    }
+}
+
 /// What a controller knows beside the image, as the laws derive it from its decisions.
 #[derive(Default)]
 pub(super) struct Soft {
@@ -92,7 +113,7 @@ pub(super) struct Soft {
     /// The time of the last heartbeat, by broker and epoch.
     pub contacts: BTreeMap<(i32, i64), u64>,
     /// By broker and epoch.
-    pub requests: BTreeMap<(i32, i64), super::second_processes::Requests>,
+    pub requests: BTreeMap<(i32, i64), Requests>,
     /// The offset that each broker has reported since the last change of its registration.
     pub offsets: BTreeMap<i32, i64>,
     /// The brokers in a controlled shutdown with this controller, each with the offset that the

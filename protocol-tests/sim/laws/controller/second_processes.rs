@@ -5,30 +5,10 @@
 use kraftd::image::Broker;
 use kraftd::types::Uuid;
 
+use super::decision::Requests;
 use super::{Decision, Soft, model};
 
 pub(crate) const REFUSED: &str = "directory of a second process refused";
-
-/// What a controller has received during one broker epoch.
-#[derive(Default)]
-pub(super) struct Requests {
-    failed: Vec<Uuid>,
-    /// The times of the refused registrations.
-    refusals: Vec<u64>,
-    /// So many of them precede the last heartbeat.
-    outlived: usize,
-}
-
-impl Requests {
-    pub(super) fn heartbeat(&mut self, failed: &[Uuid]) {
-        self.failed.extend(failed);
-        self.outlived = self.refusals.len();
-    }
-
-    pub(super) fn refusal(&mut self, now: u64) {
-        self.refusals.push(now);
-    }
-}
 
 pub(super) fn must_refuse(
     decision: &Decision<'_>,
