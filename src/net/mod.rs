@@ -1,5 +1,6 @@
 //! Streams between this node and others: plain TCP or TLS, in both directions.
 
+pub(crate) mod aside;
 mod clock;
 pub(crate) mod http;
 pub mod kubernetes;

@@ -14,6 +14,7 @@ use super::signals::Signals;
 use super::stderr;
 use super::thread::{self, CoreThread};
 use crate::config::Config;
+use crate::net::aside::Runtimes;
 use crate::node::Event;
 use crate::storage::directory::{self, DirectoryOptions, Opened};
 use crate::storage::{RepairOptions, StorageFault};
@@ -34,11 +35,9 @@ pub(super) fn run<F: Future<Output: Send>>(
     serve: impl FnOnce(Shell) -> F + Send,
 ) -> Result<F::Output, String> {
     let clock = Clock::start();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .map_err(|error| format!("Cannot start the network threads: {error}"))?;
+    let runtimes =
+        Runtimes::start().map_err(|error| format!("Cannot start the network threads: {error}"))?;
+    let runtime = &runtimes.quorum;
     // Before everything else, because an unhandled signal ends the process.
     let signals = {
         let _context = runtime.enter();
@@ -61,8 +60,7 @@ pub(super) fn run<F: Future<Output: Send>>(
         let ended = serving.join();
         ended.map_err(|_| "Stopped: a thread panicked, which is a bug".to_owned())
     });
-    // Does not wait for lookups of host names.
-    runtime.shutdown_background();
+    runtimes.stop();
     ended
 }
 

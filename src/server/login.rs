@@ -8,15 +8,17 @@
 //! A client may skip ApiVersions. If its session expires, it has to log in again on the same
 //! connection before that; the first other request afterwards closes the connection.
 
+use std::mem;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::closing::Closing;
 use crate::auth::{Login, LoginError, Mechanisms, ServerExchange, ServerStep};
-use crate::net::wall_clock;
+use crate::net::{aside, wall_clock};
 use crate::types::{OneLine, Principal, Timestamp, quote};
 use crate::wire::api_table;
 use crate::wire::frame::API_VERSIONS_KEY;
@@ -177,18 +179,22 @@ impl LoginState {
     }
 
     /// Processes a token of the client. Errors close the connection without a response.
-    pub(crate) fn token(&mut self, token: &[u8]) -> Result<Outcome, Closing> {
-        let Phase::Exchange(exchange) = &mut self.phase else {
+    pub(crate) async fn token(&mut self, token: Bytes) -> Result<Outcome, Closing> {
+        let Phase::Exchange(mut exchange) = mem::replace(&mut self.phase, Phase::Start) else {
             return Err(Closing::Garbage("SASL token without a handshake".into()));
         };
         let before = self.session.as_ref();
         if before.is_some_and(|session| session.mechanism != exchange.mechanism) {
+            self.phase = Phase::Exchange(exchange);
             let what = "the client changed the SASL mechanism when it logged in again";
             return Err(Closing::Garbage(what.to_owned()));
         }
         let now = wall_clock();
         let mechanism = exchange.mechanism.clone();
-        match exchange.exchange.step(token, now) {
+        let check = async move { (exchange.exchange.step(&token, now), exchange) };
+        let (step, exchange) = aside::run(check).await;
+        self.phase = Phase::Exchange(exchange);
+        match step {
             Ok(ServerStep::Challenge(token)) => Ok(Outcome::Challenge(token)),
             Ok(ServerStep::Done(token, login)) => match before {
                 Some(session) if session.principal != login.principal => Ok(Outcome::Failed {
@@ -258,5 +264,34 @@ pub(crate) fn log_success(address: SocketAddr, listener: &str, state: &LoginStat
             OneLine(&session.principal.to_string()),
             session.mechanism
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::auth::NoCredentials;
+    use crate::config::Scope;
+
+    #[tokio::test]
+    async fn token_is_checked_aside() {
+        let entry = "org.apache.kafka.common.security.plain.PlainLoginModule required user_a=b;";
+        let texts = [
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("plain.sasl.jaas.config", entry),
+        ];
+        let scope = Scope::of(
+            texts
+                .map(|(key, text)| (key.to_owned(), text.to_owned()))
+                .into(),
+        );
+        let (mechanisms, _) = Mechanisms::new(&scope, Arc::new(NoCredentials)).unwrap();
+        let mut login = LoginState::new(Arc::new(SaslListener {
+            mechanisms,
+            frame_bytes_max: 100,
+            failure_delay: Duration::ZERO,
+        }));
+        assert_eq!(login.handshake("PLAIN", 1), Handshake::Accepted);
+        assert!(aside::is_used_by(login.token(Bytes::from_static(b"\0a\0b"))).await);
     }
 }

@@ -36,6 +36,7 @@ use rustls::pki_types::{ServerName, UnixTime};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::aside;
 use super::stream::{Stream, is_alert};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, SecurityProtocol};
@@ -157,7 +158,13 @@ impl Tls {
             }
             Err(error) => return Err(format!("The connection failed: {error}")),
         }
-        let loaded = self.shared.loaded.load_full();
+        aside::run(Self::accept_with(self.shared.loaded.load_full(), tcp)).await
+    }
+
+    async fn accept_with(
+        loaded: Arc<Loaded>,
+        tcp: TcpStream,
+    ) -> Result<(Stream, Principal), String> {
         let acceptor = TlsAcceptor::from(Arc::clone(&loaded.server));
         let stream = acceptor.accept(tcp).await;
         let stream = stream.map_err(|error| {
@@ -196,9 +203,9 @@ impl Tls {
         let name = ServerName::try_from(bare.to_owned())
             .map_err(|_| format!("\"{}\" is not a host name", crate::types::quote(host)))
             .map_err(io::Error::other)?;
-        let stream = TlsConnector::from(Arc::new(client))
-            .connect(name, tcp)
-            .await;
+        let connector = TlsConnector::from(Arc::new(client));
+        // The call itself already generates keys.
+        let stream = aside::run(async move { connector.connect(name, tcp).await }).await;
         let withheld = offer.withheld.get().cloned();
         match stream {
             Ok(stream) => Ok(Stream::Connected(Box::new(stream), withheld)),

@@ -17,6 +17,7 @@ use tokio::runtime::Handle;
 use self::queries::Queries;
 use super::peer::PeerSettings;
 use crate::controller::safeguards::{Probe, Sign};
+use crate::net::aside;
 use crate::node::Event;
 use crate::types::log_end::{LogAnswer, LogQuery};
 
@@ -52,10 +53,10 @@ impl BrokerClient {
     /// Exactly one [`Event::LogEnds`] follows.
     pub fn query(&self, query: LogQuery) {
         let (notify, queries) = (Arc::clone(&self.notify), Arc::clone(&self.queries));
-        self.runtime.spawn(async move {
+        self.runtime.spawn(aside::run(async move {
             let ends = queries.run(&query).await;
             notify(Event::LogEnds(Box::new(LogAnswer { query, ends })));
-        });
+        }));
     }
 
     /// [`Event::Broker`] has the result.
@@ -65,5 +66,30 @@ impl BrokerClient {
             let state = probe::for_controller(&mut probe).await;
             notify(Event::Broker(Box::new(Sign::Probed(probe, state))));
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::SecurityProtocol;
+    use crate::types::log_end::Wanted;
+    use crate::types::{BrokerEpoch, NodeId};
+
+    #[tokio::test]
+    async fn query_runs_aside() {
+        let (sender, mut events) = tokio::sync::mpsc::unbounded_channel();
+        let notify = move |event| drop(sender.send(event));
+        // The client lacks this protocol, so it opens no connection.
+        BrokerClient::new(None, "", Handle::current(), notify).query(LogQuery {
+            broker: NodeId(1),
+            epoch: BrokerEpoch(1),
+            host: String::new(),
+            port: 0,
+            security_protocol: SecurityProtocol::SaslSsl.id(),
+            wanted: Wanted::Extents,
+            partitions: Vec::new(),
+        });
+        assert!(aside::is_used_by(events.recv()).await);
     }
 }

@@ -149,7 +149,7 @@ impl Service for Dispatch {
     async fn start(&self, peer: &mut Peer, frame: CheckedFrame) -> Result<Response, Closing> {
         let request = match frame {
             CheckedFrame::Request(request) => request,
-            CheckedFrame::Token(token) => return sasl::raw_token(peer, &token),
+            CheckedFrame::Token(token) => return sasl::raw_token(peer, token).await,
             CheckedFrame::UnsupportedVersion(api, header) => {
                 let responder = Responder::new(api, header.version, header.correlation_id, None);
                 let response = api_versions::unsupported();
@@ -188,7 +188,7 @@ impl Service for Dispatch {
                 Ok(sasl::handshake(peer, &responder, &request))
             }
             Call::Local(Local::SaslAuthenticate(request)) => {
-                sasl::authenticate(peer, &responder, &request)
+                sasl::authenticate(peer, &responder, &request).await
             }
             Call::Local(local) => Ok(Response::Ready(
                 self.respond(peer, &responder, &meta, local),

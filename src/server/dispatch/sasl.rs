@@ -83,7 +83,7 @@ pub(super) fn handshake(
 }
 
 /// SaslAuthenticate: a token of the exchange. Errors close the connection without a response.
-pub(super) fn authenticate(
+pub(super) async fn authenticate(
     peer: &mut Peer,
     responder: &Responder,
     request: &SaslAuthenticateRequest,
@@ -102,7 +102,7 @@ pub(super) fn authenticate(
         return Ok(Response::Ready(answer));
     };
     let delay = login.sasl().failure_delay;
-    let outcome = match login.token(&request.auth_bytes) {
+    let outcome = match login.token(request.auth_bytes.clone()).await {
         Ok(outcome) => outcome,
         Err(Closing::Garbage(reason)) => return Ok(close(delay, reason)),
         Err(quiet) => return Err(quiet),
@@ -122,12 +122,12 @@ pub(super) fn authenticate(
 
 /// A bare token, as clients send it after SaslHandshake v0. Errors and failed logins close the
 /// connection without a response.
-pub(super) fn raw_token(peer: &mut Peer, token: &Bytes) -> Result<Response, Closing> {
+pub(super) async fn raw_token(peer: &mut Peer, token: Bytes) -> Result<Response, Closing> {
     let Some(login) = &mut peer.login else {
         return Err(Closing::Garbage("SASL token without a handshake".into()));
     };
     let delay = login.sasl().failure_delay;
-    let outcome = login.token(token)?;
+    let outcome = login.token(token).await?;
     let token = match outcome {
         Outcome::Challenge(token) => token,
         Outcome::Done(token, _) => {

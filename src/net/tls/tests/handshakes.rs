@@ -3,6 +3,20 @@
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
+use crate::net::aside;
+
+#[tokio::test]
+async fn both_sides_of_a_handshake_run_aside() {
+    let tls = load(&pem("server.pem", "ca.pem", &[]));
+    let (accepted, mut connected) = sockets().await;
+    connected
+        .write_all(&[super::super::HANDSHAKE])
+        .await
+        .unwrap();
+    connected.shutdown().await.unwrap();
+    assert!(aside::is_used_by(tls.accept(accepted)).await);
+    assert!(aside::is_used_by(tls.connect(connected, "localhost")).await);
+}
 
 #[tokio::test]
 async fn data_is_transferred_and_principal_is_the_subject() {

@@ -1,0 +1,131 @@
+//! Keeps work that can take long away from the workers that serve the quorum: TLS handshakes, the
+//! checks of logins, and queries to brokers.
+//!
+//! While one worker computes, the other one may sleep without watching the sockets. So one long
+//! step delays every fetch, and on a busy machine the followers replace their silent leader. The
+//! longest step is the first handshake of a process, in which AWS-LC seeds its random generator.
+
+use std::cell::RefCell;
+use std::{future, io, panic};
+
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::task::{JoinError, JoinSet};
+
+const THREAD_NAME: &str = "kraftd-aside";
+
+thread_local! {
+    /// Set only on the threads that serve the quorum.
+    static ASIDE: RefCell<Option<Handle>> = const { RefCell::new(None) };
+}
+
+/// The network threads of a node.
+pub(crate) struct Runtimes {
+    pub(crate) quorum: Runtime,
+    aside: Runtime,
+}
+
+impl Runtimes {
+    pub(crate) fn start() -> io::Result<Self> {
+        let build = |builder: &mut Builder| builder.worker_threads(2).enable_all().build();
+        let aside = build(Builder::new_multi_thread().thread_name(THREAD_NAME))?;
+        let handle = aside.handle().clone();
+        let mark = move || ASIDE.set(Some(handle.clone()));
+        let quorum = build(Builder::new_multi_thread().on_thread_start(mark))?;
+        Ok(Self { quorum, aside })
+    }
+
+    /// Does not wait for lookups of host names.
+    pub(crate) fn stop(self) {
+        self.quorum.shutdown_background();
+        self.aside.shutdown_background();
+    }
+}
+
+/// Runs `work` on other threads if this one serves the quorum. Dropping the future ends the work.
+pub(crate) async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
+    let Some(aside) = ASIDE.with_borrow(Clone::clone) else {
+        return Box::pin(work).await;
+    };
+    let mut task = JoinSet::new();
+    task.spawn_on(work, &aside);
+    match task
+        .join_next()
+        .await
+        .map(|ended| ended.map_err(JoinError::try_into_panic))
+    {
+        Some(Ok(result)) => result,
+        Some(Err(Ok(reason))) => panic::resume_unwind(reason),
+        // The process stops.
+        _ => future::pending().await,
+    }
+}
+
+/// Whether `work` hands a task to other threads before it ends, if this one serves the quorum.
+#[cfg(test)]
+pub(crate) async fn is_used_by(work: impl Future) -> bool {
+    // No thread runs its tasks.
+    let aside = Builder::new_current_thread().build().unwrap();
+    ASIDE.set(Some(aside.handle().clone()));
+    let handed = async {
+        while aside.metrics().num_alive_tasks() == 0 {
+            tokio::task::yield_now().await;
+        }
+    };
+    let is_used = tokio::select! {
+        _ = work => false,
+        () = handed => true,
+    };
+    ASIDE.set(None);
+    aside.shutdown_background();
+    is_used
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::{RecvTimeoutError, channel};
+    use std::time::Duration;
+
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn workers_continue_while_the_work_blocks() {
+        let (runtimes, (sender, events)) = (Runtimes::start().unwrap(), channel());
+        let _releases = [(); 2].map(|()| {
+            let (sender, (release, released)) = (sender.clone(), channel::<()>());
+            runtimes.quorum.spawn(run(async move {
+                sender.send("blocks").unwrap();
+                released.recv()
+            }));
+            assert_eq!(events.recv_timeout(TIMEOUT), Ok("blocks"));
+            release
+        });
+        runtimes.quorum.spawn(async move { sender.send("fetch") });
+        assert_eq!(events.recv_timeout(TIMEOUT), Ok("fetch"));
+    }
+
+    #[test]
+    fn work_ends_with_its_caller() {
+        let (runtimes, (sender, events)) = (Runtimes::start().unwrap(), channel());
+        let caller = runtimes.quorum.spawn(run(async move {
+            sender.send(()).unwrap();
+            future::pending::<()>().await;
+        }));
+        events.recv_timeout(TIMEOUT).unwrap();
+        caller.abort();
+        assert_eq!(
+            events.recv_timeout(TIMEOUT),
+            Err(RecvTimeoutError::Disconnected)
+        );
+    }
+
+    #[test]
+    fn panic_reaches_the_caller() {
+        let runtimes = Runtimes::start().unwrap();
+        let caller = runtimes
+            .quorum
+            .spawn(run::<()>(async { panic!("as the test wants") }));
+        assert!(runtimes.quorum.block_on(caller).unwrap_err().is_panic());
+    }
+}
