@@ -53,11 +53,11 @@ test: cargo java python $(LINTING) ## lint, quick, compat, sim-short and suite-q
 # Each is a target, with its variables after colons. long-compat includes the tests of observer.
 ALL := test rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
   long-compat chaos:TIME=120:JAVA_VOTER=1 twins drills:KILLS=3 outages watched slips runbooks suite strimzi kerberos monitoring \
-  page package deployments
+  power-cuts:CUTS=2 page package deployments
 SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick observer drills \
   drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2 \
   quorum-twins:KAFKA=3.9.2 outages:COMPAT=full outages:COMPAT=full:KAFKA=3.9.2 \
-  watched:COMPAT=full watched:KAFKA=3.9.2 slips:KAFKA=3.9.2
+  watched:COMPAT=full watched:KAFKA=3.9.2 slips:KAFKA=3.9.2 power-cuts power-cuts:CUTS=3:KAFKA=3.9.2
 
 .PHONY: test-all
 test-all: $(LINTING) ## make test, then each other test once; continues where it stopped (FRESH=1 starts anew)
@@ -82,7 +82,7 @@ golden: cargo ## rewrite the scripted traces, tables and recorded outputs; revie
 lint: lint-rest ## format and clippy
 	cargo clippy --all-targets -- -D warnings
 
-OWN_TARGETS := sick::chaos sick::scenes twins:: outages:: watched:: slips::table log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
+OWN_TARGETS := sick::chaos sick::scenes twins:: outages:: watched:: power_cuts:: slips::table log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
 # Only the full form has time for these; other tests of the short form cover most of their behaviour.
 REPEATED := $(if $(COMPAT)$(T),,secure::mistakes wait_outlasts quorum::rolling log_ends::files state_matches_metadata_shell state_at_offset_matches_java \
   commands_answer_with_what scripted_restarts quorum::takeover files::snapshots quorum_survives_leader_faults \
@@ -219,6 +219,12 @@ watched: cargo java preload ## full disks, slow brokers, floods and mistakes: na
 .PHONY: slips
 slips: cargo java ## the guide's procedures with one step skipped, repeated or half done (SCENES="parts of names" KAFKA=3.9.2 JOBS=3)
 	cargo test --test compat -- --nocapture slips::table
+
+.PHONY: power-cuts
+power-cuts: cargo java ## power cuts of a secured cluster, and the guide for hanging transactions (CUTS=10 BURNERS=2 KAFKA=3.9.2 T=series COMPAT_CONTROLLER=java)
+	rm -rf target/power-cuts && mkdir -p target/power-cuts
+	CUTS=$(or $(CUTS),10) BURNERS=$(or $(BURNERS),2) COMPAT_LOGS=$(CURDIR)/target/power-cuts \
+	  cargo test --test compat -- --test-threads=1 --nocapture power_cuts::$(T)
 
 .PHONY: bench-sick
 bench-sick: cargo java preload ## the time to the next write with a hung disk, slow disks and a slow link, beside Java (ROUNDS=3 T=part of a name)

@@ -6,5 +6,6 @@ mod levels;
 mod life;
 mod log_ends;
 mod outages;
+mod power_cuts;
 pub(crate) mod segments;
 mod watched;

@@ -91,7 +91,7 @@ pub(crate) fn run_java(release: &str, main: &str, args: &[&str]) -> Ended {
 }
 
 /// Kafka's scripts, with their main classes.
-pub(crate) const SCRIPTS: [(&str, &str); 9] = [
+pub(crate) const SCRIPTS: [(&str, &str); 10] = [
     ("kafka-acls.sh", "org.apache.kafka.tools.AclCommand"),
     ("kafka-cluster.sh", "org.apache.kafka.tools.ClusterTool"),
     ("kafka-configs.sh", "org.apache.kafka.tools.ConfigCommand"),
@@ -113,6 +113,10 @@ pub(crate) const SCRIPTS: [(&str, &str); 9] = [
         "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
     ),
     ("kafka-topics.sh", "org.apache.kafka.tools.TopicCommand"),
+    (
+        "kafka-transactions.sh",
+        "org.apache.kafka.tools.TransactionsCommand",
+    ),
 ];
 
 /// A shell in `dir` that finds `kraftd`, and the [`SCRIPTS`] with the bodies that `body` gives

@@ -6,6 +6,7 @@ mod client;
 mod cluster;
 mod driver;
 pub(crate) mod gate;
+mod guide;
 mod java;
 pub(crate) mod kubernetes;
 mod link;
@@ -33,6 +34,7 @@ pub(crate) use cluster::{
     Broker, CLUSTER_ID, Controller, Kind, Release, SHUTDOWN_GRANTED, SMALL_LOG, Setup, kraftd,
 };
 pub(crate) use driver::{Driver, ToolOutput};
+pub(crate) use guide::{Block, block};
 pub(crate) use java::{OLDEST, SCRIPTS, release, run_java, shell, tool_script};
 pub(crate) use link::hold;
 pub(crate) use machine::Machine;

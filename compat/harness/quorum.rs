@@ -108,6 +108,14 @@ impl Quorum {
         self
     }
 
+    /// Nodes connect to each other directly, so the network can neither cut nor delay them.
+    pub(crate) fn without_proxies(mut self) -> Self {
+        for member in &mut self.members {
+            member.proxy = member.port;
+        }
+        self
+    }
+
     fn add_member(&mut self, kind: Kind, is_voter: bool) -> i32 {
         let id = i32::try_from(self.members.len()).expect("few") + 1;
         let port = free_port();

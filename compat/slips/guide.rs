@@ -1,49 +1,17 @@
 //! Runs the `sh` blocks of the guide as they stand, and the commands that kraftd prints.
 
-use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
 use super::files::{ADMIN, write};
 use super::record::Answer;
 use super::site::Site;
+pub(super) use crate::harness::{Block, block};
 use crate::harness::{CLUSTER_ID, Timeout, run, shell, tool_script};
 
 /// Ends the loops of the guide, which wait for ever.
 const LIMITED: &str = r#"exec timeout 240 sh -euc "$0""#;
 /// A finding that lasts so long is no passing effect of an election or a start.
 const SETTLE_MAX: Duration = Duration::from_secs(15);
-
-/// An `sh` block of the guide.
-#[derive(Clone, Copy)]
-pub(super) struct Block {
-    page: &'static str,
-    heading: &'static str,
-    /// Among the `sh` blocks below the heading, from 0.
-    position: usize,
-}
-
-pub(super) const fn block(page: &'static str, heading: &'static str, position: usize) -> Block {
-    Block {
-        page,
-        heading,
-        position,
-    }
-}
-
-impl Block {
-    fn text(self) -> String {
-        let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guide");
-        let page = fs::read_to_string(guide.join(self.page)).expect("a page of the guide");
-        let mut sections = page.split("\n## ");
-        let section = sections.find(|section| section.lines().next() == Some(self.heading));
-        let rest = section.and_then(|section| section.split("```sh\n").nth(self.position + 1));
-        let text = rest.and_then(|rest| rest.split("```").next());
-        let (heading, position) = (self.heading, self.position);
-        let text = text.unwrap_or_else(|| panic!("\"{heading}\" has no block {position}"));
-        text.to_owned()
-    }
-}
 
 const SAVE_PROFILE: Block = block("first-look.md", "Save a profile", 0);
 

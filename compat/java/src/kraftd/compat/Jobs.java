@@ -46,10 +46,12 @@ final class Jobs implements AutoCloseable {
     private Numbered numbered;
     private Producers producers;
     private Copier copier;
+    private Transactions transactions;
     private boolean hasStaticState;
 
     Jobs(Consumer<String> print) {
         this.print = print;
+        transactions = new Transactions(common, print);
     }
 
     void run(String job, List<String> args) throws Exception {
@@ -100,6 +102,7 @@ final class Jobs implements AutoCloseable {
             case "producers-stop" -> producers.stop();
             case "copy" -> copier = new Copier(copy(common), args);
             case "copy-report" -> copier.report(print);
+            case "transactions" -> transactions.run(args);
             case "new-admins" -> NewAdmins.run(copy(common), args, print);
             case "states" -> States.run(args, print);
             case "shell" -> States.shell(args.get(0), print);
@@ -122,6 +125,7 @@ final class Jobs implements AutoCloseable {
         numbered = null;
         producers = null;
         copier = null;
+        transactions = new Transactions(common, print);
         admins.clear();
         common.clear();
         for (Thread thread : Thread.getAllStackTraces().keySet()) {
@@ -315,6 +319,7 @@ final class Jobs implements AutoCloseable {
 
     @Override
     public void close() {
+        transactions.close();
         if (load != null) {
             load.close();
         }

@@ -1,0 +1,155 @@
+//! The topics are rescued, but their transaction coordinator is not. An operator follows the
+//! guide, with slips. Each producer has the name of its topic.
+
+use super::guide::{ABORT, KEEP_HANGING, LIST};
+use super::site::{ADMIN, OFFSETS, STATE, Site, TIMEOUT};
+use super::waiting::end_the_wait;
+use crate::harness::security::GUEST;
+use crate::harness::{Block, Kind, OLDEST, release, until_ok};
+
+/// The coordinator loses the start of its open transaction.
+const FORGOTTEN: &str = "forgotten";
+/// The same, and the producer returns before the procedure.
+const EARLY: &str = "early";
+/// The coordinator goes back into an earlier transaction.
+const STUCK: &str = "stuck";
+/// The coordinator loses only whole transactions.
+const BEHIND: &str = "behind";
+/// It works during the procedure.
+const LIVE: &str = "live";
+const TOPICS: [&str; 5] = [FORGOTTEN, EARLY, STUCK, BEHIND, LIVE];
+
+fn commit(site: &mut Site, id: &str, value: &str) -> Result<(), String> {
+    site.try_client(&["send", id, value])?;
+    site.try_client(&["commit", id]).map(drop)
+}
+
+/// A new process of a producer commits the value `new`.
+fn restart(site: &mut Site, id: &str, topic: &str) -> Result<(), String> {
+    site.try_client(&["start", id, topic])?;
+    commit(site, id, "new")
+}
+
+/// Waits for the values of transactions that a consumer with `read_committed` gets.
+#[track_caller]
+fn until_visible(site: &mut Site, topic: &str, is_wanted: impl Fn(&str) -> bool) {
+    until_ok(TIMEOUT, || {
+        let lines = site.client(&["read", topic, "read_committed"]);
+        let values = lines.iter().filter_map(|line| line.split(' ').nth(1));
+        let values = Vec::from_iter(values.filter(|value| *value != "first")).join(" ");
+        is_wanted(&values).then_some(()).ok_or(values)
+    });
+}
+
+fn lose_the_coordinator() -> Site {
+    let lines = [
+        "transaction.state.log.num.partitions=1",
+        "offsets.topic.num.partitions=1",
+    ];
+    let (mut site, coordinator) = (Site::start(Kind::Kraftd, &lines), format!("{STATE}-0"));
+    for topic in TOPICS {
+        site.create(topic, "100,101,102", 2);
+    }
+    for id in [FORGOTTEN, EARLY, BEHIND, STUCK] {
+        site.client(&["start", id, id]);
+        commit(&mut site, id, "old").expect("a commit");
+    }
+    site.client(&["send", STUCK, "a"]);
+    let flushed = site.logs();
+    site.move_coordinator(&coordinator);
+    site.client(&["commit", STUCK]);
+    for value in ["b", "c", "d"] {
+        for id in [STUCK, BEHIND] {
+            commit(&mut site, id, value).expect("a commit");
+        }
+    }
+    for id in [FORGOTTEN, EARLY, STUCK] {
+        site.client(&["send", id, "open"]);
+    }
+    let written = site.cut_power(&flushed);
+    site.cold_start(&TOPICS.join(","));
+    assert_eq!(site.shortened(&written), [coordinator]);
+    site
+}
+
+/// The topics in the lines of a step.
+fn listed(site: &mut Site, step: Block, user: &str) -> Vec<String> {
+    let lines = site.step(step, user).expect("a list");
+    let topics = lines.iter().filter_map(|line| line.split(' ').next());
+    let mut topics = Vec::from_iter(topics.map(str::to_owned));
+    topics.dedup();
+    topics.sort_unstable();
+    topics
+}
+
+/// From Kafka 4 on, each transaction raises the epoch of its producer. So the topics reject a
+/// coordinator that has lost a commit.
+fn has_epoch_per_transaction() -> bool {
+    release() != OLDEST
+}
+
+fn abort_beside_a_live_producer(site: &mut Site) {
+    site.client(&["start", LIVE, LIVE]);
+    site.client(&["send", LIVE, "a"]);
+    // This user sees no transactional id, so Kafka's tool calls every open transaction hanging.
+    assert!(listed(site, LIST, GUEST).contains(&LIVE.to_owned()));
+    site.client(&["commit", LIVE]);
+    site.client(&["repeat", LIVE, ""]);
+    let mut hanging = vec![OFFSETS, FORGOTTEN];
+    hanging.extend(has_epoch_per_transaction().then_some(STUCK));
+    assert_eq!(listed(site, KEEP_HANGING, ADMIN), hanging);
+    assert!(site.blocked(FORGOTTEN).contains(&format!("{FORGOTTEN}-0")));
+    site.step(ABORT, ADMIN).expect("aborts");
+    let again = site.step(ABORT, ADMIN).expect_err("nothing to abort");
+    assert!(
+        again.contains("Could not find any open transactions"),
+        "{again}"
+    );
+    let outcomes = site.client(&["report"]);
+    assert_eq!(
+        outcomes.iter().find(|line| line.starts_with("failed")),
+        None
+    );
+    site.client(&["kill"]);
+    restart(site, LIVE, LIVE).expect("a commit");
+    until_visible(site, LIVE, |values| {
+        values.starts_with("a 0 1 ") && values.ends_with(" new")
+    });
+    assert_eq!(listed(site, LIST, ADMIN), [""; 0]);
+    assert_eq!(site.blocked(&TOPICS.join(",")), [""; 0]);
+}
+
+fn restart_the_producers(site: &mut Site) {
+    for (id, error, wanted) in [
+        (FORGOTTEN, None, "old new"),
+        (STUCK, Some("InitProducerId"), "old a b c d new"),
+        (
+            BEHIND,
+            Some("InvalidProducerEpochException"),
+            "old b c d new",
+        ),
+    ] {
+        let mut result = restart(site, id, id);
+        if let Some(error) = error.filter(|_| has_epoch_per_transaction()) {
+            assert!(
+                result.as_ref().is_err_and(|text| text.contains(error)),
+                "{result:?}"
+            );
+            result = restart(site, &format!("{id}-2"), id);
+        }
+        result.expect("a commit");
+        until_visible(site, id, |values| values == wanted);
+    }
+}
+
+#[test]
+fn guide_frees_hanging_transactions_and_ends_the_wait() {
+    let site = &mut lose_the_coordinator();
+    // The page warns of this harm.
+    restart(site, EARLY, EARLY).expect("a commit");
+    until_visible(site, EARLY, |values| values == "old open new");
+    abort_beside_a_live_producer(site);
+    restart_the_producers(site);
+    println!("the guide has freed the transactions");
+    end_the_wait(site);
+}

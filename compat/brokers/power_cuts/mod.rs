@@ -1,0 +1,9 @@
+//! All voters and brokers of a secured cluster lose their power, and the last leader loses its
+//! newest writes: `make power-cuts`.
+
+mod endings;
+mod guide;
+mod hanging;
+mod series;
+mod site;
+mod waiting;

@@ -1,0 +1,271 @@
+//! Three voters and three Java brokers with TLS, SCRAM and the authorizer, and their power.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::harness::security::{GUEST, Protocol};
+use crate::harness::{
+    Brokers, Driver, Ended, Kind, Quorum, Voters, kraftd, release, run, until_ok,
+};
+
+pub(super) const BROKERS: [i32; 3] = [100, 101, 102];
+pub(super) const ADMIN: &str = "admin";
+pub(super) const STATE: &str = "__transaction_state";
+pub(super) const OFFSETS: &str = "__consumer_offsets";
+pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
+/// Kafka's defaults, which the harness shortens.
+const DEFAULTS: [&str; 2] = [
+    "controller.socket.timeout.ms=30000",
+    "socket.connection.setup.timeout.ms=10000",
+];
+/// Of the controllers' login at the brokers.
+const RIGHTS: [&str; 2] = [
+    "--cluster --operation Describe --operation DescribeConfigs",
+    "--topic * --operation Read",
+];
+
+/// For each partition, the bytes of its log that all replicas have.
+pub(super) type Logs = BTreeMap<String, Vec<u8>>;
+
+pub(super) struct ColdStart {
+    /// From the start of the brokers until each partition has acknowledged a write, ascending.
+    pub(super) writes: Vec<Duration>,
+    /// The elections of the quorum until all replicas were in sync.
+    pub(super) failovers: i32,
+}
+
+pub(super) struct Site {
+    pub(super) driver: Driver,
+    pub(super) brokers: Brokers,
+    /// Dropped last, with the directories of the brokers.
+    pub(super) quorum: Quorum,
+}
+
+/// Of an offline partition, with or without eligible leader replicas.
+pub(super) fn last_leader(state: &Value) -> i32 {
+    let is_last = |id: &i32| state["isr"][0] == *id || state["lastKnownElr"][0] == *id;
+    BROKERS.into_iter().find(is_last).expect("a last leader")
+}
+
+impl Site {
+    pub(super) fn start(kind: Kind, broker_lines: &[&str]) -> Self {
+        let protocol = match kind {
+            Kind::Kraftd => Protocol::Scram,
+            Kind::Java(_) => Protocol::ScramAndPlain,
+        };
+        let quorum = Quorum::new(Voters::Static, &[kind; 3], &[]);
+        let mut site = Self {
+            driver: Driver::start(),
+            brokers: Brokers::new(&BROKERS),
+            quorum: quorum.secured(protocol).without_proxies(),
+        };
+        let login = format!("kraftd.broker.client.config={}", site.login(GUEST));
+        site.quorum.add_line(&login);
+        site.quorum
+            .add_line("kraftd.broker.client.listener=CLIENTS");
+        site.quorum.start_all(&[]);
+        for id in BROKERS {
+            let (port, lines) = (site.brokers.port(id), [&DEFAULTS, broker_lines].concat());
+            site.quorum.format_broker(id, port, release(), &lines);
+        }
+        site.spawn_brokers(&BROKERS);
+        site.brokers.until_started(&BROKERS);
+        let admin = site.login(ADMIN);
+        site.driver.job(&["clients", &admin]);
+        for right in RIGHTS {
+            let options = format!("--add --allow-principal User:{GUEST} {right}");
+            site.tool("AclCommand", "--command-config", &options)
+                .expect("an ACL");
+        }
+        site
+    }
+
+    pub(super) fn spawn_brokers(&mut self, ids: &[i32]) {
+        for &id in ids {
+            self.brokers
+                .run(id, self.quorum.spawn_broker(id, release()));
+        }
+    }
+
+    /// The path of a user's client file.
+    pub(super) fn login(&self, user: &str) -> String {
+        let security = self.quorum.security.as_ref().expect("a secured quorum");
+        security.client_file(user).display().to_string()
+    }
+
+    pub(super) fn addresses(&self) -> String {
+        self.brokers.addresses(&BROKERS)
+    }
+
+    fn tool(&mut self, class: &str, login_flag: &str, options: &str) -> Result<(), String> {
+        let (addresses, login) = (self.addresses(), self.login(ADMIN));
+        let mut args = vec!["--bootstrap-server", &addresses, login_flag, &login];
+        args.extend(options.split(' '));
+        let output = self
+            .driver
+            .tool(&format!("org.apache.kafka.tools.{class}"), &args);
+        (output.code == 0)
+            .then_some(())
+            .ok_or_else(|| format!("{output:?}"))
+    }
+
+    pub(super) fn create(&mut self, topic: &str, replicas: &str, min_isr: u8) {
+        let (addresses, config) = (self.addresses(), format!("min.insync.replicas={min_isr}"));
+        self.driver
+            .job(&["create-assigned", &addresses, topic, replicas, &config]);
+    }
+
+    /// An action of `Transactions.java`.
+    pub(super) fn try_client(&mut self, words: &[&str]) -> Result<Vec<String>, String> {
+        let addresses = self.addresses();
+        self.driver
+            .try_job(&[&["transactions", &addresses], words].concat())
+    }
+
+    #[track_caller]
+    pub(super) fn client(&mut self, words: &[&str]) -> Vec<String> {
+        let lines = self.try_client(words);
+        lines.unwrap_or_else(|error| panic!("{words:?}: {error}"))
+    }
+
+    pub(super) fn kraftd(&self, words: &[&str]) -> Ended {
+        let (controllers, login) = (self.quorum.controller_addresses(), self.login(ADMIN));
+        let connection = [
+            "--bootstrap-controller",
+            &controllers,
+            "--command-config",
+            &login,
+        ];
+        run(kraftd().args(words).args(connection))
+    }
+
+    /// The metadata of each partition by its name, once `is_wanted` accepts them all.
+    #[track_caller]
+    pub(super) fn until_partitions(
+        &mut self,
+        is_wanted: impl Fn(&str, &Value) -> bool,
+    ) -> BTreeMap<String, Value> {
+        let mut all = BTreeMap::new();
+        until_ok(TIMEOUT, || {
+            self.brokers.fail_if_ended();
+            let dir = self.quorum.log_dir(1);
+            let ended = run(kraftd()
+                .arg("state")
+                .arg(dir)
+                .args(["topics/byName", "--json"]));
+            let topics: BTreeMap<String, BTreeMap<String, Value>> =
+                serde_json::from_str(&ended.out).map_err(|_| ended.err)?;
+            for (topic, fields) in topics {
+                let partitions = fields
+                    .into_iter()
+                    .filter(|(_, field)| field["isr"].is_array());
+                all.extend(partitions.map(|(index, state)| (format!("{topic}-{index}"), state)));
+            }
+            let Some(other) = all.iter().find(|(name, state)| !is_wanted(name, state)) else {
+                return Ok(());
+            };
+            // Each poll replays the log.
+            std::thread::park_timeout(Duration::from_secs(2));
+            Err(format!("{other:?}"))
+        });
+        all
+    }
+
+    #[track_caller]
+    pub(super) fn until_in_sync(&mut self) -> BTreeMap<String, Value> {
+        self.until_partitions(|_, state| {
+            state["isr"].as_array().map(Vec::len) == Some(BROKERS.len())
+        })
+    }
+
+    /// Gives a partition of [`STATE`] another leader. That topic is compacted, so no proof covers
+    /// a loss that reaches back before this election.
+    pub(super) fn move_coordinator(&mut self, partition: &str) {
+        let leader = self.until_in_sync()[partition]["leader"].clone();
+        let (_, index) = partition.rsplit_once('-').expect("a partition");
+        let mut order = BROKERS;
+        order.sort_by_key(|id| leader == *id);
+        let (addresses, replicas) = (self.addresses(), order.map(|id| id.to_string()).join(","));
+        self.driver
+            .job(&["reassign", &addresses, STATE, index, &replicas]);
+        let options = format!("--election-type preferred --topic {STATE} --partition {index}");
+        until_ok(TIMEOUT, || {
+            self.tool("LeaderElectionCommand", "--admin.config", &options)
+        });
+        self.until_partitions(|name, state| name != partition || state["leader"] == order[0]);
+    }
+
+    /// No log grows beyond its first segment.
+    fn segment(&self, broker: i32, partition: &str) -> PathBuf {
+        self.quorum
+            .broker_dir(broker)
+            .join(partition)
+            .join(format!("{:020}.log", 0))
+    }
+
+    /// The brokers pause meanwhile, so that all logs are of one moment.
+    pub(super) fn logs(&self) -> Logs {
+        self.signal(Signal::STOP);
+        let entries = fs::read_dir(self.quorum.broker_dir(BROKERS[0])).expect("a directory");
+        let logs = Logs::from_iter(entries.filter_map(|entry| {
+            let name = entry.ok()?.file_name().into_string().ok();
+            let name = name.filter(|name| name != "__cluster_metadata-0")?;
+            let copies = BROKERS.map(|id| fs::read(self.segment(id, &name)).ok());
+            Some((name, copies.into_iter().flatten().min_by_key(Vec::len)?))
+        }));
+        self.signal(Signal::CONT);
+        logs
+    }
+
+    fn signal(&self, signal: Signal) {
+        for id in self.brokers.running() {
+            self.brokers[id].signal(signal);
+        }
+    }
+
+    /// Kills all processes, and starts the voters. Once they have fenced the brokers, the last
+    /// leader of each partition goes back to `flushed`. Returns the logs before that loss.
+    pub(super) fn cut_power(&mut self, flushed: &Logs) -> Logs {
+        self.signal(Signal::STOP);
+        self.quorum.kill_all();
+        BROKERS.into_iter().for_each(|id| self.brokers.kill(id));
+        self.client(&["kill"]);
+        let written = self.logs();
+        self.quorum.start_formatted();
+        for (name, state) in self.until_partitions(|_, state| state["leader"] == -1) {
+            fs::write(self.segment(last_leader(&state), &name), &flushed[&name])
+                .expect("a segment");
+        }
+        written
+    }
+
+    /// Starts all brokers together, and waits until all replicas are in sync.
+    pub(super) fn cold_start(&mut self, topics: &str) -> ColdStart {
+        let epoch = self.quorum.until_led(&[]).epoch;
+        self.spawn_brokers(&BROKERS);
+        let lines = self.client(&["first-writes", topics]);
+        let times = lines.iter().map(|line| line.parse().expect("milliseconds"));
+        self.until_in_sync();
+        ColdStart {
+            writes: times.map(Duration::from_millis).collect(),
+            failovers: self.quorum.until_led(&[]).epoch - epoch,
+        }
+    }
+
+    /// The partitions that lack a part of `written`.
+    pub(super) fn shortened(&self, written: &Logs) -> Vec<String> {
+        let mut logs = self.logs();
+        logs.retain(|name, log| !log.starts_with(&written[name]));
+        logs.into_keys().collect()
+    }
+
+    /// The partitions in which an open transaction stops consumers, or the offsets of a group.
+    pub(super) fn blocked(&mut self, topics: &str) -> Vec<String> {
+        self.client(&["blocked", &format!("{topics},{OFFSETS}")])
+    }
+}
