@@ -13,6 +13,7 @@ use super::survey::{Scope, Survey};
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::image::ConfigResource;
+use crate::keys::CRASH_DETECTION;
 use crate::types::format::{count, examples, form};
 
 pub(super) const STATE_MIN_ISR: &str = "Set a default for the cluster, or give kraftd the brokers' \
@@ -99,6 +100,12 @@ fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Acti
     })
 }
 
+/// Whether the active controller is known to fence a crashed broker before its session ends.
+fn fences_early(subject: &Subject<'_>) -> bool {
+    let quorum = subject.quorum;
+    quorum.leader.is_some() && !quorum.is_led_by_java() && subject.policy().detects_crashes()
+}
+
 pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let mut found = Vec::from_iter(assumed_min_isr(subject, survey));
     for (&weakness, all) in &subject.counts.weaknesses {
@@ -123,6 +130,15 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
             }
         };
         let (check, what, advice) = words(weakness);
+        let advice = match weakness {
+            Weakness::UncleanElection if fences_early(subject) => format!(
+                "{advice} If all replicas crash within seconds, such an election can also lose \
+                 the writes that kraftd's early fencing allowed in between. \
+                 {CRASH_DETECTION}=false turns that fencing off; writes then wait until the \
+                 session of a crashed broker ends."
+            ),
+            _ => advice.to_owned(),
+        };
         let text = format!(
             "{} {} {what}: {}.",
             count(total, "topic"),
@@ -134,7 +150,7 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
         found.push(Finding {
             remedies: actions.map(Into::into).collect(),
             topics,
-            ..Finding::advice(check, text, advice)
+            ..Finding::advice(check, text, &advice)
         });
     }
     found

@@ -65,6 +65,24 @@ fn names_are_quoted_and_internal_topics_come_first() {
 }
 
 #[test]
+fn unclean_election_names_the_early_fencing_only_where_it_is_on() {
+    let key = crate::keys::CRASH_DETECTION;
+    let names_key = |cluster: &Cluster| cluster.finding("unclean-election").advice.contains(key);
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
+    assert!(!names_key(&cluster));
+    cluster.quorum.leader = Some(NodeId(9));
+    assert!(names_key(&cluster));
+    cluster.quorum.notes = vec![BrokerNote::setting(key, "false")];
+    assert!(!names_key(&cluster));
+    cluster.set(configs::BROKER, "", key, "true");
+    assert!(names_key(&cluster));
+    cluster.quorum.java_voters = vec![NodeId(9)];
+    assert!(!names_key(&cluster));
+}
+
+#[test]
 fn skew_is_measured_within_a_rack() {
     let mut cluster = Cluster::new("aab");
     cluster.topic("even", &[&[1, 3][..], &[2, 3], &[3, 1], &[3, 2]].repeat(3));
