@@ -4,6 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Buf as _;
+use kraftd::records::batch::BatchBuilder;
+use kraftd::types::{Epoch, Offset, Timestamp};
 
 /// From the header of a batch.
 pub(crate) struct Batch {
@@ -45,6 +47,19 @@ pub(crate) fn batches(segment: &Path) -> Vec<Batch> {
         position += 12 + length as usize;
     }
     all
+}
+
+/// Appends messages as a leader has them before a follower fetches.
+pub(crate) fn add_tail(folder: &Path, count: usize) {
+    let (_, segment) = list(folder).pop().expect("a segment");
+    let last = batches(&segment).pop().expect("a batch");
+    let mut batch = BatchBuilder::data(Offset(last.end), Epoch(last.epoch), Timestamp(0));
+    for _ in 0..count {
+        batch.push(None, Some(b"unacknowledged"));
+    }
+    let mut bytes = fs::read(&segment).expect("a segment");
+    bytes.extend(batch.build().into_bytes());
+    fs::write(segment, bytes).expect("a writable file");
 }
 
 /// Cuts the last segment as a power cut does: within the first batch that reaches beyond `end`.

@@ -4,8 +4,6 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use kraftd::records::batch::BatchBuilder;
-use kraftd::types::{Epoch, Offset, Timestamp};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -105,7 +103,7 @@ impl Step {
             }
             Self::Remove(id, topic) => fs::remove_dir_all(folder(id, topic)).expect("a replica"),
             Self::CutTail(id, topic, end) => segments::cut(&folder(id, topic), end),
-            Self::AddTail(id, topic, count) => add_tail(&folder(id, topic), count),
+            Self::AddTail(id, topic, count) => segments::add_tail(&folder(id, topic), count),
             Self::Seconds(seconds) => hold(Duration::from_secs(seconds)),
             Self::Create(topic, ids, settings) => {
                 create(site, topic, &replicas(ids, 0), settings);
@@ -178,18 +176,6 @@ fn write(site: &mut Site, topic: &'static str) {
     let args = [topic].into_iter().chain(values.iter().map(String::as_str));
     let sent = site.run("send", &Vec::from_iter(args));
     site.written.entry(topic).or_default().extend(sent);
-}
-
-fn add_tail(folder: &Path, count: usize) {
-    let (_, segment) = segments::list(folder).pop().expect("a segment");
-    let last = segments::batches(&segment).pop().expect("a batch");
-    let mut batch = BatchBuilder::data(Offset(last.end), Epoch(last.epoch), Timestamp(0));
-    for _ in 0..count {
-        batch.push(None, Some(b"unacknowledged"));
-    }
-    let mut bytes = fs::read(&segment).expect("a segment");
-    bytes.extend(batch.build().into_bytes());
-    fs::write(segment, bytes).expect("a writable file");
 }
 
 fn trim(folder: &Path) {

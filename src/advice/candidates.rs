@@ -1,5 +1,6 @@
 //! Which replica of a partition without a leader the controller elects, and which one seems best.
 
+use super::isr_order::IsrOrder;
 use super::subject::Subject;
 use crate::controller::partitions::election::Election;
 use crate::controller::partitions::partition_change::Change;
@@ -35,7 +36,8 @@ pub(super) fn guess(
 ) -> Option<i32> {
     let order = subject
         .timeline
-        .last_in_sync((found.topic.id(), found.index.0));
+        .last_in_sync((found.topic.id(), found.index.0))
+        .map_or(&[][..], IsrOrder::brokers);
     replicas.min_by_key(|id| {
         (
             subject.image().is_blank(found, *id),

@@ -20,6 +20,7 @@ mod finding;
 mod first_acl;
 pub mod health;
 pub mod histories;
+mod isr_order;
 pub mod json;
 mod layout;
 pub mod meter;

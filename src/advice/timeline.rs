@@ -8,6 +8,7 @@ use indexmap::IndexMap;
 use smallvec::SmallVec;
 
 use super::comparisons::Endings;
+use super::isr_order::IsrOrder;
 use super::layout::INTERNAL;
 use super::producer_ids::Blocks;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
@@ -109,8 +110,7 @@ pub struct BrokerPast {
 
 #[derive(Clone, Debug, Default)]
 struct PartitionPast {
-    /// The ISR, and then its former members, the latest first. Empty if unknown.
-    members: SmallVec<[i32; 4]>,
+    members: IsrOrder,
     /// Since when the ISR has had at most so many members, as in [`Since`]; the largest size first.
     sizes: SmallVec<[(u16, bool, Timestamp); 1]>,
     rare: Option<Box<RarePast>>,
@@ -126,7 +126,7 @@ struct RarePast {
 
 impl PartitionPast {
     fn isr(&self) -> &[i32] {
-        &self.members[..self.sizes.last().map_or(0, |it| it.0.into())]
+        &self.members.brokers()[..self.sizes.last().map_or(0, |it| it.0.into())]
     }
 
     /// Returns whether the change is an unclean election. The record marks such an election only if
@@ -156,9 +156,7 @@ impl PartitionPast {
         let (_, is_exact, time) = *self.sizes.get(larger).unwrap_or(&(size, is_exact, time));
         self.sizes.truncate(larger);
         self.sizes.push((size, is_exact, time));
-        self.members.retain(|id| !isr.contains(id));
-        self.members.truncate(EVENTS_MAX);
-        self.members.insert_from_slice(0, isr);
+        self.members.set_isr(isr);
     }
 }
 
@@ -513,8 +511,8 @@ impl Timeline {
     }
 
     /// The replicas that the history shows in the ISR, the latest first.
-    pub(super) fn last_in_sync(&self, key: PartitionKey) -> &[i32] {
-        self.partitions.get(&key).map_or(&[], |it| &it.members)
+    pub(super) fn last_in_sync(&self, key: PartitionKey) -> Option<&IsrOrder> {
+        self.partitions.get(&key).map(|past| &past.members)
     }
 
     /// For a partition that is offline.

@@ -30,7 +30,10 @@ kraftd elect --json: one object
                          and lastEpoch, or null
     choice, guess        the best replica that can lead; whether only the metadata suggests it
     costs                what electing a leader does to the log of a broker: the offsets that are
-                         dropped, trimmed and revived, each as [first, end] or null, and a text
+                         dropped, trimmed and revived, each as [first, end] or null, and a text.
+                         If compared is false, it is unknown which offsets are dropped
+    longestInSync        of the replicas that answered; null if the metadata log does not show it
+    recommended, hints   the broker for --accept-recommended, or null; sentences on the choice
     unseen               the brokers whose old logs the election overwrites unseen
     outcome              planned, online, worse, changed, refused, or why there is no election:
                          no-replica, unanswered, undecided, replaced, empty, held, last-leader,
@@ -61,7 +64,10 @@ pub(super) struct ElectArgs {
     /// lacks.
     #[arg(long)]
     execute: bool,
-    /// Elect this broker where no replica has all messages of the others.
+    /// Also elect the recommended replicas, whose logs are probably but not provably the best.
+    #[arg(long, conflicts_with = "broker")]
+    accept_recommended: bool,
+    /// Elect this broker where no replica is known to have all messages of the others.
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     broker: Option<i32>,
     /// Also elect if a running replica has not answered.
@@ -201,6 +207,7 @@ fn compare(
         allows_unanswered: args.allow_unanswered,
         allows_empty: args.allow_empty,
         drops_unregistered: args.drop_unregistered,
+        accepts_recommended: args.accept_recommended,
         broker: args.broker,
     };
     let cases = offline.into_iter().map(|it| {

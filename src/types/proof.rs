@@ -74,6 +74,9 @@ pub struct Damage {
     pub trimmed: Range<i64>,
     /// The offsets that it has deleted, and that consumers can read again.
     pub revived: Range<i64>,
+    /// Otherwise the answers do not show where the logs part. `dropped` is then empty if the epochs
+    /// show no difference, and else the whole log.
+    pub is_compared: bool,
 }
 
 /// `None` if `rival` equals `choice`, or replaces it in an unclean election.
@@ -85,14 +88,18 @@ pub fn damage(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
         return Ok(None);
     }
     let pair = Pair::new(rival, choice)?;
-    let shared_end = match choice.end <= rival.end && pair.is_prefix()? {
-        true => choice.end,
-        false => pair.parting()?.unwrap_or(choice.start),
+    let is_prefix = choice.end <= rival.end && pair.is_prefix()?;
+    let shared_end = match is_prefix {
+        true => Some(choice.end),
+        false => pair.parting()?,
     };
     let damage = Damage {
-        dropped: shared_end.max(choice.start)..choice.end,
+        dropped: shared_end.unwrap_or(choice.start).max(choice.start)..choice.end,
         trimmed: pair.trimmed()?,
         revived: pair.revived()?,
+        is_compared: is_prefix
+            || !(rival.has_records() && choice.has_records())
+            || shared_end.is_some_and(|end| end < choice.end),
     };
     let ranges = [&damage.dropped, &damage.trimmed, &damage.revived];
     let is_equal = rival.end == choice.end && ranges.into_iter().all(Range::is_empty);

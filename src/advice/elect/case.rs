@@ -23,6 +23,7 @@ pub struct Options {
     pub allows_unanswered: bool,
     pub allows_empty: bool,
     pub drops_unregistered: bool,
+    pub accepts_recommended: bool,
     pub broker: Option<i32>,
 }
 
@@ -37,6 +38,10 @@ pub(super) struct Replica {
     pub is_cut_off: bool,
     /// The replica was in sync to the end.
     pub is_complete: bool,
+    /// Lower for a replica that stayed in the ISR longer; equal if the history does not show that.
+    pub isr_rank: u32,
+    /// See [`is_new`].
+    pub is_new: bool,
     /// `None` if the broker is not active.
     pub answer: Option<Answer>,
 }
@@ -64,6 +69,8 @@ pub enum Obstacle {
     Unanswered(i32),
     /// Each choice can lose messages that another one keeps.
     Undecided,
+    /// The same, but one choice is recommended.
+    Unproven,
     /// This replica replaces the one that the operator has named.
     Replaced(i32),
     /// The best replica is empty, perhaps on a new disk, and another one has not answered.
@@ -101,6 +108,10 @@ pub struct Case {
     pub(super) replicas: Vec<Replica>,
     /// A guess if that replica has not answered.
     pub choice: Option<i32>,
+    /// Only if no replica has a proof.
+    pub recommended: Option<i32>,
+    /// The topic has had one since all replicas of this partition were last in sync.
+    pub(super) follows_unclean_election: bool,
     pub(super) reorder: Option<Reorder>,
     pub outcome: Outcome,
 }
@@ -115,6 +126,14 @@ impl Case {
     ) -> Self {
         let (topic, index, it) = (found.topic, found.index, found.state);
         let rules = Rules::new(subject.policy());
+        let (timeline, key) = (subject.timeline, (topic.id(), index.0));
+        // A replica that the history never shows in the ISR has left before all others.
+        let isr_rank = |broker| match it.isr().contains(&broker) {
+            true => Some(0),
+            false => timeline.last_in_sync(key)?.rank(broker),
+        };
+        let shrunk = timeline.isr_below_since(key, it.replicas().len());
+        let unclean = timeline.unclean.get(&topic.id());
         let replicas = it.replicas().iter().map(|&broker| Replica {
             broker,
             phase: ReplicaPhase::of(rules.image, it, broker),
@@ -123,6 +142,8 @@ impl Case {
             is_cut_off: subject.quorum.cut_off(rules.image, broker).is_some()
                 && rules.image.has_online_replica(it, broker),
             is_complete: it.isr().contains(&broker) || it.elr().contains(&broker),
+            isr_rank: isr_rank(broker).unwrap_or(u32::MAX),
+            is_new: is_new(rules.image, found, broker),
             answer: answer(broker),
         });
         let mut case = Self {
@@ -130,6 +151,10 @@ impl Case {
             topic_id: topic.id(),
             replicas: replicas.collect(),
             choice: None,
+            recommended: None,
+            follows_unclean_election: unclean.is_some_and(|(time, _)| {
+                shrunk.is_none_or(|since| !since.is_exact || since.time <= *time)
+            }),
             reorder: None,
             outcome: Outcome::Skipped(Obstacle::NoReplica),
         };
@@ -144,6 +169,9 @@ impl Case {
             Ok(reorder) => (Outcome::Planned, reorder),
             Err(Obstacle::Preferred(id)) if is_compared(subject, found) => {
                 (Outcome::Skipped(Obstacle::Comparing(id)), None)
+            }
+            Err(Obstacle::Undecided) if case.recommended.is_some() => {
+                (Outcome::Skipped(Obstacle::Unproven), None)
             }
             Err(obstacle) => (Outcome::Skipped(obstacle), None),
         };
@@ -162,6 +190,7 @@ impl Case {
             dropped: log.start..log.end,
             trimmed: 0..0,
             revived: 0..0,
+            is_compared: false,
         };
         (leader != other).then(|| damage(own, log).unwrap_or(Some(whole)))?
     }
@@ -174,7 +203,7 @@ impl Case {
 
     /// The controller's own choice wins a tie, so that the list can stay as it is.
     fn choose(
-        &self,
+        &mut self,
         subject: &Subject<'_>,
         rules: Rules<'_>,
         found: FoundPartition<'_>,
@@ -186,8 +215,11 @@ impl Case {
         running.sort_by_key(|id| (*id != first, rules.rank(*id)));
         let (known, silent): (Vec<i32>, Vec<i32>) =
             running.iter().partition(|id| self.log_of(**id).is_some());
+        self.recommended = self
+            .recommend(&known)
+            .filter(|_| self.silence(options).is_none());
         let is_best = |id: &i32| known.iter().all(|other| self.damage(*id, *other).is_none());
-        let named = options.broker.filter(|id| known.contains(id));
+        let named = self.named(options).filter(|id| known.contains(id));
         match known.iter().copied().find(is_best).or(named) {
             Some(best) if self.log_of(best).is_some_and(|log| log.end > 0) => Ok(best),
             None if !known.is_empty() => Err(self.silence(options).unwrap_or(Obstacle::Undecided)),
@@ -196,6 +228,12 @@ impl Case {
                 guessed.or(empty).ok_or(Obstacle::NoReplica)
             }
         }
+    }
+
+    /// The broker that the operator accepts without a proof.
+    fn named(&self, options: Options) -> Option<i32> {
+        let accepted = self.recommended.filter(|_| options.accepts_recommended);
+        options.broker.or(accepted)
     }
 
     fn silence(&self, options: Options) -> Option<Obstacle> {
@@ -214,7 +252,7 @@ impl Case {
             });
         }
         let is_harmed = |replica: &Replica| self.damage(choice, replica.broker).is_some();
-        if options.broker != Some(choice) && replicas().any(is_harmed) {
+        if self.named(options) != Some(choice) && replicas().any(is_harmed) {
             return Err(Obstacle::Undecided);
         }
         let answers = replicas().filter(|it| it.log().is_some()).count();

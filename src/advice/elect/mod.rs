@@ -1,13 +1,14 @@
 //! `kraftd elect`: the best replica of each offline partition, and the steps that elect it.
 //!
 //! The best replica equals each other one, or replaces it by a [proof](crate::types::proof).
-//! Without such a replica, the operator chooses.
+//! Without such a replica, the operator chooses, or accepts a recommendation.
 //!
 //! ElectLeaders cannot name a replica: an unclean election takes the first one that runs. So the
 //! best replica moves to the front of its list for the time of the election.
 
 mod case;
 mod questions;
+mod recommend;
 mod reorder;
 mod report;
 mod steps;

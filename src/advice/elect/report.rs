@@ -30,7 +30,7 @@ impl Obstacle {
         match self {
             Self::NoReplica => "no-replica",
             Self::Unanswered(_) => "unanswered",
-            Self::Undecided => "undecided",
+            Self::Undecided | Self::Unproven => "undecided",
             Self::Replaced(_) => "replaced",
             Self::Cordoned(_) => "cordoned",
             Self::Empty(_) => "empty",
@@ -51,9 +51,13 @@ impl Obstacle {
                  --broker-config name another listener and login. As a last resort, \
                  --allow-unanswered elects without the answer."
             ),
-            Self::Undecided => "No replica has all messages of the others, so you must choose. \
-                 Compare what each election would do, and name its broker with --broker. --topic \
-                 and --partition limit that choice."
+            Self::Undecided => "No replica is known to have all messages of the others, so you \
+                 must choose. Compare what each election would do, and name its broker with \
+                 --broker. --topic and --partition limit that choice."
+                .to_owned(),
+            Self::Unproven => "No log is provably the best, so a plain unclean election can take \
+                 a worse one. To elect the recommended replicas, run this command with \
+                 `--execute --accept-recommended`."
                 .to_owned(),
             Self::Replaced(id) => format!(
                 "Broker {id} has messages that the broker of --broker lacks, and a kraftd \
@@ -171,20 +175,38 @@ struct Cost {
 impl Cost {
     fn sentence(&self) -> String {
         let (leader, other, damage) = (self.leader, self.other, &self.damage);
+        let drops = match damage.is_compared {
+            true => "erases the newest",
+            false => "may erase any of the",
+        };
         let effects = [
-            (&damage.dropped, "erases the newest", "has"),
+            (&damage.dropped, drops, "has"),
             (&damage.trimmed, "erases the oldest", "has"),
             (&damage.revived, "brings back the", "has deleted"),
         ];
         let effects = effects.into_iter().filter(|(range, ..)| !range.is_empty());
         let effects = Vec::from_iter(effects.map(|(range, effect, verb)| {
             let (first, last) = (range.start, range.end - 1);
-            format!("{effect} messages that broker {other} {verb}, at offsets {first} to {last}")
+            let offsets = match first == last {
+                true => format!("offset {first}"),
+                false => format!("offsets {first} to {last}"),
+            };
+            format!("{effect} messages that broker {other} {verb}, at {offsets}")
         }));
-        match effects.is_empty() {
-            true => format!("Electing broker {leader} makes broker {other} reuse offsets."),
-            false => format!("Electing broker {leader} {}.", effects.join(", and ")),
-        }
+        let effects = match (effects.is_empty(), damage.is_compared) {
+            (true, true) => format!("makes broker {other} reuse offsets"),
+            (true, false) => format!("has no known cost for broker {other}"),
+            (false, _) => effects.join(", and "),
+        };
+        let doubt = match (damage.is_compared, damage.dropped.is_empty()) {
+            (true, _) => "",
+            (false, true) => {
+                " The two logs cannot be compared: their epochs agree, but compaction or \
+                 retention can hide a difference."
+            }
+            (false, false) => " The two logs cannot be compared: no common epoch was found.",
+        };
+        format!("Electing broker {leader} {effects}.{doubt}")
     }
 
     fn json(&self) -> Value {
@@ -195,6 +217,7 @@ impl Cost {
             "dropped": range(&self.damage.dropped),
             "trimmed": range(&self.damage.trimmed),
             "revived": range(&self.damage.revived),
+            "compared": self.damage.is_compared,
             "text": self.sentence(),
         })
     }
@@ -213,14 +236,62 @@ impl Case {
         }];
         let guess = self.choice.filter(|_| self.is_guess());
         parts.extend(guess.map(|id| format!("broker {id} is only a guess from the metadata")));
+        parts.extend(
+            self.recommended
+                .map(|id| format!("broker {id} is recommended, without a proof")),
+        );
         format!("{}: {}.", self.partition, parts.join("; "))
+    }
+
+    fn isr_sentence(&self) -> String {
+        let Some(longest) = self.longest_in_sync() else {
+            return "The metadata log does not show which of the replicas that answered stayed in \
+                    sync longest: they left the ISR together, or before that log begins."
+                .to_owned();
+        };
+        let newer = self.replicas.iter().find(|other| {
+            let logs = other.log().zip(longest.log());
+            logs.is_some_and(|(other, own)| other.seems_newer_than(own))
+        });
+        let warning = match newer.map(|replica| replica.broker) {
+            _ if longest.is_new || !longest.can_lead => {
+                " But its replica is in a new directory, and may lack messages.".to_owned()
+            }
+            Some(id) => format!(" But it may have lost its tail: broker {id} has a newer log."),
+            None if self.follows_unclean_election => {
+                " But it may lack older messages: the topic has had an unclean election.".to_owned()
+            }
+            None => String::new(),
+        };
+        let id = longest.broker;
+        format!("Of the replicas that answered, broker {id} stayed in sync longest.{warning}")
+    }
+
+    /// What helps to weigh the `costs`.
+    fn hints(&self, costs: &[Cost]) -> Vec<String> {
+        let isr = (!costs.is_empty()).then(|| self.isr_sentence());
+        let reason = self.recommended.map(|id| {
+            let mut damages = self
+                .replicas
+                .iter()
+                .filter_map(|other| self.damage(id, other.broker));
+            let erased = match damages.all(|damage| damage.dropped.is_empty()) {
+                true => "",
+                false => {
+                    " The messages that its election erases were probably never acknowledged with \
+                     acks=all: a later leader continued without them."
+                }
+            };
+            format!("The log of broker {id} has the latest epoch.{erased}")
+        });
+        isr.into_iter().chain(reason).collect()
     }
 
     /// For each possible leader, what its election does to the other logs without a proof.
     fn costs(&self) -> Vec<Cost> {
         let is_open = matches!(
             self.outcome,
-            Outcome::Skipped(Obstacle::Undecided | Obstacle::Replaced(_))
+            Outcome::Skipped(Obstacle::Undecided | Obstacle::Unproven | Obstacle::Replaced(_))
         );
         let leaders = self
             .replicas
@@ -241,7 +312,9 @@ impl Case {
     /// The replicas that the election overwrites unseen.
     fn unseen(&self) -> impl Iterator<Item = i32> {
         let planned = self.choice.filter(|_| self.outcome == Outcome::Planned);
-        let leader = self.outcome.leader().or(planned);
+        let is_offered = self.outcome == Outcome::Skipped(Obstacle::Unproven);
+        let offered = self.recommended.filter(|_| is_offered);
+        let leader = self.outcome.leader().or(planned).or(offered);
         let unseen = self
             .replicas
             .iter()
@@ -261,12 +334,16 @@ impl Case {
                 "text": replica.sentence(),
             })
         });
+        let costs = self.costs();
         json!({
             "partition": self.partition.to_string(),
             "replicas": Value::from_iter(replicas),
             "choice": self.choice,
             "guess": self.is_guess(),
-            "costs": Value::from_iter(self.costs().iter().map(Cost::json)),
+            "costs": Value::from_iter(costs.iter().map(Cost::json)),
+            "longestInSync": self.longest_in_sync().map(|replica| replica.broker),
+            "recommended": self.recommended,
+            "hints": self.hints(&costs),
             "unseen": Value::from_iter(self.unseen()),
             "outcome": self.outcome.key(),
             "problem": self.outcome.problem(),
@@ -313,8 +390,9 @@ impl Report {
             lines.push(case.headline());
             let replicas = case.replicas.iter();
             lines.extend(replicas.map(|it| format!("  {}", it.sentence())));
-            let costs = case.costs().into_iter();
-            lines.extend(costs.map(|cost| format!("  {}", cost.sentence())));
+            let costs = case.costs();
+            let sentences = costs.iter().map(Cost::sentence).chain(case.hints(&costs));
+            lines.extend(sentences.map(|sentence| format!("  {sentence}")));
         }
         if cases.len() > shown {
             lines.push(format!("These are the first {shown}; --all lists all."));

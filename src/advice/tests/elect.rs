@@ -13,6 +13,7 @@ const ALL_FLAGS: Options = Options {
     allows_unanswered: true,
     allows_empty: true,
     drops_unregistered: true,
+    accepts_recommended: true,
     broker: None,
 };
 /// The calls of one batch with a new order.

@@ -7,6 +7,7 @@ mod logins;
 mod meter;
 mod plan;
 mod protections;
+mod recommend;
 mod rights;
 mod second_process;
 mod sick;

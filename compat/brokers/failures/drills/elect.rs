@@ -1,5 +1,6 @@
 //! `kraftd elect` with Java brokers, under both controllers.
 
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -7,7 +8,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::super::cluster::{Cluster, Row};
-use super::super::status::eventually;
+use super::super::status::{eventually, status};
+use crate::brokers::segments;
 use crate::harness::{Kind, hold, is_full, kraftd, now, release, run, shell, tool_script};
 
 const FILE: &str = "kraftd-elect.json";
@@ -83,7 +85,89 @@ fn best_replicas_lead_with_their_lists_as_before() {
     }
 }
 
+/// The brokers crash in the order of their ids, and broker 4 never returns. Broker 3 has all
+/// messages, but its stored watermarks prove nothing. Of the topic `cut`, it has lost its tail.
+#[test]
+fn printed_commands_keep_the_writes_after_an_early_fencing() {
+    let (topics, messages) = (["compacted", "cut", "orders"], ["a", "b", "c", "d"]);
+    let mut cluster = Cluster::new(Kind::under_test(), &[2, 3, 4]);
+    cluster.add_to_all("broker.session.timeout.ms=9000");
+    let lines = "replica.lag.time.max.ms=120000\n\
+                 replica.high.watermark.checkpoint.interval.ms=3600000";
+    cluster.broker_lines.push((None, lines.to_owned()));
+    cluster.launch(&[]);
+    for topic in topics {
+        cluster.create(topic, "2,3,4", &["min.insync.replicas=2"]);
+        cluster.job("send", &[topic, "a", "b"]);
+    }
+    cluster.kill_broker(2);
+    segments::add_tail(&cluster.folder(2, "orders"), 1);
+    for topic in topics {
+        cluster.until_rows("3 leads", topic, |row| row.leader == Some(3));
+        cluster.job("send", &[topic, "c", "d"]);
+    }
+    // Only now, because the messages have no keys.
+    cluster.job("alter", &["TOPIC", "compacted", "cleanup.policy=compact"]);
+    cluster.kill_broker(3);
+    segments::cut(&cluster.folder(3, "cut"), 1);
+    cluster.until_rows("4 leads", "orders", |row| row.leader == Some(4));
+    cluster.kill_broker(4);
+    cluster.until_offline();
+    cluster.start_brokers(&[2, 3]);
+
+    let findings = status(&cluster, &[])["findings"].take();
+    assert!(!findings.to_string().contains("--election-type unclean"));
+    let listing = findings[0]["commands"][0].as_str().expect("a command");
+    let text = cluster.output_of(listing, 2);
+    assert!(text.contains("cannot be compared") && !text.contains("reuse offsets"));
+    assert_eq!(
+        text.matches("broker 3 stayed in sync longest.\n").count(),
+        2
+    );
+    let flags = text.split('`').nth(1).expect("the next step");
+    // Slips: each flag alone, and a broker beside the recommendation.
+    for flag in flags.split(' ') {
+        cluster.output_of(&format!("{listing} {flag}"), 2);
+    }
+    cluster.output_of(&format!("! {listing} {flags} --broker 2"), 0);
+    let text = cluster.output_of(&format!("{listing} {flags}"), 0);
+    assert!(text.starts_with("2 of 2 offline partitions have a leader now."));
+    for (topic, kept) in topics.into_iter().zip([4, 2, 4]) {
+        let is_back = |row: &Row| row.isr == [2, 3] && row.replicas == [2, 3, 4];
+        cluster.until_rows("both are in sync", topic, is_back);
+        eventually(|| {
+            let read = cluster.job("read", &[topic]);
+            (read == messages[..kept])
+                .then_some(())
+                .ok_or_else(|| format!("{topic}: {read:?}"))
+        });
+    }
+}
+
 impl Cluster {
+    fn folder(&self, id: i32, topic: &str) -> PathBuf {
+        let folders = ['a', 'b'].map(|which| self.log_dir(id, which).join(format!("{topic}-0")));
+        folders
+            .into_iter()
+            .find(|folder| folder.exists())
+            .expect("a replica")
+    }
+
+    fn until_offline(&self) {
+        eventually(|| {
+            let ended = self.kraftd(&["elect"]);
+            (ended.code == Some(2)).then_some(()).ok_or(ended.out)
+        });
+    }
+
+    #[track_caller]
+    fn output_of(&self, command: &str, code: i32) -> String {
+        let ended = run(shell(&self.dir(), tool_script).arg(command));
+        println!("$ {command}\n{}{}", ended.out, ended.err);
+        assert_eq!(ended.code, Some(code));
+        ended.out
+    }
+
     fn elect_command(&self, topic: &str) -> Command {
         let mut command = kraftd();
         command.args([

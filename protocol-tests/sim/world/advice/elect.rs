@@ -90,7 +90,8 @@ impl World {
     pub(super) fn run_elect(&mut self, action: &Action, topic: &str, allows_unanswered: bool) {
         let options = Options {
             allows_unanswered,
-            // The command names this flag itself.
+            // The command names these flags itself.
+            accepts_recommended: true,
             allows_empty: true,
             ..Options::default()
         };
@@ -109,8 +110,11 @@ impl World {
                 let named = answers.keys().map(|id| Some(*id));
                 let mut cases = [None].into_iter().chain(named).map(case);
                 let is_open = |case: &Case| {
-                    use Obstacle::{Replaced, Undecided};
-                    matches!(case.outcome, Outcome::Skipped(Undecided | Replaced(_)))
+                    use Obstacle::{Replaced, Undecided, Unproven};
+                    matches!(
+                        case.outcome,
+                        Outcome::Skipped(Undecided | Unproven | Replaced(_))
+                    )
                 };
                 cases
                     .find(|case| !is_open(case))
