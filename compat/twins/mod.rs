@@ -3,6 +3,7 @@
 //!
 //! A new scene is a list of [`Step`]s in `differences.rs` or `everyday.rs`.
 
+mod cascade;
 mod copies;
 mod differences;
 mod elections;
@@ -21,7 +22,7 @@ use crate::harness::Release;
 fn play(voters: usize, release: Release, steps: &[Step]) -> [Outcome; 2] {
     println!();
     let [java, own] = TWINS.map(|kind| {
-        let mut site = Site::start(kind, voters, release);
+        let mut site = Site::start(kind, voters, release, &[]);
         steps.iter().for_each(|step| step.play(&mut site));
         site.finish()
     });

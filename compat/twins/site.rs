@@ -32,6 +32,7 @@ pub(super) struct Site {
     pub(super) job: Option<Job>,
     driver: Driver,
     brokers: Brokers,
+    broker_lines: Vec<&'static str>,
     /// Those that do not count as running yet.
     loading: Vec<i32>,
     /// Brokers that have ended or are silent.
@@ -42,9 +43,14 @@ pub(super) struct Site {
 }
 
 impl Site {
-    /// Starts the controllers.
-    pub(super) fn start(kind: Kind, voters: usize, release: Release) -> Self {
-        let mut quorum = Quorum::new(Voters::Dynamic, &vec![kind; voters], &[]);
+    /// Starts the controllers. The files of all nodes get the `lines`.
+    pub(super) fn start(
+        kind: Kind,
+        voters: usize,
+        release: Release,
+        lines: &[&'static str],
+    ) -> Self {
+        let mut quorum = Quorum::new(Voters::Dynamic, &vec![kind; voters], lines);
         quorum.start_all(&["-r", minor(release)]);
         Self {
             kind,
@@ -54,6 +60,7 @@ impl Site {
             job: None,
             driver: Driver::start_on(NEWEST, ""),
             brokers: Brokers::new(ALL),
+            broker_lines: [&BROKER_LINES, lines].concat(),
             loading: Vec::new(),
             retired: Vec::new(),
             outcome: Outcome::default(),
@@ -69,8 +76,12 @@ impl Site {
     pub(super) fn start_brokers(&mut self, ids: &[i32]) {
         for &id in ids {
             if !self.quorum.broker_dir(id).join("meta.properties").exists() {
-                self.quorum
-                    .format_broker(id, self.brokers.port(id), self.release, &BROKER_LINES);
+                self.quorum.format_broker(
+                    id,
+                    self.brokers.port(id),
+                    self.release,
+                    &self.broker_lines,
+                );
             }
             self.brokers
                 .run(id, self.quorum.spawn_broker(id, self.release));
