@@ -91,7 +91,8 @@ fn play(site: &mut Site, number: u32) -> Vec<String> {
     let (messages, commits) = (confirmed.lost_messages(site), confirmed.lost_commits(site));
     println!(
         "cut {number}: first write {:.1?}, to all partitions {:.1?}, {failovers} failovers, lost \
-         {messages} of {} messages and {commits} of {} commits, {} aborts, load {load}, shortened: {shortened:?}",
+         {messages} of {} messages and {commits} of {} commits, {} aborts, load {load}, \
+         shortened: {shortened:?}",
         writes[0],
         writes[PARTITIONS - 1],
         confirmed.messages.len(),
