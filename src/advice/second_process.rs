@@ -3,6 +3,7 @@
 
 use super::check::Check;
 use super::finding::{Finding, Severity};
+use super::quorum::QuorumView;
 use super::subject::Subject;
 use crate::image::Image;
 use crate::types::{BrokerNote, NoteKind, quote};
@@ -24,6 +25,11 @@ const RESTARTING: [Check; 13] = [
     Check::SuperUserMissing,
 ];
 
+/// The roles can be reversed: the empty process has won the id after a crash of the broker.
+pub(super) fn may_have_the_data(quorum: &QuorumView, noted: &BrokerNote) -> bool {
+    quorum.has_note(noted.broker, NoteKind::NewDisk)
+}
+
 pub(super) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
     let (id, address) = (noted.broker, noted.note.to_string());
     let own = image.broker(id).and_then(|broker| broker.endpoints.first());
@@ -36,9 +42,10 @@ pub(super) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
     let text = format!("A second process has the node.id of broker {id}{place}.");
     let advice = format!(
         "Keep broker {id} running: after its stop, the second process would get the id without \
-         the data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. To add it as \
-         a broker, give it its own node.id, address and newly formatted directories. This \
-         finding stays for half a minute after its last attempt."
+         the data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. Do not format its \
+         directories: if it has run as broker {id} before, they can have the only copy of \
+         messages. To add it as a broker, give it its own node.id and address, and other \
+         directories. This finding stays for half a minute after its last attempt."
     );
     Finding {
         brokers: vec![id.0],
@@ -50,6 +57,14 @@ pub(super) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
 pub(super) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
     for noted in subject.notes(NoteKind::SecondProcess) {
         let (id, mut new) = (noted.broker.0, finding(subject.image(), noted));
+        if may_have_the_data(subject.quorum, noted) {
+            new.advice = format!(
+                "The registered process runs on a new disk, so the refused process may have the \
+                 old disk of broker {id}. Keep its directories, and see the finding about the disk."
+            );
+            findings.push(new);
+            continue;
+        }
         for other in findings
             .iter_mut()
             .filter(|other| other.brokers.contains(&id))

@@ -145,9 +145,10 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
 }
 
 pub(super) fn claimed_id(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option<Objection> {
-    let mut notes = evidence.quorum.notes.iter();
+    let notes = evidence.quorum.notes.iter();
     let noted = notes
-        .find(|noted| noted.kind() == NoteKind::SecondProcess && nodes.contains(&noted.broker.0))?;
+        .filter(|noted| noted.kind() == NoteKind::SecondProcess && nodes.contains(&noted.broker.0))
+        .find(|noted| !second_process::may_have_the_data(evidence.quorum, noted))?;
     let finding = second_process::finding(evidence.image, noted);
     Some(no(false, vec![finding.text, finding.advice]))
 }

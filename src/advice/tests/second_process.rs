@@ -49,3 +49,14 @@ fn second_process_comes_first_and_withholds_the_restart() {
     );
     assert_eq!(cluster.verdict(Scope::Cluster).severity, Severity::Critical);
 }
+
+#[test]
+fn empty_process_that_has_won_the_id_may_stop() {
+    let mut cluster = cluster("---");
+    claim(&mut cluster, "b1:9092");
+    let new_disk = BrokerNote::plain(NodeId(1), NoteKind::NewDisk, "");
+    cluster.quorum.notes.push(new_disk);
+    let advice = cluster.finding("second-process").advice;
+    assert!(advice.contains("may have the old disk"), "{advice}");
+    assert_eq!(cluster.brief(question(&[1])), "yes []");
+}
