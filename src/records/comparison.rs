@@ -26,24 +26,34 @@ pub enum Standing {
     Silent,
     /// The broker is not active, or the replica's directory is offline.
     Down,
+    /// The election has not waited for the broker, because no other log was known to compare with.
+    Skipped,
 }
 
 impl Standing {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::Answered,
         Self::Unproven,
         Self::Unfinished,
         Self::Silent,
         Self::Down,
+        Self::Skipped,
     ];
 
     const fn name(self) -> &'static str {
-        ["answered", "unproven", "unfinished", "silent", "down"][self as usize]
+        [
+            "answered",
+            "unproven",
+            "unfinished",
+            "silent",
+            "down",
+            "skipped",
+        ][self as usize]
     }
 
     const fn doubt(self) -> Option<Doubt> {
         match self {
-            Self::Answered => None,
+            Self::Answered | Self::Skipped => None,
             Self::Unproven => Some(Doubt::NoProof),
             Self::Unfinished | Self::Silent => Some(Doubt::NoAnswer),
             Self::Down => Some(Doubt::Down),
@@ -131,15 +141,10 @@ impl Comparison {
     /// `None` if all replicas have answered, and none had more than the leader.
     #[must_use]
     pub fn doubt(&self) -> Option<Doubt> {
-        let is_rival = |replica: &&Compared| replica.broker != self.leader;
-        let mut rivals = self.replicas.iter().filter(is_rival);
-        // An election does not wait for the answer of the only running replica.
-        let is_alone = rivals.all(|rival| rival.standing == Standing::Down);
-        let needed = self
-            .replicas
-            .iter()
-            .filter(|replica| !is_alone || is_rival(replica));
-        needed.filter_map(|replica| replica.standing.doubt()).min()
+        let replicas = self.replicas.iter();
+        replicas
+            .filter_map(|replica| replica.standing.doubt())
+            .min()
     }
 
     /// How the comparison has ended, as a clause.
@@ -173,6 +178,8 @@ impl fmt::Display for Comparison {
                 (Some(end), _) if replica.broker == self.leader => {
                     format!("was elected with its log end at {end}")
                 }
+                (None, Standing::Skipped) if replica.broker == self.leader => "was elected".into(),
+                (None, Standing::Skipped) => "was not compared".into(),
                 (None, _) if replica.broker == self.leader => {
                     "was elected without an answer".into()
                 }
@@ -198,7 +205,7 @@ pub(crate) mod tests {
     pub(crate) fn sample(standings: &[Standing]) -> Comparison {
         let replicas = (1..).zip(standings).map(|(broker, &standing)| Compared {
             broker,
-            end: (!matches!(standing, Silent | Down)).then_some(50 * i64::from(broker)),
+            end: (!matches!(standing, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),
             standing,
         });
         Comparison {
@@ -215,8 +222,8 @@ pub(crate) mod tests {
             ([Answered, Answered, Answered], None),
             ([Answered, Silent, Unproven], Some(Doubt::NoProof)),
             ([Answered, Down, Unfinished], Some(Doubt::NoAnswer)),
-            ([Silent, Answered, Down], Some(Doubt::NoAnswer)),
-            ([Silent, Down, Down], Some(Doubt::Down)),
+            ([Silent, Skipped, Down], Some(Doubt::NoAnswer)),
+            ([Skipped, Down, Down], Some(Doubt::Down)),
         ] {
             assert_eq!(sample(&standings).doubt(), doubt, "{standings:?}");
         }

@@ -25,6 +25,8 @@ const RETRY_MS_MAX: u64 = 1_000;
 /// The pause after a test that has not succeeded. It doubles, because brokers log each refusal.
 const TEST_PAUSE_MS: u64 = 2_000;
 const DOUBLINGS_MAX: u32 = 8;
+/// A broker that has become reachable must soon count as such, or it gets no wait after a restart.
+const DOUBLINGS_AFTER_FAILURE_MAX: u32 = 3;
 /// After a throttled response, queries stay small for this time. Quotas apply to some seconds.
 const THROTTLED_MS: u64 = 60_000;
 /// `status` names a quota for this time after it has cost an election its comparison.
@@ -197,6 +199,9 @@ impl BrokerAccess {
         let found = denied.or_else(|| Some(any()?.1));
         let partition = found.map(|found| queried(found, [Question::Details]));
         let test = query(view, broker, Vec::from_iter(partition));
+        if matches!(source.access, Access::Failed(..)) {
+            source.tests = source.tests.min(DOUBLINGS_AFTER_FAILURE_MAX);
+        }
         source.next_test = now.plus_ms(TEST_PAUSE_MS << source.tests);
         source.tests = DOUBLINGS_MAX.min(source.tests + u32::from(test.is_some()));
         self.queries.extend(test);

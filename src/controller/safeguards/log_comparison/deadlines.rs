@@ -7,7 +7,7 @@
 //! | was unfenced in the last minute | until it has answered, or that minute ends |
 //! | loads its logs | 5 s, and longer while no other rival runs |
 //!
-//! The minute belongs to the broker, so all its partitions return to the same moment. No wait lasts
+//! The minute belongs to the broker, so all its partitions wait for its answer alike. No wait lasts
 //! longer than 5 minutes. With a value in `kraftd.election.compare.ms`, the election waits that
 //! long for every replica instead.
 

@@ -4,7 +4,7 @@ use super::verdict::{Copies, Replica};
 use crate::controller::partitions::election::Claim;
 use crate::image::FoundPartition;
 use crate::records::VersionedRecord;
-use crate::records::comparison::{Compared, Comparison, Standing};
+use crate::records::comparison::{Compared, Comparison, Doubt, Standing};
 use crate::records::rescue::{Candidate, Rescue};
 use crate::types::proof::{Proof, prove};
 
@@ -36,7 +36,8 @@ pub(super) fn record(
         leader,
         replicas: replicas.chain(unregistered).collect(),
     };
-    if let Some(doubt) = comparison.doubt() {
+    // One missing broker would cause a line for each of its partitions.
+    if let Some(doubt) = comparison.doubt().filter(|doubt| *doubt != Doubt::Down) {
         let (name, index) = (found.topic.name(), found.index);
         let role = proof.map_or("Kafka's choice", |_| "broker");
         tracing::warn!(
@@ -56,6 +57,7 @@ fn standing(
 ) -> Standing {
     let Some(log) = replica.log else {
         return match replica.can_lead {
+            true if replica.is_awaited => Standing::Skipped,
             true => Standing::Silent,
             false => Standing::Down,
         };

@@ -4,11 +4,11 @@ use super::{Brokers, answering, offline};
 use crate::controller::Request;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::election::UNCLEAN;
-use crate::controller::tests::World;
+use crate::controller::tests::{World, partition};
 use crate::keys::{BROKER, COMPARE_MS};
 use crate::records::rpc::BrokerHeartbeatRequest;
-use crate::types::NoteKind;
 use crate::types::log_end::{LogAnswer, QueryFailure};
+use crate::types::{NodeId, NoteKind, Uuid};
 
 const FAILING: Brokers = |query| {
     let ends = Err(QueryFailure::Failed("no connection".into()));
@@ -101,5 +101,20 @@ fn minute_begins_at_the_unfencing_and_ends_with_the_five_minutes() {
         world.elected_by(ready_s + 1, FAILING);
         assert_eq!(world.awaited(), [2]);
         assert_eq!(world.elected_by(400, FAILING), end_s);
+    }
+}
+
+#[test]
+fn broker_behind_a_firewall_counts_as_reachable_soon_after_its_repair() {
+    let mut world = offline();
+    world.topic("u", Uuid::from_u128(0x71), vec![partition(&[1], &[1], 1)]);
+    for (brokers, heartbeats, is_mute) in [(FAILING, 300, true), (answering, 9, false)] {
+        for _ in 0..heartbeats {
+            world.now_ms += 2_000;
+            world.ready(&[1]);
+            world.advance(brokers);
+        }
+        let access = &world.soft.safeguards.comparisons.access;
+        assert_eq!(access.run(NodeId(1)).is_mute, is_mute);
     }
 }
