@@ -37,6 +37,19 @@ impl Endings {
         topics.insert(last.topic_id, (time, Alike { last, times }));
     }
 
+    /// How the comparison before this election has ended.
+    pub(super) fn outcome(&self, topic_id: Uuid, index: i32, time: Timestamp) -> Option<&str> {
+        let mut groups = self.0.values().filter_map(|topics| topics.get(&topic_id));
+        let (_, alike) = groups.find(|(_, alike)| alike.times.get(&index) == Some(&time))?;
+        Some(alike.last.outcome())
+    }
+
+    pub(super) fn last_doubt(&self, topic_id: Uuid) -> Option<Timestamp> {
+        let doubted = self.0.iter().filter(|(doubt, _)| doubt.is_some());
+        let groups = doubted.filter_map(|(_, topics)| topics.get(&topic_id));
+        groups.map(|(time, _)| *time).max()
+    }
+
     pub(super) fn forget(&mut self, topic_id: Uuid) {
         for topics in self.0.values_mut() {
             topics.remove(&topic_id);

@@ -60,9 +60,14 @@ pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
     let found = recent(subject, &subject.timeline.unclean);
     let last = found.first()?;
     let (topic, index) = (last.topic.name(), last.election);
+    let outcome = subject
+        .timeline
+        .endings
+        .outcome(last.topic.id(), *index, last.time);
+    let outcome = outcome.map_or_else(String::new, |clause| format!(", in which {clause}"));
     let text = format!(
         "{} had an unclean election, which can lose acknowledged messages; the last was that of \
-         {topic}-{index} at {}.",
+         {topic}-{index} at {}{outcome}.",
         count(found.len(), "topic"),
         clock(last.time, subject.now)
     );

@@ -515,6 +515,13 @@ impl Timeline {
         self.partitions.get(&key).map(|past| &past.members)
     }
 
+    /// The last election in the topic whose leader may have lacked committed messages.
+    pub(super) fn last_lossy_election(&self, topic_id: Uuid) -> Option<Timestamp> {
+        let unclean = self.unclean.get(&topic_id).map(|(time, _)| *time);
+        let rescued = self.rescues.get(&topic_id).map(|(time, _)| *time);
+        unclean.max(rescued).max(self.endings.last_doubt(topic_id))
+    }
+
     /// For a partition that is offline.
     pub fn offline_since(&self, key: PartitionKey) -> Option<Since> {
         self.of_partition(key, |it| it.rare.as_ref()?.offline.map(Since::exactly))

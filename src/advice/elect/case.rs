@@ -111,7 +111,7 @@ pub struct Case {
     /// Only if no replica has a proof.
     pub recommended: Option<i32>,
     /// The topic has had one since all replicas of this partition were last in sync.
-    pub(super) follows_unclean_election: bool,
+    pub(super) follows_doubtful_election: bool,
     pub(super) reorder: Option<Reorder>,
     pub outcome: Outcome,
 }
@@ -133,7 +133,7 @@ impl Case {
             false => timeline.last_in_sync(key)?.rank(broker),
         };
         let shrunk = timeline.isr_below_since(key, it.replicas().len());
-        let unclean = timeline.unclean.get(&topic.id());
+        let unclean = timeline.last_lossy_election(topic.id());
         let replicas = it.replicas().iter().map(|&broker| Replica {
             broker,
             phase: ReplicaPhase::of(rules.image, it, broker),
@@ -152,8 +152,8 @@ impl Case {
             replicas: replicas.collect(),
             choice: None,
             recommended: None,
-            follows_unclean_election: unclean.is_some_and(|(time, _)| {
-                shrunk.is_none_or(|since| !since.is_exact || since.time <= *time)
+            follows_doubtful_election: unclean.is_some_and(|time| {
+                shrunk.is_none_or(|since| !since.is_exact || since.time <= time)
             }),
             reorder: None,
             outcome: Outcome::Skipped(Obstacle::NoReplica),

@@ -53,7 +53,7 @@ impl Case {
             && other_log.watermark <= damage.dropped.start
             && own.isr_rank < other.isr_rank
             && !own.is_new
-            && !self.follows_unclean_election;
+            && !self.follows_doubtful_election;
         own_log.last_epoch > other_log.last_epoch
             && damage.trimmed.is_empty()
             && damage.revived.is_empty()

@@ -258,8 +258,8 @@ impl Case {
                 " But its replica is in a new directory, and may lack messages.".to_owned()
             }
             Some(id) => format!(" But it may have lost its tail: broker {id} has a newer log."),
-            None if self.follows_unclean_election => {
-                " But it may lack older messages: the topic has had an unclean election.".to_owned()
+            None if self.follows_doubtful_election => {
+                " But it may lack older messages: the topic has had a doubtful election.".to_owned()
             }
             None => String::new(),
         };

@@ -36,6 +36,9 @@ fn each_ending_has_its_own_words() {
     ] {
         let mut cluster = cluster();
         cluster.compare(0, [Answered, Answered, third]);
+        let topic_id = cluster.image.topic_by_name("t").unwrap().id();
+        let lossy = cluster.timeline.last_lossy_election(topic_id);
+        assert_eq!(lossy.is_some(), third != Answered);
         let text = cluster.finding(check).text;
         assert!(text.ends_with(words), "{text}");
         assert_eq!(cluster.checks()[0] == "possible-loss", third != Answered);

@@ -152,7 +152,7 @@ fn tail_that_may_be_committed_prevents_a_recommendation() {
         (change.leader, change.isr, change.leader_recovery_state) = (2, Some(vec![2]), 1);
     });
     cluster.take_offline("t", &[3], 3);
-    expect(&cluster, &in_flight(), None, "has had an unclean election");
+    expect(&cluster, &in_flight(), None, "has had a doubtful election");
 }
 
 #[test]
