@@ -1,7 +1,5 @@
 //! The comparisons of logs before doubtful elections: for whom they wait, and how they have ended.
 
-use std::collections::BTreeMap;
-
 use super::check::Check;
 use super::elections::{LOSS_MS, recent, with_topics};
 use super::finding::Finding;
@@ -11,51 +9,9 @@ use super::survey::PartitionName;
 use super::timeline::Since;
 use crate::image::Broker;
 use crate::keys::COMPARE_MS;
-use crate::records::comparison::{Comparison, Doubt};
+use crate::records::comparison::Doubt;
 use crate::types::format::{age_ms, clock, count, examples, form};
-use crate::types::{NodeId, NoteKind, PartitionId, Timestamp, Uuid};
-
-/// The comparisons in one topic that have ended in the same way.
-#[derive(Clone, Debug)]
-struct Alike {
-    last: Comparison,
-    /// The last one of each partition.
-    times: BTreeMap<i32, Timestamp>,
-}
-
-/// The comparisons in the log, by their doubt and their topic. So a later election of a partition
-/// does not hide an earlier loss. The number of partitions limits the size.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Endings(BTreeMap<Option<Doubt>, BTreeMap<Uuid, (Timestamp, Alike)>>);
-
-impl Endings {
-    pub(super) fn add(&mut self, last: Comparison, time: Timestamp) {
-        let topics = self.0.entry(last.doubt()).or_default();
-        let earlier = topics.remove(&last.topic_id);
-        let mut times = earlier.map(|(_, alike)| alike.times).unwrap_or_default();
-        times.insert(last.partition, time);
-        topics.insert(last.topic_id, (time, Alike { last, times }));
-    }
-
-    /// How the comparison before this election has ended.
-    pub(super) fn outcome(&self, topic_id: Uuid, index: i32, time: Timestamp) -> Option<&str> {
-        let mut groups = self.0.values().filter_map(|topics| topics.get(&topic_id));
-        let (_, alike) = groups.find(|(_, alike)| alike.times.get(&index) == Some(&time))?;
-        Some(alike.last.outcome())
-    }
-
-    pub(super) fn last_doubt(&self, topic_id: Uuid) -> Option<Timestamp> {
-        let doubted = self.0.iter().filter(|(doubt, _)| doubt.is_some());
-        let groups = doubted.filter_map(|(_, topics)| topics.get(&topic_id));
-        groups.map(|(time, _)| *time).max()
-    }
-
-    pub(super) fn forget(&mut self, topic_id: Uuid) {
-        for topics in self.0.values_mut() {
-            topics.remove(&topic_id);
-        }
-    }
-}
+use crate::types::{NodeId, NoteKind, PartitionId};
 
 /// Further sentences for a partition that waits. kraftd 0.4.0 does not name the brokers.
 pub(super) fn awaited(subject: &Subject<'_>) -> String {
@@ -85,7 +41,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 }
 
 fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
-    let found = recent(subject, subject.timeline.endings.0.get(&doubt)?);
+    let found = recent(subject, subject.timeline.endings.by_doubt.get(&doubt)?);
     let newest = found.first()?;
     let all = found.iter().flat_map(|last| {
         let times = last.election.times.iter();
@@ -142,7 +98,7 @@ fn transactions(subject: &Subject<'_>) -> Option<Finding> {
     let timeline = subject.timeline;
     let compared = timeline
         .endings
-        .0
+        .by_doubt
         .values()
         .flat_map(|topics| recent(subject, topics));
     let unclean = recent(subject, &timeline.unclean).into_iter();

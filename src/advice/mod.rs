@@ -15,6 +15,7 @@ mod counts;
 mod cut_off;
 pub mod elect;
 mod elections;
+mod endings;
 pub mod explain;
 mod finding;
 mod first_acl;

@@ -7,7 +7,7 @@ use foldhash::quality::FixedState;
 use indexmap::IndexMap;
 use smallvec::SmallVec;
 
-use super::comparisons::Endings;
+use super::endings::Endings;
 use super::isr_order::IsrOrder;
 use super::layout::INTERNAL;
 use super::producer_ids::Blocks;

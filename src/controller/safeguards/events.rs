@@ -6,7 +6,7 @@ use super::crash_detection::ports::Ports;
 use super::crash_detection::{Crashes, Sign};
 use super::demotion::Demotion;
 use super::draft::Draft;
-use super::log_comparison::wait::Comparator;
+use super::log_comparison::comparator::Comparator;
 use super::log_comparison::{Comparisons, Tally};
 use super::replaced_disks::{Hold, NewDisks, Refusal};
 use super::second_process::SecondProcesses;

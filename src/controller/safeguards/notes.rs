@@ -1,7 +1,7 @@
 //! What the active controller reports of brokers, beyond the metadata.
 
 use super::events::Safeguards;
-use super::log_comparison::wait::Comparator;
+use super::log_comparison::comparator::Comparator;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
 use crate::controller::{Context, View};

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use super::comparator::Comparator;
 use super::doubts::{Deferred, Gate, Known, Shutdown};
 use super::ending;
 use super::verdict::Verdict;
-use super::wait::{Comparator, Wait};
+use super::wait::Wait;
 use crate::controller::safeguards::broker_access::BrokerAccess;
 use crate::controller::safeguards::{Draft, Policy};
 use crate::controller::{Settings, View};

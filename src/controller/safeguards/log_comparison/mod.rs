@@ -7,6 +7,7 @@
 //! [proof](crate::types::proof). `ending` records how the comparison ended. No record marks a wait,
 //! so a new active controller starts each wait anew.
 
+pub(super) mod comparator;
 mod comparisons;
 mod deadlines;
 pub(super) mod doubts;
@@ -14,7 +15,7 @@ mod ending;
 #[cfg(test)]
 mod tests;
 mod verdict;
-pub(super) mod wait;
+mod wait;
 
 pub(super) use comparisons::Comparisons;
 pub use comparisons::Tally;
