@@ -144,6 +144,8 @@ impl Ailments {
             _ if is_ward => "failover",
             true if is_random => pick(&mut rng, &["off", "report", "failover", "failover"]),
             true => "report",
+            // Only samples show that a broker has stopped answering.
+            false if config.kind == Kind::Script(Scenario::Edge(Edge::LoadingBrokers)) => "report",
             false => "off",
         };
         // With Kafka's defaults, a leader checks its followers less often than once in a session.

@@ -118,7 +118,7 @@ impl Wait {
         if alive.clone().count() > 1 {
             self.rival_seen = now;
         }
-        let running = replicas.filter(|id| found.may_lead(*id));
+        let running = replicas.clone().filter(|id| found.may_lead(*id));
         let has_rival = running.clone().count() > 1;
         if found.allows_unclean() {
             self.has_had_rival |= has_rival;
@@ -126,11 +126,13 @@ impl Wait {
         }
         let is_cold = |id| is_active(id) && runs.is_cold(id, wait_ms, last_check);
         let owes_answer = |id| self.answers.len() > 1 || !self.has_sure_answer(image, id);
-        if alive.clone().any(|id| is_cold(id) && owes_answer(id)) {
+        let can_compare = |id| is_cold(id) || self.answer(image, id).is_some();
+        let has_pair = replicas.filter(|id| can_compare(*id)).count() > 1;
+        let is_choice_awaited = !has_rival && running.clone().any(can_compare);
+        if has_pair && alive.clone().any(|id| is_cold(id) && owes_answer(id)) {
             self.cold_seen = Some(now);
         }
-        let can_compare = |id| is_cold(id) || self.answer(image, id).is_some();
-        if !has_rival && running.clone().any(can_compare) && !alive.clone().all(is_active) {
+        if is_choice_awaited && !alive.clone().all(is_active) {
             self.loading_seen = Some(now);
         }
     }
