@@ -140,6 +140,16 @@ tests:
         exp_samples:
           - {labels: '{alertname="KraftPartitionRescued",severity="info"}', value: 1}
 
+  - name: a possible loss alerts without an unclean election
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_culprits{job="kafka",check="possible-loss",topic="orders"}', values: '1x10'}
+    promql_expr_test:
+      - expr: count by (alertname, topic) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="KraftPossibleLoss",topic="orders"}', value: 1}
+
   - name: alerts name the broker and the topic once, whichever node reports them
     interval: 30s
     input_series:

@@ -1,8 +1,9 @@
-//! A recorded rescue, in the commands that read a log.
+//! Recorded rescues and comparisons, in the commands that read a log.
 
 use std::path::{Path, PathBuf};
 
 use kraftd::records::batch::BatchBuilder;
+use kraftd::records::comparison::{Comparison, Doubt};
 use kraftd::records::rescue::Rescue;
 use kraftd::types::proof::Proof;
 
@@ -65,4 +66,43 @@ fn rehearsal_checks_the_proof_again() {
     let forged = dir.path().join("00000000000000000000.log");
     std::fs::write(&forged, bytes).unwrap();
     assert_eq!(rehearse(&forged), Some(2));
+}
+
+/// `orders` was rescued, and `__transaction_state` had no proof.
+fn half_rescued_log() -> PathBuf {
+    fixtures().join("kraftd/comparison-v1/00000000000000000000.log")
+}
+
+#[test]
+fn recorded_comparison_record_of_version_1_is_read_and_written_alike() {
+    let mut endings = Vec::new();
+    for (_, written) in metadata_records(&half_rescued_log()) {
+        if let Some(ended) = Comparison::of(&written.record) {
+            let rescue = Rescue::of(&written.record);
+            assert_eq!(ended.record(rescue.as_ref()), written.record);
+            endings.push((ended.doubt(), rescue.is_some()));
+        }
+    }
+    endings.sort_unstable();
+    assert_eq!(endings, [(None, true), (Some(Doubt::NoProof), false)]);
+}
+
+#[test]
+fn half_a_rescue_stands_above_the_advice_and_in_the_history() {
+    let log = half_rescued_log();
+    let run = |command| output(&[command, log.to_str().unwrap()]);
+    let status = run("status").out;
+    let (above, advice) = status.split_once("\nAdvice\n").unwrap();
+    assert!(
+        above.contains("had no proof: __transaction_state-0. [possible-loss]"),
+        "{status}"
+    );
+    assert!(above.contains("#free-hanging-transactions"), "{status}");
+    assert!(advice.contains("[recent-rescue]"), "{status}");
+    let history = run("history").out;
+    assert!(
+        history.contains("a possible loss") && history.contains("had no proof"),
+        "{history}"
+    );
+    assert_eq!(run("rehearse").code, Some(0));
 }
