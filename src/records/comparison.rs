@@ -242,7 +242,7 @@ pub(crate) mod tests {
             ("\"version\":1", "\"version\":2"),
             ("silent", "asleep"),
             ("endOffset", "end"),
-            ("50", "\"50\""),
+            (":50", ":\"50\""),
         ] {
             let text = comparison.json().to_string().replace(old, new);
             let record = tagged::record([(tagged::COMPARISON, text.parse().unwrap())]);

@@ -160,8 +160,8 @@ impl Wait {
             .iter()
             .copied()
             .filter(|id| *id != choice);
-        !(waits_for_all(image, decision.settings) || found.allows_unclean())
-            && !(self.is_requested || self.is_denied)
+        let is_short = found.allows_unclean() || self.is_requested || self.is_denied;
+        !(is_short || waits_for_all(image, decision.settings))
             && self
                 .earliest_end
                 .is_some_and(|end| now < end + (WAITS_MAX - 1) * wait_ms)
