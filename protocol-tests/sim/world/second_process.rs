@@ -25,11 +25,13 @@ impl World {
         for _ in 0..2 {
             self.claim_beside_heartbeats();
             let old = self.leader_now();
+            let epoch = |world: &Self, at: usize| world.hosts[at].raft().map(|raft| raft.epoch());
+            let ended = epoch(self, old);
             self.resign(old);
-            self.reach("a successor", |world| {
+            self.reach("a new leadership", |world| {
                 world
                     .leaders()
-                    .any(|at| at != old && world.hosts[at].is_active())
+                    .any(|at| epoch(world, at) > ended && world.hosts[at].is_active())
             });
             self.report_directory(SECOND);
             self.until_in_sync();
