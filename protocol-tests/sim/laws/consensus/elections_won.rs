@@ -132,6 +132,13 @@ impl Law for Elections {
                 Some(_) => Epoch(state.epoch.0 - 1),
                 None => old.epoch.max(node.disk.view.last().epoch),
             };
+            // The timeout of a resigned leader begins an epoch. The only voter needs no message
+            // before its candidacy, so it can store both changes at once.
+            let has_timed_out =
+                old.leader == Some(own) && voters.keys.len() == 1 && state.epoch.0 - 2 == before.0;
+            if has_timed_out {
+                node.count("excused an unused epoch of the only voter");
+            }
             let takes_over = std::mem::take(&mut self.has_detached)
                 || (node.raft.prefers_leading() && voters.keys.len() == 2);
             if takes_over {
@@ -141,7 +148,7 @@ impl Law for Elections {
                 || has_majority(node, &self.pre_votes, before)
                 || self.unsupported_in == Some(before);
             law!(
-                state.epoch == before.next() && is_supported && may_stand(node),
+                (state.epoch == before.next() || has_timed_out) && is_supported && may_stand(node),
                 "node {own} stands in {} after {old:?} with {:?} of {voters:?}",
                 state.epoch,
                 self.pre_votes
