@@ -10,7 +10,7 @@ use kraftd::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use kraftd::types::{ErrorCode as Code, Uuid};
 
 use super::model::{self, Found, Key, State};
-use super::partitions_changed::{Election, Plan, Wish};
+use super::partitions_changed::{Due, Election, Plan, Wish};
 use super::second_processes::{REFUSED, must_refuse};
 use super::{Decision, Soft};
 
@@ -178,15 +178,20 @@ pub(super) fn holds(
         }
     }
     for (found, directory) in offline.values() {
-        let mut new = found.left_by(id, false);
-        // Only the end of a reassignment lists the directories again.
-        if let Some(directory) = directory.filter(|_| new.java.replicas != found.old.replicas) {
-            new.java.set_directory(id, directory);
-            new.deferred
-                .iter_mut()
-                .for_each(|it| it.1.set_directory(id, directory));
-        }
-        plan.add(found, new);
+        plan.add(found, gone_offline(found, id, *directory));
     }
     plan.holds(it, true);
+}
+
+/// The partition without the replica, which an earlier record may have given a `directory`.
+fn gone_offline(found: &Found<'_>, id: i32, directory: Option<Uuid>) -> Due {
+    let mut new = found.left_by(id, false);
+    // Only the end of a reassignment lists the directories again.
+    if let Some(directory) = directory.filter(|_| new.java.replicas != found.old.replicas) {
+        new.java.set_directory(id, directory);
+        new.deferred
+            .iter_mut()
+            .for_each(|it| it.1.set_directory(id, directory));
+    }
+    new
 }

@@ -419,11 +419,8 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
         "not early: {}",
         scene()
     );
-    law!(
-        !wait.lacks_cold_answer(it, found, choice),
-        "cold: {}",
-        scene()
-    );
+    let is_too_early = wait.lacks_cold_answer(it, found, choice);
+    law!(!is_too_early, "cold: {}", scene());
     events.push(endings_recorded::holds(it, found, wait, leader, choice));
     events.extend(
         rescue
