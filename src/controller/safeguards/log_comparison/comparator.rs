@@ -75,6 +75,10 @@ impl<'a> Comparator<'a> {
             wait.deadline = Instant::NEVER;
             return self.wait_ms > 0 && !wait.is_requested;
         }
+        // An operator who raises the time needs it from now on, for example to restart a broker.
+        if std::mem::replace(&mut wait.wait_ms, self.wait_ms) < self.wait_ms && !wait.is_requested {
+            wait.deadline = now.plus_ms(self.wait_ms);
+        }
         // An operator can shorten a long wait.
         wait.deadline = wait.deadline.min(now.plus_ms(self.wait_ms));
         true

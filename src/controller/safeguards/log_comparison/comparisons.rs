@@ -197,6 +197,7 @@ impl Comparisons {
                 Some(_) => Instant::NEVER,
                 None => comparator.view.now.instant.plus_ms(comparator.wait_ms),
             },
+            wait_ms: comparator.wait_ms,
             is_requested: false,
             denied_at: None,
             answers: Vec::new(),

@@ -64,8 +64,12 @@ fn standing(
     };
     // The proof of a rescue covers Kafka's choice.
     let is_rival = ![leader.broker, choice.broker].contains(&replica.broker);
-    let Some((elected, chosen)) = leader.log.zip(choice.log).filter(|_| is_rival) else {
-        return Standing::Answered;
+    let (true, Some(elected), Some(chosen)) = (is_rival, leader.log, choice.log) else {
+        // Without a running rival, the election has not waited for the answer of the leader.
+        return match is_rival && !replica.can_lead {
+            true => Standing::Down,
+            false => Standing::Answered,
+        };
     };
     let has_more = log.end > elected.end || log.seems_newer_than(elected);
     let proof = prove(log, chosen, is_unclean);

@@ -18,6 +18,8 @@ pub(super) struct Wait {
     pub choice: Choice,
     /// The end of the usual wait; never during a hold.
     pub deadline: Instant,
+    /// The usual wait at the last check.
+    pub wait_ms: u64,
     /// A client waits for the result.
     pub is_requested: bool,
     /// A broker has refused a right on the topic at this time. All brokers have the same ACLs.

@@ -1,11 +1,12 @@
 //! The rows of the wait, with the default times.
 
 use super::{Brokers, answering, offline};
-use crate::controller::Request;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::tests::{World, partition};
+use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, COMPARE_MS};
+use crate::records::comparison::{Comparison, Doubt};
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::types::log_end::{LogAnswer, QueryFailure};
 use crate::types::{NodeId, NoteKind, Uuid};
@@ -117,4 +118,27 @@ fn broker_behind_a_firewall_counts_as_reachable_soon_after_its_repair() {
         let access = &world.soft.safeguards.comparisons.access;
         assert_eq!(access.run(NodeId(1)).is_mute, is_mute);
     }
+}
+
+#[test]
+fn key_that_is_set_during_a_long_wait_counts_from_then() {
+    let mut world = after_power_cut();
+    world.ready(&[3]);
+    world.elected_by(30, answering);
+    world.config(BROKER, "", COMPARE_MS, "20000");
+    assert_eq!(world.elected_by(400, answering), 50);
+}
+
+#[test]
+fn rival_that_stops_after_its_answer_leaves_a_doubt() {
+    let mut world = after_power_cut();
+    world.ready(&[1, 2, 3]);
+    world.elected_by(10, |query| {
+        answering(query).filter(|answer| answer.query.broker != NodeId(3))
+    });
+    (1..=2).for_each(|id| world.change(id, |change| change.fenced = 1));
+    world.now_ms += 200;
+    let steps = (0..5).flat_map(|_| world.rule(periodic::run));
+    let endings = Vec::from_iter(steps.filter_map(|written| Comparison::of(&written.record)));
+    assert_eq!(endings[0].doubt(), Some(Doubt::Down));
 }
