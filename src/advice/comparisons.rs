@@ -4,6 +4,7 @@ use super::check::Check;
 use super::elections::{LOSS_MS, recent, with_topics};
 use super::finding::Finding;
 use super::layout::TRANSACTIONS;
+use super::remedy::Action;
 use super::subject::Subject;
 use super::survey::PartitionName;
 use super::timeline::Since;
@@ -12,6 +13,21 @@ use crate::keys::COMPARE_MS;
 use crate::records::comparison::Doubt;
 use crate::types::format::{age_ms, clock, count, examples, form};
 use crate::types::{NodeId, NoteKind, PartitionId};
+
+/// The advice for a broker that is down, if an election waits for the end of its start.
+pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Option<String> {
+    let id = *finding.brokers.first()?;
+    let is_awaited = subject.quorum.has_note(NodeId(id), NoteKind::Awaited);
+    let is_loading =
+        subject.is_starting(id) && !finding.remedies.contains(&Action::StopBroker(id).into());
+    (finding.check == Check::BrokerDown && is_awaited && is_loading).then(|| {
+        format!(
+            "Broker {id} may still load its logs: read its log. By default, an election waits for \
+             up to 5 minutes, and only while that process runs. Before you restart it, see \
+             docs/guide/power-cut.md#extend-the-wait."
+        )
+    })
+}
 
 /// Further sentences for a partition that waits. kraftd 0.4.0 does not name the brokers.
 pub(super) fn awaited(subject: &Subject<'_>) -> String {
@@ -75,8 +91,8 @@ fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
              query the brokers."
         }
         Some(Doubt::Down) => {
-            "No replica that ran had more. The missing replica drops what the leader lacks, as \
-             soon as its broker runs. Tell the owners of the topics."
+            "No replica that ran had more. A replica that returns later drops what the leader \
+             lacks. Tell the owners of the topics."
         }
     };
     let advice = format!(

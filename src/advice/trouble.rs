@@ -81,6 +81,9 @@ fn mention_election(
         .partition(|it| is_compared(subject, *it));
     let note = subject.notes(NoteKind::Comparing).next();
     if let Some(note) = note.filter(|_| !compared.is_empty()) {
+        if let Some(advice) = comparisons::of_loading_broker(subject, finding) {
+            finding.advice = advice;
+        }
         finding.advice += &format!(
             " The controller compares the logs, and elects by itself. For {}.",
             note.note

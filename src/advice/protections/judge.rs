@@ -221,8 +221,8 @@ impl Means<'_> {
         match self.brokers_with(has_answered).is_empty() {
             true => lack(
                 Force::Unknown,
-                "there is no topic to try",
-                "Create a topic.",
+                "there is no topic with a leader to try",
+                "Create a topic, or wait until one has a leader.",
             ),
             // Only READ is denied, which this protection does not need.
             false if self.trials().any(|trial| trial.obstacle.is_some()) => Ok(()),

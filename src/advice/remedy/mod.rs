@@ -158,6 +158,9 @@ impl Remedy {
             Action::RepairDirectory(id) => {
                 format!("Repair the log directory of broker {id} and restart it{data}{risk}.")
             }
+            Action::WaitFor(id) if self.may_lose == MayLose::Messages => {
+                format!("Wait for broker {id}, and check its log. Its election can lose messages.")
+            }
             Action::WaitFor(id) => {
                 format!("Wait until broker {id} has caught up; check its log and throttles{risk}.")
             }

@@ -1,6 +1,7 @@
 //! `make drills`: each kind of remedy, as `kraftd status` prints it, with `sh` and Kafka's tools.
 
 mod elect;
+mod wait;
 
 use std::collections::BTreeSet;
 use std::fs;
