@@ -33,7 +33,6 @@ fn extended_wait_outlasts_the_restart_of_a_stuck_broker() {
     cluster.create("pair", "3,4", &[]);
     cluster.job("send", &["pair", "first"]);
     cluster.stop_broker(4);
-    cluster.kill_broker(3);
     let checkpoint = cluster
         .log_dir(4, 'a')
         .join("recovery-point-offset-checkpoint");
@@ -46,6 +45,7 @@ fn extended_wait_outlasts_the_restart_of_a_stuck_broker() {
         "rm -f '{0}' && mkfifo '{0}'",
         checkpoint.display()
     ));
+    drill.cluster.kill_broker(3);
     drill.cluster.spawn(4);
     drill
         .cluster
