@@ -127,7 +127,9 @@ fn deleted_topic_has_its_requester_its_definition_and_a_command() {
         .with_topic_names(vec![StrBytes::from("payments").into()])
         .with_timeout_ms(60_000);
     assert_eq!(kraftd.call(5, &request).responses[0].error_code, 0);
-    client.await_text("/?view=search&q=paym", "Deleted topics");
+    client.await_text("/?view=topic&name=payments", "Deleted at ");
+    let parts = ["Deleted topics", "payments"];
+    shows(&client, "view=search&q=paym", &parts);
     let command = "--create --topic payments --replica-assignment 7,7";
     let parts = [" UTC by User:ANONYMOUS from ", "Partitions2", command];
     shows(&client, "view=topic&name=payments", &parts);
