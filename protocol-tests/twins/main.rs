@@ -19,7 +19,8 @@ mod traps;
 mod true_log;
 
 use std::collections::BTreeMap;
-use std::thread;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{iter, thread};
 
 use judge::{Costs, Exception, Judge, Verdict};
 use play::Stage;
@@ -74,6 +75,10 @@ fn play_all(
             if counts[at].is_multiple_of(strides[at]) {
                 let mut costs = Costs::default();
                 let verdict = judge.weigh(&stage, steps, &mut costs);
+                if let Verdict::Worse(harm) = verdict {
+                    let words = Vec::from_iter(steps.iter().map(Step::to_string)).join(", ");
+                    println!("{harm:?} without an exception: {words}; {variant:?}");
+                }
                 let group = Group {
                     costs,
                     count: 1,
@@ -93,11 +98,13 @@ fn check(variants: impl Iterator<Item = Variant>, start: &[Step], strides: &[usi
     let (judge, mut tally) = (&Judge::new(), Tally::new());
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let variants = Vec::from_iter(variants.enumerate());
+    // Some variants take five times as long as others, so each thread takes the next free one.
+    let taken = AtomicUsize::new(0);
     thread::scope(|scope| {
-        let threads = variants.chunks(variants.len().div_ceil(cores)).map(|own| {
-            let tallies = own
-                .iter()
-                .flat_map(|(at, it)| play_all(judge, *it, start, strides, 101 * at));
+        let threads = (0..cores).map(|_| {
+            let own = iter::from_fn(|| variants.get(taken.fetch_add(1, Ordering::Relaxed)));
+            let tallies =
+                own.flat_map(|(at, variant)| play_all(judge, *variant, start, strides, 101 * at));
             scope.spawn(|| Vec::from_iter(tallies))
         });
         for thread in Vec::from_iter(threads) {
