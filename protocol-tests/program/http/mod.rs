@@ -12,6 +12,7 @@ mod page;
 mod permission;
 mod source;
 mod status;
+mod views;
 
 use std::net::TcpStream;
 

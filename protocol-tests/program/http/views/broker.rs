@@ -1,0 +1,256 @@
+//! A mock broker. It registers, follows the metadata log, and answers kraftd's queries.
+
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+use bytes::{Buf as _, Bytes};
+use kafka_protocol::messages::{self as m, ApiKey};
+use kafka_protocol::protocol::{Decodable, Encodable, Request};
+
+use crate::harness::node::{CLUSTER, HOST};
+use crate::harness::ports::free_port;
+use crate::harness::requests::{call, fetch, heartbeat, registration};
+
+const GIB: i64 = 1 << 30;
+/// The source of a value in DescribeConfigs.
+const FILE: i8 = 4;
+const INVALID_REQUEST: i16 = 42;
+/// With their highest versions, as in Kafka 3.9.
+const APIS: [(ApiKey, i16); 7] = [
+    (ApiKey::Fetch, 17),
+    (ApiKey::ListOffsets, 7),
+    (ApiKey::ApiVersions, 4),
+    (ApiKey::OffsetForLeaderEpoch, 4),
+    (ApiKey::DescribeConfigs, 4),
+    (ApiKey::DescribeLogDirs, 4),
+    (ApiKey::DescribeCluster, 1),
+];
+
+/// What is true of a broker.
+#[derive(Clone)]
+pub(super) struct Broker {
+    pub id: i32,
+    pub port: u16,
+    pub advertised_port: u16,
+    pub volumes: i64,
+    pub used_percent: i64,
+    /// The lines of its file.
+    pub file: Vec<&'static str>,
+}
+
+impl Broker {
+    pub(super) fn new(id: i32, file: &[&'static str]) -> Self {
+        let port = free_port();
+        Self {
+            id,
+            port,
+            advertised_port: port,
+            volumes: 1,
+            used_percent: 10,
+            file: file.to_vec(),
+        }
+    }
+}
+
+/// The brokers of one cluster, which run until this value is dropped.
+pub(super) struct Brokers {
+    shared: Arc<Shared>,
+    followers: Vec<thread::JoinHandle<()>>,
+}
+
+struct Shared {
+    brokers: Vec<Broker>,
+    /// The port of the active controller.
+    leader: Mutex<u16>,
+    metadata_end: AtomicI64,
+    has_ended: AtomicBool,
+}
+
+impl Brokers {
+    /// Returns once all are active.
+    pub(super) fn start(brokers: &[Broker], leader: u16) -> Self {
+        let shared = Arc::new(Shared {
+            brokers: brokers.to_vec(),
+            leader: Mutex::new(leader),
+            metadata_end: AtomicI64::new(0),
+            has_ended: AtomicBool::new(false),
+        });
+        let followers = Vec::from_iter(brokers.iter().cloned().map(|broker| {
+            let listener = TcpListener::bind((HOST, broker.port)).unwrap();
+            let mut request = registration(broker.id);
+            request.listeners[0].host = HOST.into();
+            request.listeners[0].port = broker.advertised_port;
+            let beat = heartbeat(broker.id, shared.call(4, &request).broker_epoch);
+            assert!(!shared.call(1, &beat).is_fenced);
+            let (server, follower) = (Arc::clone(&shared), Arc::clone(&shared));
+            thread::spawn(move || server.accept(&broker, &listener));
+            thread::spawn(move || follower.follow(&beat))
+        }));
+        Self { shared, followers }
+    }
+}
+
+impl Drop for Brokers {
+    fn drop(&mut self) {
+        self.shared.has_ended.store(true, Relaxed);
+        for follower in self.followers.drain(..) {
+            let _ = follower.join();
+        }
+    }
+}
+
+impl Shared {
+    fn connect(&self) -> TcpStream {
+        TcpStream::connect((HOST, *self.leader.lock().unwrap())).unwrap()
+    }
+
+    fn call<R: Request>(&self, version: i16, request: &R) -> R::Response {
+        call(self.connect(), version, request).expect("a response")
+    }
+
+    fn follow(&self, beat: &m::BrokerHeartbeatRequest) {
+        let (mut end, mut epoch) = (0, 0);
+        while !self.has_ended.load(Relaxed) {
+            let mut request = fetch(beat.broker_id.0, end).with_max_wait_ms(500);
+            let partition = &mut request.topics[0].partitions[0];
+            partition.current_leader_epoch = epoch;
+            partition.last_fetched_epoch *= epoch;
+            let response = self.call(17, &request);
+            let partition = &response.responses[0].partitions[0];
+            epoch = partition.current_leader.leader_epoch.max(epoch);
+            end = partition.high_watermark.max(0);
+            self.metadata_end.fetch_max(end, Relaxed);
+            if let Some(leader) = response.node_endpoints.first() {
+                *self.leader.lock().unwrap() = leader.port.try_into().unwrap();
+            }
+            self.call(1, beat);
+        }
+    }
+
+    fn accept(&self, broker: &Broker, listener: &TcpListener) {
+        thread::scope(|scope| {
+            for mut stream in listener.incoming().flatten() {
+                scope.spawn(move || while self.serve(broker, &mut stream).is_some() {});
+            }
+        });
+    }
+
+    /// Answers one request.
+    fn serve(&self, broker: &Broker, stream: &mut TcpStream) -> Option<()> {
+        let mut length = [0; 4];
+        stream.read_exact(&mut length).ok()?;
+        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
+        stream.read_exact(&mut frame).ok()?;
+        let (mut start, mut frame) = (&frame.clone()[..], Bytes::from(frame));
+        let (key, version) = (ApiKey::try_from(start.get_i16()).ok()?, start.get_i16());
+        m::RequestHeader::decode(&mut frame, key.request_header_version(version)).ok()?;
+        let header = m::ResponseHeader::default().with_correlation_id(start.get_i32());
+        let header = encoded(&header, key.response_header_version(version));
+        let body = self.answer(broker, key, version, &mut frame)?;
+        let length = u32::try_from(header.len() + body.len()).ok()?.to_be_bytes();
+        stream
+            .write_all(&[&length[..], &header, &body].concat())
+            .ok()
+    }
+
+    fn answer(&self, own: &Broker, key: ApiKey, version: i16, body: &mut Bytes) -> Option<Vec<u8>> {
+        Some(match key {
+            ApiKey::ApiVersions => encoded(&self.versions(), version.min(4)),
+            ApiKey::DescribeCluster => encoded(&self.cluster(), version),
+            ApiKey::DescribeLogDirs => encoded(&own.directories(), version),
+            ApiKey::DescribeConfigs => encoded(
+                &own.settings(Decodable::decode(body, version).ok()?),
+                version,
+            ),
+            ApiKey::ListOffsets => {
+                encoded(&empty_logs(Decodable::decode(body, version).ok()?), version)
+            }
+            _ => return None,
+        })
+    }
+
+    fn versions(&self) -> m::ApiVersionsResponse {
+        let apis = APIS.map(|(key, version)| {
+            let api = m::api_versions_response::ApiVersion::default();
+            api.with_api_key(key as i16).with_max_version(version)
+        });
+        m::ApiVersionsResponse::default()
+            .with_api_keys(apis.into())
+            .with_finalized_features_epoch(self.metadata_end.load(Relaxed) - 1)
+    }
+
+    fn cluster(&self) -> m::DescribeClusterResponse {
+        let brokers = self.brokers.iter().map(|broker| {
+            m::describe_cluster_response::DescribeClusterBroker::default()
+                .with_broker_id(broker.id.into())
+                .with_host(HOST.into())
+                .with_port(broker.advertised_port.into())
+        });
+        m::DescribeClusterResponse::default()
+            .with_cluster_id(CLUSTER.into())
+            .with_brokers(brokers.collect())
+    }
+}
+
+impl Broker {
+    fn directories(&self) -> m::DescribeLogDirsResponse {
+        let volumes = (0..self.volumes).map(|number| {
+            let total = (100 + number) * GIB;
+            m::describe_log_dirs_response::DescribeLogDirsResult::default()
+                .with_log_dir(format!("/data/{number}").into())
+                .with_total_bytes(total)
+                .with_usable_bytes(total / 100 * (100 - self.used_percent))
+        });
+        m::DescribeLogDirsResponse::default().with_results(volumes.collect())
+    }
+
+    fn settings(&self, request: m::DescribeConfigsRequest) -> m::DescribeConfigsResponse {
+        use m::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
+        let lines = self.file.iter().filter_map(|line| line.split_once('='));
+        let lines = lines.map(|(key, value)| {
+            DescribeConfigsResourceResult::default()
+                .with_name(key.into())
+                .with_value(Some(value.into()))
+                .with_config_source(FILE)
+        });
+        let results = request.resources.into_iter().map(|resource| {
+            let is_other = (resource.resource_name.parse::<i32>()).is_ok_and(|id| id != self.id);
+            let result = DescribeConfigsResult::default()
+                .with_resource_type(resource.resource_type)
+                .with_resource_name(resource.resource_name);
+            let message = format!("Unexpected broker id, expected {} or empty", self.id);
+            match is_other {
+                true => result
+                    .with_error_code(INVALID_REQUEST)
+                    .with_error_message(Some(message.into())),
+                false => result.with_configs(lines.clone().collect()),
+            }
+        });
+        m::DescribeConfigsResponse::default().with_results(results.collect())
+    }
+}
+
+fn empty_logs(request: m::ListOffsetsRequest) -> m::ListOffsetsResponse {
+    use m::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+    let topics = request.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|partition| {
+            ListOffsetsPartitionResponse::default()
+                .with_partition_index(partition.partition_index)
+                .with_offset(0)
+                .with_leader_epoch(0)
+        });
+        ListOffsetsTopicResponse::default()
+            .with_partitions(partitions.collect())
+            .with_name(topic.name)
+    });
+    m::ListOffsetsResponse::default().with_topics(topics.collect())
+}
+
+fn encoded(message: &impl Encodable, version: i16) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    message.encode(&mut bytes, version).unwrap();
+    bytes
+}

@@ -1,0 +1,179 @@
+//! One cluster gets one answer: from the commands, from the page of each node, and in the metrics.
+
+mod broker;
+mod site;
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use self::site::{HEALTHY, Setup, Site, VIEWS, View};
+use crate::harness::ports::free_port;
+use crate::harness::process::{WAIT_MAX, poll};
+
+struct Scene {
+    setup: Setup,
+    /// The checks that find a problem.
+    problems: &'static [&'static str],
+    /// `status` for one of these brokers must not say "Healthy".
+    troubled_brokers: &'static [i32],
+    can_leader_stop: bool,
+    /// The views that are known to give another answer.
+    differing: &'static [View],
+}
+
+const CALM: Scene = Scene {
+    setup: HEALTHY,
+    problems: &[],
+    troubled_brokers: &[],
+    can_leader_stop: true,
+    differing: &[],
+};
+
+const PAGES: &[View] = &[
+    View::Leader,
+    View::Follower,
+    View::LastFollower,
+    View::Observer,
+];
+
+fn problems(status: &Value) -> BTreeSet<&str> {
+    let findings = status["findings"].as_array().into_iter().flatten();
+    let problems = findings.filter(|finding| finding["severity"] != "advice");
+    BTreeSet::from_iter(problems.filter_map(|finding| finding["check"].as_str()))
+}
+
+impl Scene {
+    /// The first answer of this view that does not fit the scene.
+    fn wrong_answer(&self, site: &Site, view: View) -> Option<String> {
+        let status = site.ask(view, "status", "");
+        if problems(&status) != BTreeSet::from_iter(self.problems.iter().copied()) {
+            return Some(format!("{status:#}"));
+        }
+        if let Some(client) = site.client(view) {
+            let metrics = client.get("/metrics").body;
+            let has = |check| metrics.contains(&format!("kraftd_findings{{check=\"{check}\""));
+            if !self.problems.iter().all(has) {
+                return Some(metrics);
+            }
+        }
+        for id in self.troubled_brokers {
+            let status = site.ask(view, "status", &format!("broker={id}"));
+            if status["verdict"] == "healthy" {
+                return Some(format!("{status:#}"));
+            }
+        }
+        let stop = site.ask(view, "can-stop", &format!("node={}", site.leader));
+        let expected = if self.can_leader_stop { "yes" } else { "no" };
+        (stop["answer"] != expected).then(|| format!("{stop:#}"))
+    }
+
+    fn play(&self) {
+        let site = Site::start(self.setup);
+        for view in VIEWS
+            .into_iter()
+            .filter(|view| !self.differing.contains(view))
+        {
+            let mut wrong = None;
+            poll(WAIT_MAX, || {
+                wrong = self.wrong_answer(&site, view);
+                wrong.is_none().then_some(())
+            });
+            assert!(wrong.is_none(), "{view:?}: {}", wrong.unwrap_or_default());
+        }
+        for view in self.differing {
+            assert!(self.wrong_answer(&site, *view).is_some(), "{view:?} agrees");
+        }
+    }
+}
+
+#[test]
+fn healthy_cluster() {
+    CALM.play();
+}
+
+#[test]
+fn broken_link_between_the_followers() {
+    let scene = Scene {
+        setup: Setup {
+            last_voter: |ports, follower| ports[follower] = free_port(),
+            ..HEALTHY
+        },
+        problems: &["broken-link"],
+        can_leader_stop: false,
+        differing: PAGES,
+        ..CALM
+    };
+    scene.play();
+}
+
+#[test]
+fn stale_voter_set() {
+    let scene = Scene {
+        setup: Setup {
+            last_voter: |ports, _| ports.push(free_port()),
+            ..HEALTHY
+        },
+        problems: &["stale-voter-set"],
+        can_leader_stop: false,
+        differing: PAGES,
+        ..CALM
+    };
+    scene.play();
+}
+
+#[test]
+fn broker_without_an_authorizer() {
+    let scene = Scene {
+        setup: Setup {
+            brokers: |[.., last]| last.file[0] = "authorizer.class.name=",
+            ..HEALTHY
+        },
+        problems: &["authorizer-missing"],
+        troubled_brokers: &[14],
+        differing: &[
+            View::Command,
+            View::Leader,
+            View::Follower,
+            View::LastFollower,
+            View::Observer,
+        ],
+        ..CALM
+    };
+    scene.play();
+}
+
+#[test]
+fn thirty_two_full_disks() {
+    let scene = Scene {
+        setup: Setup {
+            brokers: |all| {
+                for broker in all {
+                    (broker.volumes, broker.used_percent) = (8, 95);
+                }
+            },
+            ..HEALTHY
+        },
+        problems: &["disk-filling"],
+        troubled_brokers: &[11, 14],
+        differing: &[View::Command],
+        ..CALM
+    };
+    scene.play();
+}
+
+#[test]
+fn observer_without_access_to_the_brokers() {
+    let scene = Scene {
+        setup: Setup {
+            brokers: |[.., last]| last.used_percent = 99,
+            observer: &["--override=kraftd.broker.client.listener=OTHER"],
+            ..HEALTHY
+        },
+        problems: &["disk-filling"],
+        troubled_brokers: &[14],
+        differing: &[View::Observer],
+        ..CALM
+    };
+    scene.play();
+}

@@ -1,0 +1,143 @@
+//! Three voters, four mock brokers and an observer, and the views that people have of them.
+
+use kafka_protocol::messages as m;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use serde_json::Value;
+
+use super::broker::{Broker, Brokers};
+use crate::harness::controller::{AUTHORIZER, Kraftd};
+use crate::harness::node::HOST;
+use crate::harness::ports::free_port;
+use crate::harness::process::Server;
+use crate::harness::program::{kraftd, output, serve};
+use crate::program::http::client::Client;
+use crate::program::http::{READY, SUPER_USERS, voter};
+
+/// A busy machine must cause neither an election nor a fencing.
+const PATIENT: &str = "broker.session.timeout.ms=600000\ncontroller.quorum.fetch.timeout.ms=8000";
+
+/// How a cluster differs from a healthy one.
+#[derive(Clone, Copy)]
+pub(super) struct Setup {
+    /// Changes the ports of the voters in the file of voter 2. Gets the id of the other follower.
+    pub last_voter: fn(&mut Vec<u16>, usize),
+    pub brokers: fn(&mut [Broker; 4]),
+    pub observer: &'static [&'static str],
+}
+
+pub(super) const HEALTHY: Setup = Setup {
+    last_voter: |_, _| (),
+    brokers: |_| (),
+    observer: &[],
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum View {
+    Command,
+    CommandWithBrokers,
+    Leader,
+    Follower,
+    LastFollower,
+    Observer,
+}
+
+pub(super) const VIEWS: [View; 6] = [
+    View::Command,
+    View::CommandWithBrokers,
+    View::Leader,
+    View::Follower,
+    View::LastFollower,
+    View::Observer,
+];
+
+pub(super) struct Site {
+    pub brokers: [Broker; 4],
+    pub leader: usize,
+    /// Dropped before the voters.
+    _running: Brokers,
+    voters: Vec<(Kraftd, Client)>,
+    observer: Observer,
+}
+
+struct Observer {
+    client: Client,
+    _process: Server,
+    _dir: tempfile::TempDir,
+}
+
+impl Observer {
+    fn start(address: &str, options: &[&str]) -> Self {
+        let ((client, _), dir) = (Client::new(""), tempfile::tempdir().unwrap());
+        let mut command = kraftd(&["observe", "--dir=data", "--http", &client.address, address]);
+        let process = serve(command.args(options).current_dir(&dir));
+        process.output.await_line("HTTP listens");
+        client.await_text("/readyz", READY);
+        Self {
+            client,
+            _process: process,
+            _dir: dir,
+        }
+    }
+}
+
+impl Site {
+    pub(super) fn start(setup: Setup) -> Self {
+        let mut ports = Vec::from([(); 3].map(|()| free_port()));
+        let lines = [PATIENT, AUTHORIZER, SUPER_USERS].join("\n");
+        let mut voters = Vec::from([0, 1].map(|id| voter(id, &ports, &lines)));
+        for (_, client) in &voters {
+            client.await_text("/readyz", READY);
+        }
+        let (_, first) = &voters[0];
+        let leader = usize::from(first.get("/api/v1/quorum").json()["leaderId"] == 1);
+        (setup.last_voter)(&mut ports, 1 - leader);
+        voters.push(voter(2, &ports, &lines));
+        let file = [AUTHORIZER, "min.insync.replicas=1"];
+        let mut brokers = [11, 12, 13, 14].map(|id| Broker::new(id, &file));
+        (setup.brokers)(&mut brokers);
+        let running = Brokers::start(&brokers, ports[leader]);
+        let topic = CreatableTopic::default()
+            .with_name(m::TopicName("orders".into()))
+            .with_num_partitions(4)
+            .with_replication_factor(3);
+        let request = m::CreateTopicsRequest::default().with_topics(vec![topic]);
+        let (active, _) = &voters[leader];
+        assert_eq!(active.call(7, &request).topics[0].error_code, 0);
+        let address = format!("--bootstrap-controller={HOST}:{}", ports[leader]);
+        Self {
+            observer: Observer::start(&address, setup.observer),
+            _running: running,
+            brokers,
+            leader,
+            voters,
+        }
+    }
+
+    /// `None` for a command.
+    pub(super) fn client(&self, view: View) -> Option<&Client> {
+        let (_, client) = &self.voters[match view {
+            View::Command | View::CommandWithBrokers => return None,
+            View::Observer => return Some(&self.observer.client),
+            View::Leader => self.leader,
+            View::Follower => 1 - self.leader,
+            View::LastFollower => 2,
+        }];
+        Some(client)
+    }
+
+    /// The document of a command or of its route. `option` is `NAME=VALUE`, or empty.
+    pub(super) fn ask(&self, view: View, question: &str, option: &str) -> Value {
+        if let Some(client) = self.client(view) {
+            return client.get(&format!("/api/v1/{question}?{option}")).json();
+        }
+        let (leader, _) = &self.voters[self.leader];
+        let controller = format!("--bootstrap-controller={HOST}:{}", leader.node.port);
+        let broker = format!("--bootstrap-server={HOST}:{}", self.brokers[0].port);
+        let flag = format!("--{option}");
+        let mut words = vec![question, "--json", &controller];
+        words.extend((view == View::CommandWithBrokers).then_some(&*broker));
+        words.extend((!option.is_empty()).then_some(&*flag));
+        let ended = output(&words);
+        serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{ended:?}"))
+    }
+}
