@@ -36,12 +36,12 @@ const RULES: &[[&str; 3]] = &[
         "a variant of `observe::change::Change`",
     ],
     [
-        " ! advice/remedy types",
+        " ! advice/remedies types",
         "CommandLine::new",
-        "an `Action` of `advice::remedy`",
+        "an `Action` of `advice::remedies`",
     ],
     [
-        "advice http ! advice/timeline",
+        "advice http ! advice/facts/timeline",
         "in_controlled_shutdown",
         "`BrokerPhase`",
     ],

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::check::Check;
-use super::condition::Condition;
-use super::remedy::{self, Bootstrap, Remedy};
-use super::survey::{Listed, PartitionName};
-use super::timeline::Since;
+use super::checks::table::Check;
+use super::facts::condition::Condition;
+use super::facts::survey::{Listed, PartitionName};
+use super::facts::timeline::Since;
+use super::remedies::{self, Bootstrap, Remedy};
 
 /// The worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,7 +97,7 @@ impl Finding {
 
     /// Those of its remedies.
     pub fn commands(&self, at: Bootstrap<'_>) -> impl Iterator<Item = String> {
-        remedy::commands(&self.remedies, at)
+        remedies::commands(&self.remedies, at)
     }
 
     /// Whether it counts for the verdict.

@@ -1,6 +1,6 @@
 //! Whether the node is live and ready, and which voters are missing.
 
-use super::quorum::{Contact, Member};
+use super::facts::quorum::{Contact, Member};
 use crate::node::{Connection, Reachability, Replica, SourceState, Status};
 use crate::types::format::{age_ms, clock, count, duration};
 use crate::types::silence::OUT_OF_SYNC_MS;

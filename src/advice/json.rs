@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::condition::Condition;
-use super::counts::Counts;
-use super::explain::Explanation;
+use super::facts::condition::Condition;
+use super::facts::counts::Counts;
+use super::facts::survey::{Listed, names};
+use super::facts::timeline::Since;
 use super::finding::{Finding, Severity};
-use super::remedy::{Bootstrap, Connection, Shared};
-use super::survey::{Listed, names};
-use super::timeline::Since;
+use super::remedies::explain::Explanation;
+use super::remedies::{Bootstrap, Connection, Shared};
 use super::verdict::Verdict;
 use crate::types::Json;
 use crate::types::time::iso_time;

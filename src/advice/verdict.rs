@@ -2,14 +2,20 @@
 
 use std::cmp::Reverse;
 
-use super::check::Check;
-use super::condition::Condition;
-use super::explain::{Explanation, explain};
+use super::checks::agreement;
+use super::checks::cluster;
+use super::checks::moves;
+use super::checks::outages;
+use super::checks::second_process;
+use super::checks::table::Check;
+use super::checks::topics;
+use super::checks::trouble;
+use super::facts::condition::Condition;
+use super::facts::subject::Subject;
+use super::facts::survey::{Listed, Scope};
 use super::finding::{Finding, Severity};
-use super::remedy::Shared;
-use super::subject::Subject;
-use super::survey::{Listed, Scope};
-use super::{agreement, cluster, moves, outages, second_process, topics, trouble};
+use super::remedies::Shared;
+use super::remedies::explain::{Explanation, explain};
 use crate::image::FoundPartition;
 
 pub struct Verdict {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::remote::RemoteArgs;
 use super::{network, report};
-use crate::advice::agreement::Files;
-use crate::advice::settings::FileValue;
+use crate::advice::checks::agreement::Files;
+use crate::advice::checks::settings::FileValue;
 use crate::runtime::{Client, ClientOptions};
 use crate::tools::brokers::{read_all, shared_values};
 use crate::tools::quorum::outline::Outline;

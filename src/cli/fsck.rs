@@ -55,7 +55,7 @@ fn stray_notes(path: &Path) -> Result<Vec<Finding>, Failure> {
     let past = Origin::Files(path.into()).load(None, &mut |_, _| ()).ok();
     let whole = past.filter(|past| !past.lacks_records);
     let image = whole.as_ref().map(|past| &past.image);
-    let findings = advice::strays::findings(&found, image, EXAMPLES_MAX).into_iter();
+    let findings = advice::checks::strays::findings(&found, image, EXAMPLES_MAX).into_iter();
     Ok(Vec::from_iter(findings.map(|finding| {
         let what = format!("{} {}", finding.text, finding.advice);
         Finding::note(finding.check.name(), path, what).advise(&finding.advice)

@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args};
 use super::past::{Past, files_end};
 use super::progress::phase;
 use super::{network, path, report};
-use crate::advice::remedy::Connection;
+use crate::advice::remedies::Connection;
 use crate::observe::origin::Origin;
 use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};

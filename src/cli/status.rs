@@ -10,8 +10,9 @@ use super::past::Past;
 use super::remote::SourceArgs;
 use super::watch::{self, Extent, Watched};
 use super::{files, quorum, report, status_text};
-use crate::advice::settings;
-use crate::advice::{self, Check, Counts, Finding, Scope, Severity, Subject, Verdict, node};
+use crate::advice::checks::node;
+use crate::advice::checks::settings;
+use crate::advice::{self, Check, Counts, Finding, Scope, Severity, Subject, Verdict};
 use crate::advice::{Defaults, Timeline};
 use crate::net::wall_clock;
 use crate::observe::Leaf;
@@ -327,7 +328,7 @@ fn of_strays(
 ) -> Result<Vec<Finding>, Failure> {
     let found = args.source.path().map(strays::list).transpose()?;
     let image = (!past.lacks_records).then_some(&past.image);
-    Ok(advice::strays::findings(
+    Ok(advice::checks::strays::findings(
         &found.unwrap_or_default(),
         image,
         subject.examples_max(),

@@ -1,7 +1,7 @@
 //! A verdict for a terminal: the answer, the other problems, losses, explanations, then advice.
 
-use crate::advice::explain::Explanation;
-use crate::advice::remedy::{Bootstrap, Connection, Shared};
+use crate::advice::remedies::explain::Explanation;
+use crate::advice::remedies::{Bootstrap, Connection, Shared};
 use crate::advice::stop::survival;
 use crate::advice::{Check, Finding, Scope, Severity, Subject, Verdict};
 use crate::observe::text::one_line;

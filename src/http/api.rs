@@ -11,7 +11,7 @@ use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
 use super::workers::Workers;
-use crate::advice::remedy::Connection;
+use crate::advice::remedies::Connection;
 use crate::advice::{self, Scope, Subject, health};
 use crate::node::{Replica, Status};
 use crate::observe::{Leaf, Provenance, iso_time};

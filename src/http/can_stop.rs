@@ -11,7 +11,7 @@ use super::query::Query;
 use super::response::{Error, Response};
 use super::workers::Workers;
 use crate::advice::QuorumView;
-use crate::advice::node::quorum_view;
+use crate::advice::checks::node::quorum_view;
 use crate::advice::stop::{Answer, Nodes, Proof, Question, Reply};
 use crate::observe::live::Live;
 use crate::server::brokers::closed_brokers;

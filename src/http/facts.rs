@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::reader::Metadata;
 use crate::advice::access::{Answer, Evidence, Question};
-use crate::advice::agreement::Open;
+use crate::advice::checks::agreement::Open;
+use crate::advice::checks::node;
 use crate::advice::health::{self, Applied};
-use crate::advice::{QuorumView, Scope, Severity, Subject, Verdict, node, stop};
+use crate::advice::{QuorumView, Scope, Severity, Subject, Verdict, stop};
 use crate::controller::Settings;
 use crate::net::Expiry;
 use crate::node::Status;

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::response::Error;
 use super::workers::Workers;
-use crate::advice::series::Series;
+use crate::advice::facts::series::Series;
 use crate::advice::{Counts, Timeline};
 use crate::controller;
 use crate::controller::configs::min_isr::Defaults;

@@ -19,7 +19,7 @@ use super::settings::{LISTENER, Level};
 use super::workers::Workers;
 use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::advice::QuorumView;
-use crate::advice::node::quorum_view;
+use crate::advice::checks::node::quorum_view;
 use crate::advice::stop::Reply;
 use crate::observe::json;
 use crate::observe::past::{parse_after, parse_at};

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::follower::{LogFollower, Read};
 use super::past::{self, At, Target};
-use crate::advice::series::{Recorder, Series};
+use crate::advice::facts::series::{Recorder, Series};
 use crate::image::Image;
 use crate::node::Published;
 use crate::records::batch::Batch;

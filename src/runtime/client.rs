@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::peers;
 use super::security::{self, Secured};
-use crate::advice::remedy::Login;
+use crate::advice::remedies::Login;
 use crate::config::{self, Config, Finding, HostPort, Provided, SecurityProtocol, keys};
 use crate::net::oauth;
 use crate::server::PeerSettings;

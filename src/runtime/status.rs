@@ -138,7 +138,7 @@ pub(super) fn report(live: &Live) -> NodeReport {
             .get(&status.node_id)
             .map(|own| own.to_vec())
             .unwrap_or_default(),
-        findings: advice::node::for_commands(&status, applied, now),
+        findings: advice::checks::node::for_commands(&status, applied, now),
     }
 }
 

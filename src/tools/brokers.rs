@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::task::JoinSet;
 
-use crate::advice::agreement::{SHARED, Values};
+use crate::advice::checks::agreement::{SHARED, Values};
+use crate::advice::checks::settings::{FileValue, OF_CONTROLLER, Winner};
 use crate::advice::plan::Space;
-use crate::advice::settings::{FileValue, OF_CONTROLLER, Winner};
 use crate::config::HostPort;
 use crate::image::{Image, configs};
 use crate::server::PeerSettings;

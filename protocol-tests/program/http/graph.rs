@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kraftd::advice::series::{DOWN, Period, Recorder};
+use kraftd::advice::facts::series::{DOWN, Period, Recorder};
 use kraftd::advice::{Condition, Counts, Defaults};
 use kraftd::image::Image;
 use kraftd::image::replayer::{OnFault, Replayer};

@@ -7,9 +7,9 @@ use kafka_protocol::messages::{
     elect_leaders_request as elected,
 };
 use kraftd::advice::PartitionName;
+use kraftd::advice::facts::quorum::QuorumView;
 use kraftd::advice::plan::{self, Goal, Plan};
-use kraftd::advice::quorum::QuorumView;
-use kraftd::advice::remedy::Action;
+use kraftd::advice::remedies::Action;
 use kraftd::controller::Request;
 use kraftd::controller::configs::quotas::AlterClientQuotas;
 use kraftd::image::{Acl, Image, QuotaEntity};

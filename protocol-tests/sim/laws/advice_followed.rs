@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::advice::Finding;
 use kraftd::advice::elect::{Case, Outcome, Restored};
-use kraftd::advice::remedy::{Action, MayLose, Remedy};
+use kraftd::advice::remedies::{Action, MayLose, Remedy};
 use kraftd::controller::Request;
 use kraftd::image::{FoundPartition, Image};
 use kraftd::node::Answer;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::advice::Timeline;
-use kraftd::advice::remedy::MayLose;
+use kraftd::advice::remedies::MayLose;
 use kraftd::node::Answer;
 use kraftd::observe::feed::{Event, Feed};
 use kraftd::records::batch::Batch;

@@ -15,9 +15,9 @@ use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};
 pub use self::space::Space;
-use super::subject::brokers_have;
-use super::survey::{LISTED_MAX, Listed, PartitionName};
-use crate::advice::quorum::QuorumView;
+use super::facts::subject::brokers_have;
+use super::facts::survey::{LISTED_MAX, Listed, PartitionName};
+use crate::advice::facts::quorum::QuorumView;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::safeguards::Policy;
 use crate::image::{Broker, FoundPartition, Image};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::rights::{self, Doubts, Rights};
-use crate::advice::subject;
+use crate::advice::facts::subject;
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::safeguards::{Action, Policy};

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::check::Check;
+use super::checks::table::Check;
+use super::facts::quorum::QuorumView;
+use super::facts::subject::Subject;
 use super::finding::Finding;
-use super::quorum::QuorumView;
-use super::subject::Subject;
 use crate::types::NodeId;
 use crate::types::format::{form, list};
 use crate::types::protection::{Force, Protection, Standing};

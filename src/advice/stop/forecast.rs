@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use foldhash::quality::FixedState;
 use indexmap::{IndexMap, IndexSet};
 
-use crate::advice::survey::Listed;
+use crate::advice::facts::survey::Listed;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::{Effect, Outcome, State, Stop, allows_unclean};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use crate::advice::quorum::QuorumView;
+use crate::advice::facts::quorum::QuorumView;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{NodeId, NoteKind};
 
@@ -81,7 +81,7 @@ impl Proof {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::advice::quorum::Member;
+    use crate::advice::facts::quorum::Member;
 
     /// The first replica leads; each has an offset and the age of its fetch.
     fn report(leader: i32, replicas: &[(i64, u64)]) -> QuorumView {

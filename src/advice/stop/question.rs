@@ -1,6 +1,6 @@
 //! The input of `can-stop`, and the first word of its answer.
 
-use crate::advice::quorum::QuorumView;
+use crate::advice::facts::quorum::QuorumView;
 use crate::image::Image;
 use crate::types::Offset;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::advice::quorum::QuorumView;
+use crate::advice::facts::quorum::QuorumView;
 use crate::image::Image;
 use crate::types::NodeId;
 

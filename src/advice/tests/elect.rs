@@ -1,9 +1,9 @@
 //! `kraftd elect` against a controller that compares nothing, and the advice that leads to it.
 
 use super::*;
-use crate::advice::candidates::change;
 use crate::advice::elect::*;
-use crate::advice::remedy::{Action, MayLose};
+use crate::advice::remedies::candidates::change;
+use crate::advice::remedies::{Action, MayLose};
 use crate::controller::partitions::election::Election;
 use crate::image::FoundPartition;
 use crate::types::log_end::{Details, LogEnd, NoLogEnd};
@@ -96,7 +96,7 @@ impl Cluster {
         });
     }
 
-    fn last_remedy(&self) -> remedy::Remedy {
+    fn last_remedy(&self) -> remedies::Remedy {
         self.verdict(Scope::Topic("t")).explanations[0]
             .remedies
             .pop()

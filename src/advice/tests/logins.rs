@@ -1,7 +1,7 @@
 //! The listener and the file in printed commands. `compat/secure/advice.rs` runs such commands.
 
 use super::*;
-use crate::advice::remedy::{Action, Bootstrap, Connection, Login, Remedy};
+use crate::advice::remedies::{Action, Bootstrap, Connection, Login, Remedy};
 use crate::types::SecurityProtocol::{self, Plaintext, SaslSsl, Ssl};
 
 /// The port of each listener is the id of its protocol.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::advice::meter::Meter;
-use crate::advice::meter::job::{BrokerFile, Ends, Job, Outcome, Pace, TICK_MS, Task};
+use crate::advice::facts::meter::Meter;
+use crate::advice::facts::meter::job::{BrokerFile, Ends, Job, Outcome, Pace, TICK_MS, Task};
 use crate::types::directory::Directory;
 use crate::types::{Instant, SplitMix};
 

@@ -15,6 +15,7 @@ mod stop;
 mod strays;
 mod trouble;
 
+use super::facts::quorum::Member;
 use super::*;
 use crate::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
 use crate::controller::partitions::election::UNCLEAN;
@@ -37,11 +38,11 @@ struct Cluster {
 }
 
 /// A replica that has fetched and caught up `ms` ago.
-fn member(id: i32, ms: u64) -> quorum::Member {
-    quorum::Member {
+fn member(id: i32, ms: u64) -> Member {
+    Member {
         fetch_age_ms: Some(ms),
         caught_up_age_ms: Some(ms),
-        ..quorum::Member::unknown(NodeId(id))
+        ..Member::unknown(NodeId(id))
     }
 }
 
@@ -223,7 +224,7 @@ impl Cluster {
     #[track_caller]
     fn commands(&self, check: &str) -> Vec<String> {
         self.finding(check)
-            .commands(remedy::Bootstrap::of(&self.image))
+            .commands(remedies::Bootstrap::of(&self.image))
             .collect()
     }
 
@@ -239,7 +240,7 @@ impl Cluster {
         let remedies = remedies.flat_map(|it| {
             [it.sentence()]
                 .into_iter()
-                .chain(it.command(remedy::Bootstrap::of(&self.image)))
+                .chain(it.command(remedies::Bootstrap::of(&self.image)))
         });
         [it.text]
             .into_iter()

@@ -22,7 +22,7 @@ fn stray_folder_is_judged_by_its_topic_id_and_its_broker() {
             topic_id,
             broker: Some(NodeId(1)),
         };
-        let found = crate::advice::strays::findings(&[stray], Some(&cluster.image), 1);
+        let found = checks::strays::findings(&[stray], Some(&cluster.image), 1);
         assert!(found[0].text.contains(expected), "{found:?}");
     }
 }

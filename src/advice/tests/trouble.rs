@@ -405,7 +405,7 @@ fn shared_command_touches_only_the_partitions_that_it_names() {
         cluster.unregister(2);
         let verdict = cluster.verdict(Scope::Topic("t"));
         let all = verdict.shared_remedies().into_iter();
-        String::from_iter(all.filter_map(|it| it.command(remedy::Bootstrap::Variable)))
+        String::from_iter(all.filter_map(|it| it.command(remedies::Bootstrap::Variable)))
     };
     assert_eq!(shared(&[&[2]]), "");
     assert!(shared(&[&[2, 1], &[2, 1]]).ends_with("--topic t --execute"));

@@ -13,7 +13,7 @@ use super::remote::RemoteArgs;
 use super::report;
 use crate::advice::Check;
 use crate::advice::Finding;
-use crate::advice::remedy::Bootstrap;
+use crate::advice::remedies::Bootstrap;
 use crate::runtime::{Client, ClientOptions};
 use crate::tools::quorum::members::Quorum;
 use crate::tools::quorum::outline::Outline;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::advice::Finding;
-use crate::advice::quorum::Member;
-use crate::advice::remedy::Bootstrap;
+use crate::advice::facts::quorum::Member;
+use crate::advice::remedies::Bootstrap;
 use crate::observe::iso_time;
 use crate::observe::text::one_line;
 use crate::raft::RoleName;

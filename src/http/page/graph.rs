@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use maud::{Markup, html};
 
 use super::parts::{Page, state};
-use crate::advice::series::{DOWN, Peaks, Period, Series};
+use crate::advice::facts::series::{DOWN, Peaks, Period, Series};
 use crate::advice::{Condition, Severity};
 use crate::types::format::{count, duration, list, number};
 

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, optional, state};
-use crate::advice::explain::onset;
+use crate::advice::remedies::explain::onset;
 use crate::advice::{Condition, Counts, Severity, Since};
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::http::response::Error;

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use super::graph::{self, COLUMNS};
 use super::parts::Page;
-use crate::advice::series::{Period, Series};
+use crate::advice::facts::series::{Period, Series};
 use crate::image::Broker;
 use crate::observe::change::Change;
 use crate::observe::feed::Event;

@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
-use crate::advice::explain::Explanation;
-use crate::advice::remedy::{Bootstrap, Shared};
+use crate::advice::remedies::explain::Explanation;
+use crate::advice::remedies::{Bootstrap, Shared};
 use crate::advice::stop::{Nodes, Question, Reply};
 use crate::advice::{Check, Finding, Scope, Severity, Subject, Verdict};
 use crate::types::NodeId;

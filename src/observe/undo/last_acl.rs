@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use super::step::Step;
-use crate::advice::remedy::Action;
+use crate::advice::remedies::Action;
 use crate::image::{Acl, Acls};
 
 /// Adds the note to each such step, and turns its command into a comment.

@@ -8,7 +8,7 @@ mod step;
 use std::collections::{BTreeMap, HashMap};
 
 pub use self::step::Step;
-use crate::advice::remedy::{Action, Bootstrap, Remedy, is_plain};
+use crate::advice::remedies::{Action, Bootstrap, Remedy, is_plain};
 use crate::controller::RECORDS_PER_OPERATION_MAX;
 use crate::controller::configs::own;
 use crate::controller::configs::releases::is_settable;

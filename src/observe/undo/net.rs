@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::step::Step;
-use crate::advice::remedy::{Action, is_plain};
+use crate::advice::remedies::{Action, is_plain};
 use crate::image::{Acl, ConfigResource, QuotaEntity};
 use crate::observe::change::Change;
 use crate::observe::feed::Event;

@@ -1,7 +1,7 @@
 //! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
 
 use super::step::Step;
-use crate::advice::remedy::{Action, MayLose};
+use crate::advice::remedies::{Action, MayLose};
 use crate::controller::configs::own::APART;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::partitions::stop::{allows_unclean, is_true};

@@ -1,6 +1,6 @@
 //! One part of the script.
 
-use crate::advice::remedy::{Bootstrap, MayLose, Remedy};
+use crate::advice::remedies::{Bootstrap, MayLose, Remedy};
 use crate::observe::feed::Event;
 
 /// How to take one change back.

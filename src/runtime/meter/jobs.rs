@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::advice::agreement::AUTHORIZER;
-use crate::advice::meter::job::{BrokerFile, Ends, Job, LATE_MS, Outcome, Probe, Task};
+use crate::advice::checks::agreement::AUTHORIZER;
+use crate::advice::facts::meter::job::{BrokerFile, Ends, Job, LATE_MS, Outcome, Probe, Task};
 use crate::image::{Broker, Image};
 use crate::server::brokers::Pool;
 use crate::types::NodeId;

@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use self::jobs::Runner;
 use super::protections::{keep_trying, rights_of};
-use crate::advice::meter::Meter;
-use crate::advice::meter::job::{Job, Outcome, Pace, TICK_MS};
-use crate::advice::node::quorum_view;
+use crate::advice::checks::node::quorum_view;
+use crate::advice::facts::meter::Meter;
+use crate::advice::facts::meter::job::{Job, Outcome, Pace, TICK_MS};
 use crate::config::keys::BROKER_CLIENT_LISTENER;
 use crate::controller::Settings;
 use crate::controller::safeguards::{Action, Policy};

@@ -2,9 +2,10 @@
 
 use super::members::{Controller, Quorum};
 use super::view::View;
-use crate::advice::histories::{self, Side};
-use crate::advice::remedy::Action;
-use crate::advice::{Check, Finding, Severity, agreement, health};
+use crate::advice::checks::agreement;
+use crate::advice::checks::histories::{self, Side};
+use crate::advice::remedies::Action;
+use crate::advice::{Check, Finding, Severity, health};
 use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::survey::Answer;
 use super::view::{View, address_of};
-use crate::advice::quorum::Member;
+use crate::advice::facts::quorum::Member;
 use crate::config::HostPort;
 use crate::node::Replica;
 use crate::raft::{DescribeQuorumResponse, ReplicaState, RoleName, VoterView};

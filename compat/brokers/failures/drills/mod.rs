@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use kraftd::advice::remedy::{self, Action, Bootstrap};
+use kraftd::advice::remedies::{self, Action, Bootstrap};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -86,7 +86,7 @@ fn one_command_serves_all_partitions_or_throttles() {
     };
     drill.follow("broker-throttle", "delete-configs");
     let unregister = [Action::UnregisterBroker(3).into()];
-    remedy::commands(&unregister, Bootstrap::Variable).for_each(|it| drill.sh(&it));
+    remedies::commands(&unregister, Bootstrap::Variable).for_each(|it| drill.sh(&it));
     for (topic, action) in [("single", "abandon-partition"), ("pair", "elect-unclean")] {
         drill.expect_remedy(topic, 2, action);
         let shared = status(&drill.cluster, &["--topic", topic])["sharedRemedies"][0].take();
@@ -319,7 +319,7 @@ impl Drill {
         self.cluster.kill_broker(5);
         // `ghost-broker` prints this after an hour.
         let unregister = [Action::UnregisterBroker(5).into()];
-        remedy::commands(&unregister, Bootstrap::Variable).for_each(|it| self.sh(&it));
+        remedies::commands(&unregister, Bootstrap::Variable).for_each(|it| self.sh(&it));
         self.done.insert("unregister-broker".to_owned());
         let remedy = self.expect_remedy("single", 2, "abandon-partition");
         assert_eq!(remedy["mayLose"], "all");

@@ -7,7 +7,7 @@ use kraftd::advice::elect::{
     Admin, Answer, Case, Obstacle, Options, Outcome, Refusals, Reorder, Restored, execute,
     first_query, next_queries,
 };
-use kraftd::advice::remedy::Action;
+use kraftd::advice::remedies::Action;
 use kraftd::controller::Request;
 use kraftd::image::{ConfigResource, FoundPartition, Image};
 use kraftd::keys::DEMOTED;

@@ -7,8 +7,9 @@ mod stops;
 mod troubles;
 mod undo;
 
-use kraftd::advice::remedy::{Action, MayLose};
-use kraftd::advice::{Counts, Defaults, Scope, Subject, Timeline, node};
+use kraftd::advice::checks::node;
+use kraftd::advice::remedies::{Action, MayLose};
+use kraftd::advice::{Counts, Defaults, Scope, Subject, Timeline};
 use kraftd::controller::Request;
 use kraftd::image::{ConfigResource, FoundPartition, Image, QuotaEntity};
 use kraftd::keys::TRUSTED_DISKS;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::advice::explain::explain;
-use kraftd::advice::remedy::{Action, Bootstrap, MayLose, Remedy};
+use kraftd::advice::remedies::explain::explain;
+use kraftd::advice::remedies::{Action, Bootstrap, MayLose, Remedy};
 use kraftd::advice::{Check, Condition, Finding, Subject, Verdict};
 use kraftd::types::NodeId;
 

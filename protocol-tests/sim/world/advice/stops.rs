@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::advice::node::quorum_view;
-use kraftd::advice::remedy::Action;
+use kraftd::advice::checks::node::quorum_view;
+use kraftd::advice::remedies::Action;
 use kraftd::advice::stop::{Evidence, Nodes, Proof, Question, Reply};
 use kraftd::image::ConfigResource;
 use kraftd::types::{NodeId, Offset};

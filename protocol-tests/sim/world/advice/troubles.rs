@@ -1,6 +1,6 @@
 //! What operators meet. One broker always stays intact.
 
-use kraftd::advice::remedy::Action;
+use kraftd::advice::remedies::Action;
 use kraftd::image::ConfigResource;
 
 use crate::brokers::broker::Stage;

@@ -1,6 +1,6 @@
 //! The operator changes topics, configurations, quotas and ACLs at random, and then runs the undo.
 
-use kraftd::advice::remedy::Action;
+use kraftd::advice::remedies::Action;
 use kraftd::image::{Acl, ConfigResource, Image, QuotaEntity};
 use kraftd::observe::change::Change;
 use kraftd::observe::feed::Feed;

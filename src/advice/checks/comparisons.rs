@@ -1,0 +1,138 @@
+//! The comparisons of logs before doubtful elections: for whom they wait, and how they have ended.
+
+use super::elections::{LOSS_MS, recent, with_topics};
+use super::table::Check;
+use crate::advice::facts::layout::TRANSACTIONS;
+use crate::advice::facts::subject::Subject;
+use crate::advice::facts::survey::PartitionName;
+use crate::advice::facts::timeline::Since;
+use crate::advice::finding::Finding;
+use crate::advice::remedies::Action;
+use crate::image::Broker;
+use crate::keys::COMPARE_MS;
+use crate::records::comparison::Doubt;
+use crate::types::format::{age_ms, clock, count, examples, form};
+use crate::types::{NodeId, NoteKind, PartitionId};
+
+/// The advice for a broker that is down, if an election waits for the end of its start.
+pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Option<String> {
+    let id = *finding.brokers.first()?;
+    let is_awaited = subject.quorum.has_note(NodeId(id), NoteKind::Awaited);
+    let is_loading =
+        subject.is_starting(id) && !finding.remedies.contains(&Action::StopBroker(id).into());
+    (finding.check == Check::BrokerDown && is_awaited && is_loading).then(|| {
+        format!(
+            "Broker {id} may still load its logs: read its log. By default, an election waits for \
+             up to 5 minutes, and only while that process runs. Before you restart it, see \
+             docs/guide/power-cut.md#extend-the-wait."
+        )
+    })
+}
+
+/// Further sentences for a partition that waits. kraftd 0.4.0 does not name the brokers.
+pub(super) fn awaited(subject: &Subject<'_>) -> String {
+    let is_active = |id: &NodeId| subject.image().broker(*id).is_some_and(Broker::is_active);
+    let all = subject.notes(NoteKind::Awaited).map(|noted| noted.broker);
+    let (running, fenced): (Vec<_>, Vec<_>) = all.partition(is_active);
+    let groups = [("the answer", running), ("the start", fenced)].into_iter();
+    let groups = groups
+        .filter(|(_, ids)| !ids.is_empty())
+        .map(|(what, ids)| {
+            let noun = form(ids.len(), "broker", "brokers");
+            format!("for {what} of {noun} {}", examples(&ids, ids.len()))
+        });
+    match Vec::from_iter(groups).join(", and ") {
+        none if none.is_empty() => none,
+        whom => format!(
+            " The controller waits {whom}. {COMPARE_MS}=0 ends the wait, and loses the messages \
+             that only an awaited broker has: see docs/guide/power-cut.md#end-the-wait."
+        ),
+    }
+}
+
+pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    let doubts = Doubt::ALL.map(Some).into_iter().chain([None]);
+    let ended = doubts.filter_map(|doubt| ended(subject, doubt));
+    ended.chain(transactions(subject))
+}
+
+fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
+    let found = recent(subject, subject.timeline.endings.by_doubt.get(&doubt)?);
+    let newest = found.first()?;
+    let all = found.iter().flat_map(|last| {
+        let times = last.election.times.iter();
+        let times = times.filter(|(_, time)| age_ms(**time, subject.as_of) < LOSS_MS);
+        times.map(|(index, _)| (last.topic, PartitionId(*index)))
+    });
+    let total = all.clone().count();
+    let listed = all.take(subject.listed_max());
+    let partitions = Vec::from_iter(listed.map(|(topic, index)| PartitionName::of(topic, index)));
+    let (topic, last) = (newest.topic.name(), &newest.election.last);
+    let (check, what) = match doubt {
+        Some(_) => (
+            Check::PossibleLoss,
+            "may have lost messages in an election, because",
+        ),
+        None => (Check::RecentComparison, "had a doubtful election in which"),
+    };
+    let text = format!(
+        "{} {what} {}: {}.",
+        count(total, "partition"),
+        last.outcome(),
+        examples(&partitions, total)
+    );
+    let meaning = match doubt {
+        None => "A message that all replicas had lost stays lost.",
+        Some(Doubt::NoProof) => {
+            "The other replica has dropped what the leader lacked. Tell the owners of the topics."
+        }
+        Some(Doubt::NoAnswer) => {
+            "Tell the owners of the topics. `kraftd protections` shows whether the controller can \
+             query the brokers."
+        }
+        Some(Doubt::Down) => {
+            "No replica that ran had more. A replica that returns later drops what the leader \
+             lacks. Tell the owners of the topics."
+        }
+    };
+    let advice = format!(
+        "In the last one, of {topic}-{} at {}, {last}. {meaning} `kraftd history --topic {topic}` \
+         lists the elections.",
+        last.partition,
+        clock(newest.time, subject.now)
+    );
+    let finding = Finding {
+        partitions,
+        ..Finding::advice(check, text, &advice)
+    };
+    Some(with_topics(subject, &found, finding))
+}
+
+/// No election of single partitions keeps a topic and its transaction coordinator in step.
+fn transactions(subject: &Subject<'_>) -> Option<Finding> {
+    subject.image().topic_by_name(TRANSACTIONS)?;
+    let timeline = subject.timeline;
+    let compared = timeline
+        .endings
+        .by_doubt
+        .values()
+        .flat_map(|topics| recent(subject, topics));
+    let unclean = recent(subject, &timeline.unclean).into_iter();
+    let rescued = recent(subject, &timeline.rescues).into_iter();
+    let (time, topic) = (compared.map(|last| (last.time, last.topic)))
+        .chain(unclean.map(|last| (last.time, last.topic)))
+        .chain(rescued.map(|last| (last.time, last.topic)))
+        .max_by_key(|(time, _)| *time)?;
+    let text = format!(
+        "Transactions may hang or be incomplete after a doubtful election; the last was at {}.",
+        clock(time, subject.now)
+    );
+    let advice = "Before the transactional producers return, follow \
+        docs/guide/power-cut.md#free-hanging-transactions. This line stays for 24 hours, because \
+        the metadata does not show the result.";
+    Some(Finding {
+        since: Some(Since::exactly(time)),
+        topics: vec![topic.shared_name()],
+        ..Finding::advice(Check::TransactionsAtRisk, text, advice)
+    })
+}

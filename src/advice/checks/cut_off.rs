@@ -1,0 +1,75 @@
+//! A fenced broker that still answers clients. Advice to start it would mislead.
+
+use super::table::Check;
+use crate::advice::facts::quorum::QuorumView;
+use crate::advice::facts::subject::Subject;
+use crate::advice::facts::timeline::Since;
+use crate::advice::finding::{Finding, Severity};
+use crate::advice::remedies::Action;
+use crate::image::{BrokerPhase, Image};
+use crate::node::Replica;
+use crate::records::readings::CutOff;
+use crate::types::silence::STOP_EVIDENCE_MS;
+use crate::types::{NodeId, NoteKind};
+
+impl QuorumView {
+    /// The controller keeps a sick broker fenced on purpose.
+    pub fn cut_off(&self, image: &Image, id: i32) -> Option<&CutOff> {
+        let is_fenced = BrokerPhase::of(image.broker(NodeId(id))) == BrokerPhase::Fenced;
+        let found = self
+            .readings
+            .cut_off
+            .iter()
+            .find(|known| known.broker == id);
+        found.filter(|_| is_fenced && !self.has_note(NodeId(id), NoteKind::Sick))
+    }
+}
+
+pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
+    let (quorum, node) = (subject.quorum, NodeId(id));
+    let line = &quorum
+        .cut_off(subject.image(), id)
+        .filter(|_| !subject.is_starting(id))?
+        .line;
+    let leader = quorum
+        .leader
+        .and_then(|leader| subject.image().controllers().get(&leader));
+    let address = leader
+        .and_then(|leader| leader.endpoints.first())
+        .map(|endpoint| Replica::address(&endpoint.host, endpoint.port));
+    let advice = match address {
+        _ if quorum.refused.contains(&node) => "The controller has refused its process; another \
+            finding says why."
+            .to_owned(),
+        _ if quorum
+            .last_fetch(node)
+            .is_some_and(|(_, ms)| ms <= STOP_EVIDENCE_MS) =>
+        {
+            "It fetches the metadata, but its heartbeats fail. Unless it returns within seconds, \
+             read its log, and restart it."
+                .to_owned()
+        }
+        Some(address) if !line.is_empty() && !line.contains(&address) => format!(
+            "Its file has {line}, but the active controller is at {address}. If that controller \
+             is missing there, list all controllers, and restart the broker. Otherwise check the \
+             network between both."
+        ),
+        _ => "Check the network from the broker to the controllers, their host names and its \
+              login. Its log has the error."
+            .to_owned(),
+    };
+    let since = subject
+        .timeline
+        .broker_state(id)
+        .map(|(time, _)| Since::exactly(time));
+    let text = format!(
+        "Broker {id} runs, but does not reach the active controller, and is fenced{}.",
+        Since::clause(since, subject.now)
+    );
+    Some(Finding {
+        since,
+        brokers: vec![id],
+        remedies: vec![Action::Inspect(id).into()],
+        ..Finding::new(Check::BrokerCutOff, Severity::Degraded, text, advice)
+    })
+}

@@ -1,0 +1,138 @@
+//! Recent elections of leaders that were not in sync, or empty. The partitions work again, so
+//! nothing else shows them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::table::Check;
+use crate::advice::facts::subject::Subject;
+use crate::advice::facts::survey::Scope;
+use crate::advice::facts::timeline::Since;
+use crate::advice::finding::Finding;
+use crate::image::TopicRef;
+use crate::types::format::{age_ms, clock, count};
+use crate::types::proof::Proof;
+use crate::types::{PartitionId, Timestamp, Uuid};
+
+/// For how long a past loss of messages is reported.
+pub(super) const LOSS_MS: u64 = 24 * 3_600_000;
+
+/// The last election of a topic.
+pub(super) struct Last<'a, T> {
+    pub topic: TopicRef<'a>,
+    pub time: Timestamp,
+    pub election: &'a T,
+}
+
+/// The newest first.
+pub(super) fn recent<'a, T>(
+    subject: &Subject<'a>,
+    all: &'a BTreeMap<Uuid, (Timestamp, T)>,
+) -> Vec<Last<'a, T>> {
+    let found = all.iter().filter_map(|(id, (time, election))| {
+        let topic = subject.image().topic_by_id(*id)?;
+        let is_other = matches!(subject.scope, Scope::Topic(only) if only != topic.name());
+        (!is_other && age_ms(*time, subject.as_of) < LOSS_MS).then_some(Last {
+            topic,
+            time: *time,
+            election,
+        })
+    });
+    let mut found = Vec::from_iter(found);
+    found.sort_unstable_by_key(|last| (Reverse(last.time), last.topic.name()));
+    found
+}
+
+pub(super) fn with_topics<T>(
+    subject: &Subject<'_>,
+    found: &[Last<'_, T>],
+    finding: Finding,
+) -> Finding {
+    let topics = found.iter().take(subject.listed_max());
+    Finding {
+        since: found.first().map(|last| Since::exactly(last.time)),
+        topics: topics.map(|last| last.topic.shared_name()).collect(),
+        ..finding
+    }
+}
+
+pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
+    let found = recent(subject, &subject.timeline.unclean);
+    let last = found.first()?;
+    let (topic, index) = (last.topic.name(), last.election);
+    let outcome = subject
+        .timeline
+        .endings
+        .outcome(last.topic.id(), *index, last.time);
+    let outcome = outcome.map_or_else(String::new, |clause| format!(", in which {clause}"));
+    let text = format!(
+        "{} had an unclean election, which can lose acknowledged messages; the last was that of \
+         {topic}-{index} at {}{outcome}.",
+        count(found.len(), "topic"),
+        clock(last.time, subject.now)
+    );
+    let advice = format!(
+        "`kraftd history --topic {topic}` lists them. The return of a crashed last replica counts \
+         as one. Tell the owners of the topics."
+    );
+    let finding = Finding::advice(Check::RecentUncleanElection, text, &advice);
+    Some(with_topics(subject, &found, finding))
+}
+
+pub(super) fn emptied(subject: &Subject<'_>) -> Option<Finding> {
+    let mut found = recent(subject, &subject.timeline.emptied);
+    found.retain(|last| {
+        let state = last.topic.partition(PartitionId(*last.election));
+        let has_lost = |id: &i32| subject.timeline.has_lost_directory_near(*id, last.time);
+        state.is_some_and(|state| state.replicas().iter().any(has_lost))
+    });
+    let last = found.first()?;
+    let (topic, index) = (last.topic.name(), last.election);
+    let text = format!(
+        "{} had a partition whose only replica started in another log directory; the last was \
+         {topic}-{index} at {}. Unless its files are there, such a partition has lost all \
+         messages.",
+        count(found.len(), "topic"),
+        clock(last.time, subject.now)
+    );
+    let advice = format!(
+        "`kraftd history --topic {topic}` lists them. Keep the old volume, which has the only \
+         copy, and tell the owners of the topics: offsets begin at 0 again."
+    );
+    Some(with_topics(
+        subject,
+        &found,
+        Finding::advice(Check::PartitionEmptied, text, &advice),
+    ))
+}
+
+pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
+    let found = recent(subject, &subject.timeline.rescues);
+    let last = found.first()?;
+    let (topic, rescue) = (last.topic.name(), last.election);
+    let text = format!(
+        "{} had a rescue, which keeps messages that Kafka's election would have erased; the last \
+         was that of {topic}-{} at {}: {}.",
+        count(found.len(), "topic"),
+        rescue.partition,
+        clock(last.time, subject.now),
+        rescue.ends()
+    );
+    let cause = match rescue.proof {
+        Proof::Contains => "was shorter, as after a power cut or with a write in flight",
+        Proof::Outdated => "was outdated",
+    };
+    let consequence = match found.iter().any(|one| one.election.is_unclean) {
+        true => {
+            " So an unclean rescue may still have lost messages: tell the owners of the topics."
+        }
+        false => "",
+    };
+    let advice = format!(
+        "`kraftd history --topic {topic}` lists them. The log of broker {} {cause}. A rescue \
+         cannot keep a message that none of the answering replicas had.{consequence}",
+        rescue.choice.broker
+    );
+    let finding = Finding::advice(Check::RecentRescue, text, &advice);
+    Some(with_topics(subject, &found, finding))
+}

@@ -1,0 +1,94 @@
+//! The finding of voters with two histories.
+
+use super::table::Check;
+use crate::advice::finding::{Finding, Severity};
+use crate::advice::remedies::Action;
+use crate::types::format::{count, number};
+use crate::types::split::{Choice, Reach, Split};
+use crate::types::{NodeId, Offset};
+
+/// What a voter reports of its history.
+#[derive(Clone, Copy, Debug)]
+pub struct Side {
+    pub log_end: Offset,
+    pub topics: Option<usize>,
+}
+
+/// The voter `id` has a mark that the others do not adopt. Java adopts no mark and no choice.
+pub fn stopped_voter(
+    split: Split,
+    id: NodeId,
+    topics: Option<usize>,
+    has_java_voter: bool,
+) -> Option<Finding> {
+    let give_up = "To give it up while the other voters have a leader, stop the voter, move its \
+                   __cluster_metadata-0 away, and start it. If they have none, start them all \
+                   and check their links. As a last resort, follow \"Lost majority\" in \
+                   docs/guide/emergencies.md with the newest copy of the other history.";
+    let choice = format!(
+        "Compare this log with those of the leader and of a broker, with `kraftd diff DIR DIR`. To \
+         keep it, follow \"Lost majority\" in docs/guide/emergencies.md with this directory as the \
+         source; the leader's history is then lost. {give_up}"
+    );
+    let advice = match split.reach {
+        Reach::Quorum if has_java_voter => format!(
+            "Java voters do not stop for that. Restart no broker now: a broker that starts renames \
+             the partitions that the leader lacks to *-stray, and this log may be the only copy of \
+             their metadata. {choice}"
+        ),
+        Reach::Quorum => return None,
+        Reach::Undecided => {
+            "Within seconds, it decides whether the other voters must stop too.".to_owned()
+        }
+        Reach::Voter if topics == Some(0) => format!(
+            "No broker has replicas in that history, so the other voters continue. `kraftd diff \
+             DIR DIR` shows what else this log has. {give_up}"
+        ),
+        Reach::Voter => format!(
+            "Its brokers have started in the leader's history, so the other voters continue. A \
+             broker that starts renames the partitions that the leader lacks to *-stray, and this \
+             log may be the only copy of their metadata. {choice}"
+        ),
+    };
+    let topics = topics.map(|topics| format!(" with {}", count(topics, "topic")));
+    let topics = topics.unwrap_or_default();
+    let text = format!("{split}. Voter {id} no longer votes, and keeps its log{topics}.");
+    Some(Finding::new(
+        Check::TwoHistories,
+        Severity::Degraded,
+        text,
+        advice,
+    ))
+}
+
+/// Once a voter has a choice in its mark, only that choice remains.
+pub fn finding(split: Split, side: impl Fn(NodeId) -> Option<Side>) -> Finding {
+    let [first, second] = split.sides.map(|id| match side(id) {
+        Some(Side { log_end, topics }) => {
+            let topics = topics.map(|it| format!("{} and ", count(it, "topic")));
+            let (topics, end) = (topics.unwrap_or_default(), number(log_end));
+            format!("Voter {id} has {topics}a log up to offset {end}.")
+        }
+        None => format!("For voter {id}, run `kraftd state` on its directory."),
+    });
+    let start = match split.kept {
+        Some(id) => format!("The history of voter {id} was chosen, but not on all voters."),
+        None => "Choose the voter whose history stays; the other history is lost. The longer log \
+                 may have less metadata: compare them with `kraftd diff DIR DIR`."
+            .to_owned(),
+    };
+    let advice = format!(
+        "{start} A broker that follows the lost history must stop first, and loses the partitions \
+         that the chosen one lacks: see \"Two histories\" in docs/recovery.md. Then, if all voters \
+         run kraftd, restart each with the same value, which begins with the id of the chosen \
+         voter, in {} or in this option:",
+        Choice::VARIABLE
+    );
+    let choices = split.choices().into_iter();
+    let choices = choices.filter(|it| split.kept.is_none_or(|id| id == it.node));
+    let text = format!("{split}. {first} {second}");
+    Finding {
+        remedies: choices.map(|it| Action::KeepHistory(it).into()).collect(),
+        ..Finding::new(Check::TwoHistories, Severity::Critical, text, &advice)
+    }
+}

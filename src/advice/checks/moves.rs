@@ -1,0 +1,229 @@
+//! Advice on reassignments and on the throttles of brokers.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use super::table::Check;
+use crate::advice::facts::condition::Condition;
+use crate::advice::facts::layout::{THROTTLE_RATES, THROTTLED};
+use crate::advice::facts::progress;
+use crate::advice::facts::subject::{Subject, brokers_have};
+use crate::advice::facts::survey::{Listed, Lists, Survey};
+use crate::advice::facts::timeline::Since;
+use crate::advice::finding::Finding;
+use crate::advice::remedies::Action;
+use crate::advice::remedies::explain::earliest;
+use crate::controller::configs::releases::has_kafka_3;
+use crate::image::{ConfigResource, FoundPartition, Partition, configs};
+use crate::types::NodeId;
+use crate::types::format::{EXAMPLES_MAX, count, form, number};
+
+/// The rates between brokers.
+pub(super) const RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RATES[1]];
+
+pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+    let moving = &survey.affected[Condition::Reassigning as usize];
+    // Without its throttle, a running move between disks could fill its target at once.
+    let mut disks = subject.quorum.readings.disks.iter();
+    let rates = match disks.any(|disk| !disk.copies.is_empty()) {
+        true => &RATES[..],
+        false => &THROTTLE_RATES,
+    };
+    let found = [
+        stuck(subject, &survey.stuck),
+        running(subject, moving).filter(|_| moving.count > survey.stuck.count),
+        throttles(subject, rates),
+    ];
+    found.into_iter().flatten().collect()
+}
+
+/// A finding about reassignments. `what` follows "being reassigned".
+fn about(
+    subject: &Subject<'_>,
+    listed: &Listed,
+    (check, what, advice): (Check, &str, &str),
+) -> Option<Finding> {
+    listed.names().next()?;
+    let mut lists = Lists::default();
+    lists[Condition::Reassigning as usize] = listed.clone();
+    let since = earliest(subject, &lists);
+    let text = format!(
+        "{} {} being reassigned{}{what}: {}.",
+        count(listed.count, "partition"),
+        form(listed.count, "is", "are"),
+        Since::clause(since, subject.now),
+        listed.examples()
+    );
+    let found = subject.partitions(listed);
+    let mut brokers = BTreeSet::<i32>::new();
+    brokers.extend(found.flat_map(|found| found.state.replicas()));
+    Some(Finding {
+        since,
+        topics: listed.topics().cloned().collect(),
+        brokers: Vec::from_iter(brokers),
+        ..Finding::advice(check, text, advice)
+    })
+}
+
+fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
+    // A rate applies only on its broker, and to the replicas that a topic lists.
+    let mut throttled = BTreeSet::<i32>::new();
+    for FoundPartition {
+        topic,
+        state: partition,
+        ..
+    } in subject.partitions(moving)
+    {
+        let lists = THROTTLED.map(|key| topic.config().and_then(|it| it.get(key)));
+        if lists.into_iter().flatten().any(|it| !it.trim().is_empty()) {
+            throttled.extend(partition.replicas());
+        }
+    }
+    let applies = |name: &str| {
+        name.parse()
+            .map_or(!throttled.is_empty(), |id| throttled.contains(&id))
+    };
+    let brokers = subject
+        .image()
+        .configs_of(configs::BROKER)
+        .filter(|it| applies(it.0));
+    let rates = brokers.flat_map(|(_, map)| RATES.map(|key| map.get(key)));
+    let lowest = rates.filter_map(|it| it?.trim().parse::<u64>().ok()).min();
+    let what = lowest.map(|it| format!(", with a throttle of {} bytes/s", number(it)));
+    let (check, advice) = outlook(subject, moving, lowest.is_some());
+    let words = (check, what.as_deref().unwrap_or_default(), &*advice);
+    let ends = subject
+        .partitions(moving)
+        .flat_map(|found| [found.state.adding(), &[found.state.leader()]].concat());
+    let suspects = BTreeSet::from_iter(ends.filter(|id| *id >= 0))
+        .into_iter()
+        .take(EXAMPLES_MAX);
+    Some(Finding {
+        remedies: suspects.map(|id| Action::Inspect(id).into()).collect(),
+        ..about(subject, moving, words)?
+    })
+}
+
+/// The progress of the slowest targets, and what to do.
+fn outlook(subject: &Subject<'_>, moving: &Listed, is_throttled: bool) -> (Check, String) {
+    let targets = BTreeSet::from_iter(
+        subject
+            .partitions(moving)
+            .flat_map(|found| found.state.adding()),
+    );
+    let mut known = Vec::from_iter(
+        targets
+            .into_iter()
+            .filter_map(|id| subject.quorum.progress(subject.image(), *id, true)),
+    );
+    known.sort_by_key(|progress| (!progress.is_stuck, progress.left_ms().map(Reverse)));
+    let sentences = String::from_iter(
+        known
+            .iter()
+            .take(3)
+            .map(|known| progress::sentence(known) + " "),
+    );
+    let (check, start) = match known.first() {
+        None => (
+            Check::Reassigning,
+            "The metadata does not show the progress. If it takes too long, check",
+        ),
+        Some(worst) if worst.is_stuck => (Check::ReassignmentStuck, "Check"),
+        Some(_) => (Check::Reassigning, "If it takes too long, check"),
+    };
+    let throttle = match is_throttled || known.is_empty() {
+        true => {
+            ", and raise the throttle with kafka-reassign-partitions.sh --execute --additional \
+             --throttle"
+        }
+        false => "",
+    };
+    (
+        check,
+        format!("{sentences}{start} the leaders and the new replicas{throttle}."),
+    )
+}
+
+fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
+    let what = ", but the leader or a target does not run";
+    // A cancellation deletes the new replicas. Unless an old one is in sync, the controller refuses
+    // it, or makes an unclean election where the topic allows that.
+    let keeps_messages = |state: Partition<'_>| {
+        let mut isr = state.isr().iter();
+        isr.any(|id| !state.adding().contains(id))
+    };
+    let all = stuck.names().zip(subject.partitions(stuck));
+    let moves = all.filter(|(_, found)| keeps_messages(found.state));
+    let moves = moves.map(|(name, found)| (name, found.state.replicas().to_vec()));
+    let moves = Vec::from_iter(moves.take(subject.examples_max()));
+    let advice = match has_kafka_3(subject.image()) {
+        _ if moves.is_empty() => {
+            "Start the missing broker. No old replica is in sync, so a cancellation can lose \
+             messages."
+        }
+        false => "Start the missing broker, or cancel the move:",
+        true => {
+            "The tool of Kafka 3.9 cancels a move that only adds replicas only while all old \
+             replicas run. Start the missing broker, or cancel the move:"
+        }
+    };
+    let mut finding = about(subject, stuck, (Check::ReassignmentStuck, what, advice))?;
+    if !moves.is_empty() {
+        finding.remedies = vec![Action::CancelReassignments(moves).into()];
+    }
+    Some(finding)
+}
+
+pub(super) fn throttles(subject: &Subject<'_>, rates: &[&str]) -> Option<Finding> {
+    if subject.counts.of(Condition::Reassigning) > 0 {
+        return None;
+    }
+    let (mut brokers, mut remedies, mut has_default) = (Vec::new(), Vec::new(), false);
+    let mut has_disk_rate = false;
+    for (name, map) in subject.image().configs_of(configs::BROKER) {
+        let keys = Vec::from_iter(rates.iter().copied().filter(|key| map.get(key).is_some()));
+        if keys.is_empty() {
+            continue;
+        }
+        let id = name.parse::<i32>().ok();
+        brokers.extend(id);
+        has_disk_rate |= keys.iter().any(|it| !RATES.contains(it));
+        has_default |= id.is_none();
+        // The tool would wait for a broker that does not run.
+        if id.is_none_or(|id| {
+            subject
+                .image()
+                .broker(NodeId(id))
+                .is_some_and(|it| it.is_active())
+        }) {
+            let (kind, name) = (configs::BROKER, name.to_owned());
+            let keys = keys.into_iter().map(str::to_owned).collect();
+            remedies.push(Action::DeleteConfigs(ConfigResource { kind, name }, keys).into());
+        }
+    }
+    let owners = match has_default {
+        true => "All brokers have".to_owned(),
+        false if brokers.is_empty() => return None,
+        false => brokers_have(&brokers),
+    };
+    brokers.sort_unstable();
+    remedies.truncate(subject.examples_max());
+    let (what, advice) = match has_disk_rate {
+        true => (
+            "a throttle for moving replicas, although no reassignment runs",
+            "A throttle slows later moves, and can slow a restarted broker. The metadata does not \
+             show moves between the disks of a broker: if none runs, remove the throttle.",
+        ),
+        false => (
+            "a replication throttle, although nothing is being moved",
+            "On topics with throttled replicas, it slows a restarted broker. Remove it while the \
+             broker runs.",
+        ),
+    };
+    let text = format!("{owners} {what}.");
+    Some(Finding {
+        brokers,
+        remedies,
+        ..Finding::advice(Check::BrokerThrottle, text, advice)
+    })
+}

@@ -1,0 +1,26 @@
+//! A flood of new producers, whose state fills the heaps of the brokers.
+
+use crate::advice::checks::table::Check;
+use crate::advice::facts::subject::Subject;
+use crate::advice::finding::{Finding, Severity};
+use crate::types::format::{duration, examples, form, number};
+
+pub(super) fn flood(subject: &Subject<'_>) -> Option<Finding> {
+    let limit = subject.policy().producers_warn_rate();
+    let mut rates = subject.timeline.producers.rates(subject.as_of);
+    let rate = rates.find(|rate| rate.is_lasting && rate.per_second >= limit)?;
+    let text = format!(
+        "About {} new producers have started each second for {}, at {} {}.",
+        number(rate.per_second),
+        duration(rate.window_ms),
+        form(rate.brokers.len(), "broker", "brokers"),
+        examples(&rate.brokers, rate.brokers.len())
+    );
+    let advice = "Brokers keep the state of each producer for a day, which can fill their heaps. \
+                  Find the application that creates a producer for each message, and stop it or \
+                  let it reuse one producer.";
+    Some(Finding {
+        brokers: rate.brokers,
+        ..Finding::new(Check::ProducerFlood, Severity::Degraded, text, advice)
+    })
+}

@@ -1,0 +1,92 @@
+//! A broker that stays in sync, and so delays each write with acks=all.
+
+use crate::advice::checks::table::Check;
+use crate::advice::facts::meter::WARM_UP_MS;
+use crate::advice::facts::meter::job::LATE_MS;
+use crate::advice::facts::subject::Subject;
+use crate::advice::facts::survey::Scope;
+use crate::advice::finding::{Finding, Severity};
+use crate::advice::remedies::Action;
+use crate::advice::stop::Cost;
+use crate::records::readings::Slowness;
+use crate::types::format::{age_ms, list};
+use crate::types::{NodeId, NoteKind, quote};
+
+pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    let all = subject.quorum.readings.slow.iter();
+    all.filter_map(|slow| finding(subject, slow))
+}
+
+fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
+    let id = slow.broker;
+    let broker = subject
+        .image()
+        .broker(NodeId(id))
+        .filter(|broker| broker.is_active())?;
+    let started = subject.timeline.broker_state(id);
+    if started.is_some_and(|(time, _)| age_ms(time, subject.as_of) < WARM_UP_MS)
+        || subject.quorum.has_note(broker.id, NoteKind::Sick)
+    {
+        return None;
+    }
+    let evidence = format!(
+        "It was over {LATE_MS} ms behind the leaders {} in {} % of the samples, and their other \
+         followers in {} %.",
+        list(&slow.leaders),
+        slow.late_percent,
+        slow.others_percent
+    );
+    let mut finding = match broker.rack.as_deref().filter(|_| slow.is_distant) {
+        Some(rack) => {
+            let text = format!(
+                "Writes with acks=all wait for broker {id}, whose rack {} seems distant.",
+                quote(rack)
+            );
+            Finding::advice(
+                Check::RackDistant,
+                text,
+                &format!("{evidence} If the rack is not far away, check its network."),
+            )
+        }
+        None => {
+            let (cure, action) = cure(subject, id);
+            let text = format!("Broker {id} is slow, and writes with acks=all wait for it.");
+            let advice = format!(
+                "{evidence} {cure} Check its disk, its CPU and its network. Do not demote it: it \
+                 would then delay more writes."
+            );
+            Finding {
+                remedies: vec![action.into()],
+                ..Finding::new(Check::BrokerSlow, Severity::Degraded, text, advice)
+            }
+        }
+    };
+    finding.brokers = vec![id];
+    if let Scope::Topic(name) = subject.scope {
+        let mut partitions = subject.image().topic_by_name(name)?.partitions();
+        finding.topics.extend(
+            partitions
+                .any(|(_, state)| state.isr().contains(&id))
+                .then(|| name.into()),
+        );
+    }
+    Some(finding)
+}
+
+fn cure(subject: &Subject<'_>, id: i32) -> (String, Action) {
+    let is_copying = [false, true].into_iter().any(|is_move| {
+        let progress = subject.quorum.progress(subject.image(), id, is_move);
+        progress.is_some_and(|progress| progress.copied > 0)
+    });
+    let check = format!("`kraftd can-stop --node {id}`");
+    if is_copying {
+        let text = "The broker also copies other replicas, which can cause the delay.";
+        (text.to_owned(), Action::Inspect(id))
+    } else if Cost::of(subject, id).harms_others {
+        let text = format!("A stop would harm partitions, which {check} lists.");
+        (text, Action::Inspect(id))
+    } else {
+        let text = format!("If the delay hurts, stop broker {id} once {check} allows it.");
+        (text, Action::StopBroker(id))
+    }
+}

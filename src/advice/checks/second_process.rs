@@ -1,0 +1,81 @@
+//! A second process with the id of a running broker. A stop of the broker would hand the id to that
+//! process, which lacks its data.
+
+use super::table::Check;
+use crate::advice::facts::quorum::QuorumView;
+use crate::advice::facts::subject::Subject;
+use crate::advice::finding::{Finding, Severity};
+use crate::image::Image;
+use crate::types::{BrokerNote, NoteKind, quote};
+
+/// The advice of these checks can be to stop or to restart their brokers.
+const RESTARTING: [Check; 13] = [
+    Check::BrokerDown,
+    Check::BrokerSick,
+    Check::BrokerSlow,
+    Check::BrokerCutOff,
+    Check::DirectoryOffline,
+    Check::DiskReplaced,
+    Check::ShutdownHeld,
+    Check::AuthorizerMissing,
+    Check::RackMissing,
+    Check::ListenerShared,
+    Check::DiskHoldBlind,
+    Check::SettingDiffers,
+    Check::SuperUserMissing,
+];
+
+/// The roles can be reversed: the empty process has won the id after a crash of the broker.
+pub(crate) fn may_have_the_data(quorum: &QuorumView, noted: &BrokerNote) -> bool {
+    quorum.has_note(noted.broker, NoteKind::NewDisk)
+}
+
+pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
+    let (id, address) = (noted.broker, noted.note.to_string());
+    let own = image.broker(id).and_then(|broker| broker.endpoints.first());
+    let own = own.map(|first| format!("{}:{}", quote(&first.host), first.port));
+    let place = match own.filter(|_| !address.is_empty()) {
+        Some(own) if own == address => format!(": both advertise {own}"),
+        Some(own) => format!(": it advertises {address}, and the broker {own}"),
+        None => String::new(),
+    };
+    let text = format!("A second process has the node.id of broker {id}{place}.");
+    let advice = format!(
+        "Keep broker {id} running: after its stop, the second process would get the id without \
+         the data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. Do not \
+         format its directories: if it has run as broker {id} before, they can have the only copy \
+         of messages. To add it as a broker, give it its own node.id and address, and other \
+         directories. This finding stays for half a minute after its last attempt."
+    );
+    Finding {
+        brokers: vec![id.0],
+        ..Finding::new(Check::SecondProcess, Severity::Degraded, text, advice)
+    }
+}
+
+/// Each new finding is as severe as the worst one about its broker, so that it comes first.
+pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
+    for noted in subject.notes(NoteKind::SecondProcess) {
+        let (id, mut new) = (noted.broker.0, finding(subject.image(), noted));
+        if may_have_the_data(subject.quorum, noted) {
+            new.advice = format!(
+                "The registered process runs on a new disk, so the refused process may have the \
+                 old disk of broker {id}. Keep its directories, and see the finding about the disk."
+            );
+            findings.push(new);
+            continue;
+        }
+        for other in findings
+            .iter_mut()
+            .filter(|other| other.brokers.contains(&id))
+        {
+            new.severity = new.severity.min(other.severity);
+            if RESTARTING.contains(&other.check) {
+                other.remedies.clear();
+                other.advice =
+                    format!("First stop the second process with node.id {id}, then check again.");
+            }
+        }
+        findings.push(new);
+    }
+}

@@ -1,0 +1,322 @@
+//! Advice on settings of brokers that have no effect, or that block Kafka's tool.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::table::Check;
+use crate::advice::facts::condition::Condition;
+use crate::advice::facts::subject::{Subject, brokers_have};
+use crate::advice::facts::survey::Scope;
+use crate::advice::finding::Finding;
+use crate::advice::remedies::Action;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
+use crate::controller::configs::own;
+use crate::controller::configs::releases::{has_kafka_3, why_unreadable};
+use crate::controller::partitions::election::UNCLEAN;
+use crate::image::{ConfigResource, Image};
+use crate::keys::{self, BROKER, Mode};
+use crate::types::format::{examples, list};
+use crate::types::quote;
+
+pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    let found = [invalid, not_dynamic, tool_blocked].map(|it| it(subject.image()));
+    found.into_iter().flatten()
+}
+
+/// Keys that only the active controller reads, except for `OF_NEW_TOPICS`.
+pub const OF_CONTROLLER: [&str; 9] = [
+    OF_NEW_TOPICS[0],
+    OF_NEW_TOPICS[1],
+    "alter.config.policy.class.name",
+    "auto.leader.rebalance.enable",
+    "broker.session.timeout.ms",
+    "create.topic.policy.class.name",
+    "delete.topic.enable",
+    "leader.imbalance.check.interval.seconds",
+    UNCLEAN,
+];
+/// A broker reads these keys for the topics that it creates automatically.
+const OF_NEW_TOPICS: [&str; 2] = ["default.replication.factor", "num.partitions"];
+
+/// A key and its value.
+type Line = (String, String);
+
+/// A line in the file of a broker, and the line that counts instead. Both may say the same.
+pub struct FileValue {
+    pub broker: i32,
+    pub written: Line,
+    pub effective: Line,
+    pub winner: Winner,
+}
+
+/// What counts instead of the file of a broker.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Winner {
+    /// A dynamic value of that broker.
+    Broker,
+    /// A dynamic value of all brokers.
+    Cluster,
+    /// The file of the active controller, or its default.
+    Controller,
+}
+
+/// Equal for lines with the same effect, such as 1 hour and 3600000 ms.
+fn meaning((key, value): &Line) -> String {
+    let unit = match key.rsplit('.').next() {
+        Some("hours") => 3_600_000.0,
+        Some("minutes") => 60_000.0,
+        _ => 1.0,
+    };
+    match value.parse::<f64>() {
+        Ok(number) => (number * unit).max(-1.0).to_string(),
+        Err(_) => value.to_lowercase().replace(' ', ""),
+    }
+}
+
+/// What the brokers' files say in vain. `is_whole` is false if topics may be missing in `subject`.
+pub fn in_vain(subject: &Subject<'_>, values: &[FileValue], is_whole: bool) -> Vec<Finding> {
+    let mut groups = BTreeMap::<_, BTreeSet<i32>>::new();
+    for it in values {
+        let applies = [Scope::Cluster, Scope::Broker(it.broker)].contains(&subject.scope);
+        if applies && meaning(&it.written) != meaning(&it.effective) {
+            let group = groups.entry((it.winner, &it.written, &it.effective));
+            group.or_default().insert(it.broker);
+        }
+    }
+    let is_calm = is_whole
+        && Condition::ALL
+            .into_iter()
+            .all(|it| subject.counts.of(it) == 0);
+    let found = groups
+        .into_iter()
+        .map(|((winner, written, effective), ids)| {
+            let brokers = Vec::from_iter(ids);
+            let line = |it: &Line| format!("{}={}", quote(&it.0), quote(&it.1));
+            let (check, owner) = match winner {
+                Winner::Broker => (Check::SettingOverridden, "a dynamic value of the broker"),
+                Winner::Cluster => (Check::SettingOverridden, "a dynamic default of the cluster"),
+                Winner::Controller => (
+                    Check::SettingMisplaced,
+                    "the value of the active controller",
+                ),
+            };
+            let text = format!(
+                "{} {} in the file, but {owner} counts instead: {}.",
+                brokers_have(&brokers),
+                line(written),
+                if effective.1.is_empty() {
+                    "none".to_owned()
+                } else {
+                    line(effective)
+                }
+            );
+            let (advice, action) = cure(winner, written, effective, is_calm);
+            Finding {
+                brokers,
+                remedies: Vec::from_iter(action.map(Into::into)),
+                ..Finding::advice(check, text, advice)
+            }
+        });
+    found.collect()
+}
+
+/// Whether the key of a broker decides which messages stay.
+fn decides_deletion(key: &str) -> bool {
+    let parts = ["retention", "cleanup.policy", "compaction.lag"];
+    parts.iter().any(|part| key.contains(part))
+}
+
+/// A change of the minimum can stop writes, and clears the eligible leaders, unless `is_calm`.
+fn cure(
+    winner: Winner,
+    (key, value): &Line,
+    effective: &Line,
+    is_calm: bool,
+) -> (&'static str, Option<Action>) {
+    let is_lower = value.parse::<u32>().ok() < effective.1.parse().ok();
+    let advice = match winner {
+        _ if key == MIN_ISR && is_lower => {
+            "Correct the file. With the lower minimum, fewer replicas would have each acks=all \
+             message."
+        }
+        Winner::Cluster if key == MIN_ISR && is_calm => {
+            let all = ConfigResource::all_brokers();
+            let advice = "If the file is right, change the default. The change applies at once to \
+                          all topics without a value of their own. Unless such a topic has more \
+                          replicas than the new minimum, it rejects acks=all during each restart:";
+            return (
+                advice,
+                Some(Action::SetConfig(all, key.clone(), value.clone())),
+            );
+        }
+        Winner::Cluster if key == MIN_ISR => {
+            "If the file is right, change the default with kafka-configs.sh, but only while the \
+             replicas of all topics are in sync."
+        }
+        Winner::Broker | Winner::Cluster if decides_deletion(key) => {
+            "Correct the file. Without the dynamic value, brokers can delete messages that they \
+             keep today."
+        }
+        Winner::Broker => {
+            "Correct the file. If the file is right, remove the dynamic value with \
+             kafka-configs.sh --delete-config. Check first that the cluster has no dynamic default \
+             for the key, which would count next."
+        }
+        Winner::Cluster => {
+            "Correct the file. If the file is right, remove the dynamic value with \
+             kafka-configs.sh --delete-config."
+        }
+        Winner::Controller if OF_NEW_TOPICS.contains(&&**key) => {
+            "A broker uses this key only for topics that it creates automatically. For other new \
+             topics, put the line into the controllers' files, and restart them one at a time."
+        }
+        Winner::Controller if key.ends_with(".class.name") => {
+            "Only a Java controller loads this class, if its own file names the class."
+        }
+        Winner::Controller if key == UNCLEAN && value.eq_ignore_ascii_case("true") => {
+            "Remove the line. In the controllers' files, it would let all topics lose \
+             acknowledged messages."
+        }
+        Winner::Controller => {
+            "Remove the line. If you want its value for the whole cluster, put the line into the \
+             controllers' files, and restart them one at a time."
+        }
+    };
+    (advice, None)
+}
+
+/// A resource, a key and its value.
+type Setting<'a> = (ConfigResource, &'a str, &'a str);
+
+/// The defaults, and the settings of each registered broker.
+fn settings(image: &Image) -> impl Iterator<Item = Setting<'_>> {
+    let brokers = image.brokers().keys().map(|id| ConfigResource::broker(*id));
+    let resources = [ConfigResource::all_brokers()].into_iter().chain(brokers);
+    resources.flat_map(|resource| {
+        let pairs = image.config(&resource).into_iter().flat_map(|it| it.iter());
+        pairs.map(move |(key, value)| (resource.clone(), key, value))
+    })
+}
+
+fn listed(settings: &[Setting<'_>]) -> String {
+    let texts = settings.iter().map(|(resource, key, value)| {
+        let owner = match &*resource.name {
+            "" => "all brokers".to_owned(),
+            id => format!("broker {id}"),
+        };
+        match keys::is_secret(BROKER, key) {
+            true => format!("{key} of {owner}"),
+            false => format!("{key}={} of {owner}", quote(value)),
+        }
+    });
+    examples(&Vec::from_iter(texts), settings.len())
+}
+
+fn invalid(image: &Image) -> Option<Finding> {
+    let found =
+        settings(image).filter(|(_, key, value)| why_unreadable(image, key, value).is_some());
+    let found = Vec::from_iter(found);
+    let text = format!("An invalid value has no effect: {}.", listed(&found));
+    let advice = "The file or the default counts instead, such as a retention of 7 days. Set a \
+                  valid value with kafka-configs.sh.";
+    (!found.is_empty()).then(|| Finding::advice(Check::SettingInvalid, text, advice))
+}
+
+fn not_dynamic(image: &Image) -> Option<Finding> {
+    let is_read_only = |key| keys::find(key).is_some_and(|it| it.mode == Mode::ReadOnly);
+    let found = Vec::from_iter(settings(image).filter(|it| is_read_only(it.1)));
+    let text = format!(
+        "A key that cannot change at runtime has no effect: {}.",
+        listed(&found)
+    );
+    let advice = "Remove the dynamic value with kafka-configs.sh --delete-config. The tool of \
+                  Kafka 3.9 removes the value with any other change instead. The key works only \
+                  in the brokers' files, where a shorter retention would delete messages.";
+    (!found.is_empty()).then(|| Finding::advice(Check::SettingNotDynamic, text, advice))
+}
+
+fn tool_blocked(image: &Image) -> Option<Finding> {
+    let defaults = image.config(&ConfigResource::all_brokers())?.iter();
+    let masked = Vec::from_iter(defaults.filter(|it| it.0.starts_with(own::PREFIX)));
+    if masked.is_empty() || !has_kafka_3(image) {
+        return None;
+    }
+    let text = format!(
+        "Brokers mask {}, so kafka-configs.sh of Kafka 3.9 changes no other default through them.",
+        list(masked.iter().map(|it| it.0))
+    );
+    let movable = masked.iter().filter(|(key, value)| {
+        own::is_apart(image, key) && why_unreadable(image, key, value).is_none()
+    });
+    let remedies = Vec::from_iter(movable.map(|&(key, value)| {
+        Action::SetConfig(own::APART.clone(), key.to_owned(), value.to_owned()).into()
+    }));
+    let mut advice = "Put these keys into the controllers' files, restart the controllers, and \
+                      remove all of the keys with one --delete-config."
+        .to_owned();
+    if !remedies.is_empty() {
+        advice += " Or set a key again while kraftd leads, which hides the key from brokers:";
+    }
+    Some(Finding {
+        remedies,
+        ..Finding::advice(Check::ConfigsToolBlocked, text, &advice)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_does_not_lead_to_a_weaker_setting() {
+        for (winner, key, values, part, has_command) in [
+            (Winner::Cluster, MIN_ISR, ["2", "1"], "each restart", true),
+            (
+                Winner::Cluster,
+                MIN_ISR,
+                ["1", "2"],
+                "Correct the file",
+                false,
+            ),
+            (
+                Winner::Controller,
+                UNCLEAN,
+                ["TRUE", "false"],
+                "lose",
+                false,
+            ),
+            (
+                Winner::Controller,
+                UNCLEAN,
+                ["false", "true"],
+                "put the line",
+                false,
+            ),
+            (
+                Winner::Broker,
+                "num.io.threads",
+                ["1", "2"],
+                "count next",
+                false,
+            ),
+            (
+                Winner::Broker,
+                "log.retention.hours",
+                ["1", "2"],
+                "keep today",
+                false,
+            ),
+            (
+                Winner::Cluster,
+                "log.cleanup.policy",
+                ["delete", "compact"],
+                "keep today",
+                false,
+            ),
+        ] {
+            let [written, effective] = values.map(|it| (key.to_owned(), it.to_owned()));
+            let (advice, action) = cure(winner, &written, &effective, true);
+            assert!(advice.contains(part), "{advice}");
+            assert_eq!(action.is_some(), has_command, "{advice}");
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! Brokers that send heartbeats, but do not work: the evidence, the partitions and the cure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::table::Check;
+use crate::advice::facts::condition::Condition;
+use crate::advice::facts::subject::Subject;
+use crate::advice::facts::survey::{Cause, Listed, Lists, Scope};
+use crate::advice::finding::{Effect, Finding, Severity};
+use crate::advice::remedies::{Action, Remedy};
+use crate::advice::stop::Cost;
+use crate::controller::configs::own;
+use crate::controller::partitions::stop::blocks_writes;
+use crate::image::{Broker, FoundPartition, Partition};
+use crate::keys::{SICK_ACTION, SICK_BROKERS};
+use crate::types::format::{count, examples, form};
+use crate::types::{Diagnosis, Illness, NodeId};
+
+pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
+    let all = subject.quorum.diagnoses();
+    let listed = subject.quorum.listed_as_sick(subject.image());
+    let listed = listed.filter(|id| !all.contains_key(id));
+    let found = all.values().map(|it| diagnosed(subject, it));
+    let found = found.chain(listed.map(|id| awaits_trial(subject, id)));
+    Vec::from_iter(found.filter(|it| match subject.scope {
+        Scope::Cluster => true,
+        Scope::Broker(id) if it.brokers == [id] => true,
+        _ => !it.effects.is_empty(),
+    }))
+}
+
+/// Whether the findings of this file replace that of `cause`, which would say to wait or to start.
+pub(super) fn explains(
+    subject: &Subject<'_>,
+    all: &BTreeMap<i32, Diagnosis>,
+    cause: Cause,
+    lists: &Lists,
+) -> bool {
+    let illness = |id: i32| all.get(&id).map(|it| it.illness);
+    let stalls = |id| {
+        !matches!(
+            illness(id),
+            None | Some(Illness::Outdated | Illness::Unreachable)
+        )
+    };
+    let has_sick_leader = |it: Partition<'_>| illness(it.leader()).is_some_and(Illness::is_grave);
+    let mut partitions = lists
+        .iter()
+        .flat_map(|it| subject.partitions(it))
+        .map(|it| it.state);
+    match cause {
+        Cause::Down(id) => {
+            illness(id) == Some(Illness::Hung) && lists[Condition::Offline as usize].count == 0
+        }
+        Cause::Lagging(id) => {
+            // A trial takes a healthy follower out of one ISR.
+            let listed = Vec::from_iter(subject.quorum.listed_as_sick(subject.image()));
+            let is_trial = |it: Partition<'_>| {
+                listed.contains(&it.leader()) && lists[Condition::UnderMinIsr as usize].count == 0
+            };
+            stalls(id) || partitions.all(|it| has_sick_leader(it) || is_trial(it))
+        }
+        Cause::Unfollowed(leader) => partitions.all(|it| {
+            has_sick_leader(it) || it.replicas().iter().all(|id| *id == leader || stalls(*id))
+        }),
+        _ => false,
+    }
+}
+
+fn is_active(subject: &Subject<'_>, id: NodeId) -> bool {
+    subject.image().broker(id).is_some_and(Broker::is_active)
+}
+
+fn diagnosed(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
+    let (effects, is_active) = (
+        effects(subject, diagnosis),
+        is_active(subject, diagnosis.broker),
+    );
+    // Other verdicts may concern single partitions, so only the ISRs prove an outage then.
+    let is_proven = |effect: &&Effect| {
+        diagnosis.illness.is_grave()
+            || subject.partitions(&effect.partitions).any(
+                |FoundPartition {
+                     topic, state: it, ..
+                 }| {
+                    let min_isr = subject.counts.default_min_isr.with_config(topic.config());
+                    effect.condition.applies(it, min_isr)
+                },
+            )
+    };
+    let severities = effects
+        .iter()
+        .filter(is_proven)
+        .map(|it| Severity::of(it.condition));
+    let severity = severities.fold(Severity::Degraded, Severity::min);
+    let (mut advice, remedies) = cure(subject, diagnosis, severity == Severity::Critical);
+    if diagnosis.illness.is_grave() && is_active {
+        advice += &failover(subject, diagnosis.broker.0);
+    }
+    let topics = BTreeSet::from_iter(effects.iter().flat_map(|it| it.partitions.topics()));
+    Finding {
+        brokers: vec![diagnosis.broker.0],
+        topics: topics.into_iter().cloned().collect(),
+        effects,
+        remedies,
+        ..Finding::new(
+            Check::BrokerSick,
+            severity,
+            evidence(diagnosis, is_active),
+            advice,
+        )
+    }
+}
+
+fn evidence(it: &Diagnosis, is_active: bool) -> String {
+    let (id, total) = (it.broker, it.peers.len());
+    let peers = format!(
+        "{} {}",
+        form(total, "broker", "brokers"),
+        examples(&it.peers, total)
+    );
+    let rest = match it.illness {
+        Illness::Hung if !is_active || total == 0 => {
+            "is hung: it runs, but applies no metadata, so it stays out of service".to_owned()
+        }
+        Illness::Hung => {
+            format!("is hung: it runs, but copies nothing from {peers}, and applies no metadata")
+        }
+        Illness::Unreachable => {
+            format!("is unreachable for its followers: {peers} work, but copy nothing from it")
+        }
+        Illness::Lagging => {
+            format!("is lagging: it has stopped copying from {peers}, unlike other followers")
+        }
+        Illness::Outdated => "is outdated: it runs, but applies no metadata".to_owned(),
+        Illness::Unknown if total == 0 => {
+            "may be sick: it accepts connections, but answers no request".to_owned()
+        }
+        Illness::Unknown => {
+            format!("copies nothing from {peers}; either side or the network may be sick")
+        }
+    };
+    format!("Broker {id} {rest}.")
+}
+
+/// The ISRs do not show most of the partitions without writes: a hung leader never shrinks one.
+fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
+    let id = sick.broker.0;
+    let counts = |it: Partition<'_>| {
+        it.replicas().contains(&id)
+            && !matches!(subject.scope, Scope::Broker(only) if !it.replicas().contains(&only))
+    };
+    let is_cause = |it: Partition<'_>| match sick.illness {
+        Illness::Outdated => false,
+        illness if it.leader() == id => illness.is_grave(),
+        illness => illness != Illness::Unreachable && !it.isr().contains(&id),
+    };
+    let topics = subject.image().topics_unordered();
+    let topics =
+        topics.filter(|it| !matches!(subject.scope, Scope::Topic(only) if only != it.name()));
+    let mut topics =
+        Vec::from_iter(topics.filter(|topic| topic.partitions().any(|it| counts(it.1))));
+    topics.sort_unstable_by_key(|it| it.name());
+    let (mut blocked, mut short) = (Listed::default(), Listed::default());
+    for topic in topics {
+        let min_isr = subject.counts.default_min_isr.with_config(topic.config());
+        for (index, it) in topic.partitions().filter(|it| counts(it.1)) {
+            if blocks_writes(sick, it, min_isr) {
+                blocked.add(
+                    subject.listed_max(),
+                    FoundPartition {
+                        topic,
+                        index,
+                        state: it,
+                    },
+                );
+            } else if is_cause(it) && Condition::UnderReplicated.applies(it, min_isr) {
+                short.add(
+                    subject.listed_max(),
+                    FoundPartition {
+                        topic,
+                        index,
+                        state: it,
+                    },
+                );
+            }
+        }
+    }
+    let verb = match sick.illness.is_grave() {
+        true => form(blocked.count, "takes", "take"),
+        false => "may take",
+    };
+    let state = format!("{} under-replicated", form(short.count, "is", "are"));
+    let all = [
+        (
+            Condition::UnderMinIsr,
+            blocked,
+            format!("{verb} no acks=all writes"),
+        ),
+        (Condition::UnderReplicated, short, state),
+    ];
+    let all = all.into_iter().filter(|it| it.1.count > 0);
+    Vec::from_iter(all.map(|(condition, it, what)| Effect {
+        condition,
+        text: format!(
+            "{} {what}: {}.",
+            count(it.count, "partition"),
+            it.examples()
+        ),
+        partitions: it,
+    }))
+}
+
+fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, Vec<Remedy>) {
+    let id = diagnosis.broker.0;
+    let inspect = |advice| (advice, vec![Action::Inspect(id).into()]);
+    let repair = match diagnosis.illness {
+        Illness::Hung if !is_active(subject, diagnosis.broker) => {
+            return inspect(format!(
+                "Repair the disk of broker {id}. Once the disk works, a fenced broker returns by \
+                 itself. A restart may need SIGKILL."
+            ));
+        }
+        Illness::Outdated => {
+            return inspect(format!(
+                "Broker {id} misses each change of a leader. No stalled replica is known so far; \
+                 if writes time out, look again after a minute. Check the broker's log and the \
+                 disk of its metadata log, then restart the broker."
+            ));
+        }
+        Illness::Unknown => {
+            let named = [id]
+                .into_iter()
+                .chain(diagnosis.peers.iter().map(|it| it.0));
+            return (
+                "Check the disks and the logs of the named brokers, and the network between them. \
+                 Look again after a minute: a change of an ISR can reveal the cause."
+                    .to_owned(),
+                named.map(|id| Action::Inspect(id).into()).collect(),
+            );
+        }
+        Illness::Hung => format!("Repair the disk of broker {id}."),
+        Illness::Unreachable => format!(
+            "Repair the way from the other brokers to the advertised.listeners \
+             of broker {id}."
+        ),
+        Illness::Lagging => {
+            return inspect(format!(
+                "Check the disks of broker {id} and its connections to those leaders. If a disk \
+                 hangs, the partitions that it leads take no writes either. Look again after a \
+                 minute: the leaders drop the broker from their ISRs, which reveals a hung disk."
+            ));
+        }
+    };
+    if !blocks {
+        return inspect(repair);
+    }
+    let cost = Cost::of(subject, id);
+    if cost.harms_others {
+        return inspect(format!(
+            "{repair} A stop of the broker would move its leaders, but would harm other partitions \
+             or lose messages: `kraftd can-stop --node {id}` lists them."
+        ));
+    }
+    let how = match diagnosis.illness {
+        Illness::Unreachable => "",
+        _ => ", with SIGKILL: SIGTERM may never finish on a hung disk",
+    };
+    let mut advice = format!(
+        "Stop broker {id} now{how}. Messages with acks=1 that only this broker has are lost."
+    );
+    let mut remedies = vec![Remedy::stop_of_sick(id)];
+    if let Some(sentence) = cost.election {
+        advice += &format!(" {sentence}");
+        remedies.push(Action::CompareReplicas.into());
+    }
+    (
+        format!("{advice} {repair} Then start the broker."),
+        remedies,
+    )
+}
+
+/// What the controller could do or has done, as a further sentence.
+fn failover(subject: &Subject<'_>, id: i32) -> String {
+    let mut listed = subject.quorum.listed_as_sick(subject.image());
+    if subject.quorum.is_led_by_java() || !subject.has_failover() {
+        format!(" With {SICK_ACTION}=failover, a kraftd controller moves such leaders by itself.")
+    } else if listed.any(|it| it == id) {
+        " The failover moves only partitions with another safe replica on a healthy broker."
+            .to_owned()
+    } else {
+        format!(
+            " {SICK_ACTION} is failover, but the controller has not acted: it needs more evidence, \
+             or another broker is in trouble too."
+        )
+    }
+}
+
+fn awaits_trial(subject: &Subject<'_>, id: i32) -> Finding {
+    let kept = match subject.counts.brokers.get(&id).map_or(0, |it| it.leaders) {
+        0 => String::new(),
+        led => format!(
+            " It leads {}, as a trial or for lack of another replica.",
+            count(led, "partition")
+        ),
+    };
+    let text = format!("Broker {id} is listed as sick, so it comes last in elections.{kept}");
+    let advice = format!(
+        "Check its disks, and that the other brokers reach it; the controller's log has the \
+         verdict. The broker leads again once it passes a trial with one partition. To skip the \
+         trial after a repair, remove {SICK_BROKERS}:"
+    );
+    let place = own::place(subject.image(), SICK_BROKERS);
+    let removal = Action::DeleteConfigs(place, vec![SICK_BROKERS.to_owned()]);
+    Finding {
+        brokers: vec![id],
+        remedies: vec![Action::Inspect(id).into(), removal.into()],
+        ..Finding::new(Check::BrokerSick, Severity::Degraded, text, advice)
+    }
+}

@@ -1,0 +1,75 @@
+//! What the metadata says about the replicas that a broker has set aside.
+
+use std::collections::BTreeMap;
+
+use super::table::Check;
+use crate::advice::finding::Finding;
+use crate::image::Image;
+use crate::types::format::{count, examples};
+use crate::types::stray::Stray;
+
+const WAY_BACK: &str = "The broker serves no message of a stray folder, and never deletes one. \
+                        See docs/guide/emergencies.md#stray-partitions";
+
+/// The most alarming first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Assigned,
+    UnknownTopic,
+    Unchecked,
+    Moved,
+}
+
+impl Kind {
+    fn of(stray: &Stray, image: Option<&Image>) -> Self {
+        let (Some(image), Some(id), Some(broker)) = (image, stray.topic_id, stray.broker) else {
+            return Self::Unchecked;
+        };
+        let Some(topic) = image.topic_by_id(id) else {
+            return Self::UnknownTopic;
+        };
+        match topic.partition(stray.index) {
+            Some(partition) if partition.replicas().contains(&broker.0) => Self::Assigned,
+            Some(_) => Self::Moved,
+            None => Self::UnknownTopic,
+        }
+    }
+
+    const fn meaning(self) -> &'static str {
+        match self {
+            Self::Assigned => {
+                "This directory's metadata knows the topic id and has that replica on this broker, \
+                 so the partition may lack these messages."
+            }
+            Self::UnknownTopic => {
+                "This directory's metadata does not know the topic id or the partition. Either the \
+                 topic was deleted while the broker was down, or the broker has started with the \
+                 wrong metadata."
+            }
+            Self::Unchecked => "The topic id could not be compared with the metadata.",
+            Self::Moved => {
+                "This directory's metadata knows the topic id, and has that partition on other \
+                 brokers, as after a reassignment while the broker was down."
+            }
+        }
+    }
+}
+
+/// One finding for each kind, with at most `examples_max` names. `image` is the metadata of the
+/// same directory, if that is readable.
+pub fn findings(strays: &[Stray], image: Option<&Image>, examples_max: usize) -> Vec<Finding> {
+    let mut kinds = BTreeMap::<Kind, Vec<&str>>::new();
+    for stray in strays {
+        let folders = kinds.entry(Kind::of(stray, image)).or_default();
+        folders.push(&stray.folder);
+    }
+    Vec::from_iter(kinds.into_iter().map(|(kind, folders)| {
+        let names = match folders.len() <= examples_max {
+            true => folders.join(", "),
+            false => examples(&folders, folders.len()),
+        };
+        let total = count(folders.len(), "stray folder");
+        let text = format!("The directory has {total}: {names}. {}", kind.meaning());
+        Finding::advice(Check::StrayPartitions, text, WAY_BACK)
+    }))
+}

@@ -1,0 +1,172 @@
+//! Advice on topics: one finding for each weakness.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use super::table::Check;
+use crate::advice::facts::condition::Condition;
+use crate::advice::facts::layout::{CLEANUP, INTERNAL, THROTTLED, Weakness};
+use crate::advice::facts::subject::Subject;
+use crate::advice::facts::survey::{Scope, Survey};
+use crate::advice::finding::Finding;
+use crate::advice::remedies::Action;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
+use crate::controller::partitions::election::UNCLEAN;
+use crate::image::ConfigResource;
+use crate::keys::CRASH_DETECTION;
+use crate::types::format::{count, examples, form};
+
+pub(crate) const STATE_MIN_ISR: &str = "Set a default for the cluster, or give kraftd the brokers' \
+    value: a command or an observer with --min-isr or --bootstrap-server, a controller with \
+    min.insync.replicas in its file.";
+
+const ADD_REPLICAS: &str = "Add replicas, at most one for each broker: `kraftd plan --topic NAME \
+    --replication-factor N` plans the reassignment.";
+
+/// The check, what the topics have, and the remedy.
+const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
+    match weakness {
+        Weakness::SingleReplica => (
+            Check::SingleReplica,
+            "partitions with one replica, which a restart takes offline",
+            ADD_REPLICAS,
+        ),
+        Weakness::NoRestart => (
+            Check::NoRestart,
+            "no replica beyond min.insync.replicas, so a restart stops writes with acks=all",
+            ADD_REPLICAS,
+        ),
+        Weakness::MinIsrAboveReplicas => (
+            Check::MinIsrAboveReplicas,
+            "fewer replicas than min.insync.replicas, so writes succeed with fewer copies",
+            ADD_REPLICAS,
+        ),
+        Weakness::WeakMinIsr => (
+            Check::WeakMinIsr,
+            "3 or more replicas but min.insync.replicas=1, so acks=all can mean one copy",
+            "Require two copies while all replicas are in sync.",
+        ),
+        Weakness::UncleanElection => (
+            Check::UncleanElection,
+            "unclean elections enabled, which can lose acknowledged messages",
+            "Unless availability matters more than these messages, disable them.",
+        ),
+        Weakness::UnevenReplicas => (
+            Check::UnevenReplicas,
+            "partitions with different numbers of replicas",
+            "`kraftd plan --topic NAME --replication-factor N` plans the same number for all.",
+        ),
+        Weakness::RackSpread => (
+            Check::RackSpread,
+            "partitions in fewer racks than possible",
+            "Move replicas to the other racks with kafka-reassign-partitions.sh.",
+        ),
+        Weakness::RackLoss => (
+            Check::RackLoss,
+            "partitions whose writes stop if one rack fails",
+            "Place the replicas so that min.insync.replicas of them are outside any one rack.",
+        ),
+        Weakness::NotCompacted => (
+            Check::NotCompacted,
+            "no cleanup.policy=compact, so offsets, transactions or schemas can expire",
+            "Keep the last value of each key. Compaction deletes the older values, so set that \
+             policy for _schemas only if a schema registry owns the topic.",
+        ),
+        Weakness::Throttled => (
+            Check::TopicThrottle,
+            "throttled replicas, although nothing is being moved",
+            "With a rate on the brokers, that slows a restarted broker. Remove the lists.",
+        ),
+    }
+}
+
+/// The change of the configuration that removes the weakness.
+fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Action> {
+    let resource = ConfigResource::topic(topic);
+    Some(match weakness {
+        // The change would stop writes, or clear the eligible leaders of an offline partition.
+        Weakness::WeakMinIsr if subject.counts.topics.contains_key(topic) => return None,
+        Weakness::WeakMinIsr => Action::SetConfig(resource, MIN_ISR.into(), "2".into()),
+        Weakness::UncleanElection => Action::SetConfig(resource, UNCLEAN.into(), "false".into()),
+        // Any application can use the name `_schemas`.
+        Weakness::NotCompacted if !INTERNAL.contains(&topic) => return None,
+        Weakness::NotCompacted => Action::SetConfig(resource, CLEANUP.into(), "compact".into()),
+        Weakness::Throttled => {
+            let own = subject.image().topic_config(topic)?;
+            let keys = THROTTLED.into_iter().filter(|key| own.get(key).is_some());
+            Action::DeleteConfigs(resource, keys.map(str::to_owned).collect())
+        }
+        _ => return None,
+    })
+}
+
+/// Whether the active controller is known to fence a crashed broker before its session ends.
+fn fences_early(subject: &Subject<'_>) -> bool {
+    let quorum = subject.quorum;
+    quorum.leader.is_some() && !quorum.is_led_by_java() && subject.policy().detects_crashes()
+}
+
+pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+    let mut found = Vec::from_iter(assumed_min_isr(subject, survey));
+    for (&weakness, all) in &subject.counts.weaknesses {
+        let is_moving = |name: &Arc<str>| {
+            let counts = subject.counts.topics.get(name);
+            counts.is_some_and(|it| it[Condition::Reassigning as usize] > 0)
+        };
+        let mut all = Cow::Borrowed(all);
+        if weakness == Weakness::Throttled && all.iter().any(is_moving) {
+            all.to_mut().retain(|name| !is_moving(name));
+        }
+        let is_alone = weakness == Weakness::SingleReplica && subject.image().brokers().len() < 2;
+        let (topics, total): (Vec<Arc<str>>, usize) = match subject.scope {
+            _ if is_alone || all.is_empty() => continue,
+            Scope::Topic(name) if all.contains(name) => (vec![name.into()], 1),
+            Scope::Topic(_) | Scope::Broker(_) => continue,
+            Scope::Cluster => {
+                let internal = INTERNAL.into_iter().filter_map(|name| all.get(name));
+                let others = all.iter().filter(|it| !INTERNAL.contains(&&***it));
+                let first = internal.chain(others).take(subject.listed_max());
+                (first.cloned().collect(), all.len())
+            }
+        };
+        let (check, what, advice) = words(weakness);
+        let advice = match weakness {
+            Weakness::UncleanElection if fences_early(subject) => format!(
+                "{advice} If all replicas crash within seconds, such an election can also lose \
+                 the writes that kraftd's early fencing allowed in between. \
+                 {CRASH_DETECTION}=false turns that fencing off; writes then wait until the \
+                 session of a crashed broker ends."
+            ),
+            _ => advice.to_owned(),
+        };
+        let text = format!(
+            "{} {} {what}: {}.",
+            count(total, "topic"),
+            form(total, "has", "have"),
+            examples(&topics, total)
+        );
+        let first = topics.iter().take(subject.examples_max());
+        let actions = first.filter_map(|name| change(subject, weakness, name));
+        found.push(Finding {
+            remedies: actions.map(Into::into).collect(),
+            topics,
+            ..Finding::advice(check, text, &advice)
+        });
+    }
+    found
+}
+
+/// The assumption matters only while a partition has replicas outside its ISR.
+fn assumed_min_isr(subject: &Subject<'_>, survey: &Survey) -> Option<Finding> {
+    let defaults = &subject.counts.default_min_isr;
+    let value = defaults.assumed().filter(|_| defaults.is_guessed())?;
+    let matters = [Condition::UnderReplicated, Condition::Reassigning];
+    let text = format!(
+        "The metadata has no default for {MIN_ISR}. This assumes {value}; if the brokers' files \
+         have more, further partitions may reject acks=all."
+    );
+    let is_relevant = matters
+        .iter()
+        .any(|it| survey.affected[*it as usize].count > 0);
+    is_relevant.then(|| Finding::advice(Check::MinIsrAssumed, text, STATE_MIN_ISR))
+}

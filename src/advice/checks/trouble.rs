@@ -1,0 +1,505 @@
+//! Brokers and partitions that do not work: one finding for each cause.
+
+use std::collections::BTreeSet;
+
+use super::sick;
+use super::table::Check;
+use super::{comparisons, cut_off, moves, outages};
+use crate::advice::facts::condition::Condition;
+use crate::advice::facts::layout::THROTTLED;
+use crate::advice::facts::progress;
+use crate::advice::facts::subject::Subject;
+use crate::advice::facts::survey::{Cause, Listed, Lists, Scope, Survey};
+use crate::advice::facts::timeline::{BrokerEvent, Since};
+use crate::advice::finding::{Effect, Finding, Severity};
+use crate::advice::plan::check_drain;
+use crate::advice::remedies::candidates::is_compared;
+use crate::advice::remedies::explain::{earliest, shortage, would_erase};
+use crate::advice::remedies::{Action, Remedy};
+use crate::image::{BrokerPhase, Partition};
+use crate::node::Replica;
+use crate::types::NoteKind;
+use crate::types::format::{EXAMPLES_MAX, clock, count, form, list, number};
+use crate::types::protection::Protection;
+use crate::types::shell::word;
+use crate::types::silence::BROKER_SILENT_MS;
+use crate::types::silence::STOP_EVIDENCE_MS;
+use crate::types::{NodeId, Timestamp};
+
+pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+    let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();
+    let (mut found, diagnoses) = (sick::findings(subject), subject.quorum.diagnoses());
+    for broker in subject.image().brokers().values() {
+        let id = broker.id.0;
+        if ![Scope::Cluster, Scope::Broker(id)].contains(&subject.scope) {
+            continue;
+        }
+        let load = subject.counts.brokers.get(&id);
+        if broker.fenced {
+            causes.insert(Cause::Down(id));
+        } else if load.is_some_and(|it| it.offline_directories(broker) > 0) {
+            causes.insert(Cause::Directory(id));
+        }
+    }
+    let (none, mut has_command) = (Lists::default(), false);
+    for cause in causes {
+        let lists = survey.causes.get(&cause).unwrap_or(&none);
+        if sick::explains(subject, &diagnoses, cause, lists) {
+            continue;
+        }
+        let running = match cause {
+            Cause::Down(id) => cut_off::finding(subject, id),
+            _ => None,
+        };
+        let mut finding = running.unwrap_or_else(|| {
+            let mut finding = of_cause(subject, cause, lists);
+            add_progress(subject, &mut finding, cause, lists);
+            if let Cause::Down(id) | Cause::Directory(id) = cause {
+                outages::blame_full_disk(subject, id, &mut finding);
+            }
+            warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
+            finding
+        });
+        add_effects(subject, &mut finding, lists);
+        let offline = &lists[Condition::Offline as usize];
+        mention_election(subject, &mut finding, offline, &mut has_command);
+        found.push(finding);
+    }
+    found.extend(silent_brokers(subject));
+    found.extend(unconfirmed_brokers(subject));
+    found
+}
+
+/// One command covers all partitions, so only one finding has it. For a topic, the explanations do.
+fn mention_election(
+    subject: &Subject<'_>,
+    finding: &mut Finding,
+    offline: &Listed,
+    has_command: &mut bool,
+) {
+    let (compared, others): (Vec<_>, Vec<_>) = subject
+        .partitions(offline)
+        .partition(|it| is_compared(subject, *it));
+    let note = subject.notes(NoteKind::Comparing).next();
+    if let Some(note) = note.filter(|_| !compared.is_empty()) {
+        if let Some(advice) = comparisons::of_loading_broker(subject, finding) {
+            finding.advice = advice;
+        }
+        finding.advice += &format!(
+            " The controller compares the logs, and elects by itself. For {}.",
+            note.note
+        );
+        finding.advice += &comparisons::awaited(subject);
+        finding.remedies.push(Action::AwaitComparison.into());
+    }
+    let runs = |it: Partition<'_>| {
+        it.replicas()
+            .iter()
+            .any(|id| subject.image().may_lead(it, *id))
+    };
+    if others.iter().any(|it| runs(it.state))
+        && !matches!(subject.scope, Scope::Topic(_))
+        && !std::mem::replace(has_command, true)
+    {
+        finding.advice += " `kraftd elect` shows the best running replica of each offline \
+                           partition; as a last resort, add --execute.";
+        finding.remedies.push(Action::CompareReplicas.into());
+    }
+}
+
+const WAIT_ADVICE: &str = "The wait lasts up to a minute after the start of a broker, up to 5 \
+    minutes while a broker loads its logs, or as long as kraftd.election.compare.ms says.";
+const REFILLED: &str = "A leader fills such a replica. An offline partition needs the old disk or \
+    `kraftd elect`: do not enable unclean elections, and see `kraftd status` without --topic.";
+
+fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
+    let mut offline = subject.partitions(&lists[Condition::Offline as usize]);
+    let is_waiting = offline.all(|it| is_compared(subject, it));
+    let (check, broker, what, advice) = match cause {
+        Cause::Down(id) => return broker_down(subject, id, lists),
+        Cause::Directory(id) if subject.quorum.has_note(NodeId(id), NoteKind::NewDisk) => (
+            Check::DirectoryOffline,
+            Some(id),
+            format!("Broker {id} has replicas on a disk that was replaced"),
+            REFILLED.to_owned(),
+        ),
+        Cause::Directory(id) => (
+            Check::DirectoryOffline,
+            Some(id),
+            format!("Broker {id} has replicas in an offline log directory"),
+            format!("Repair or replace the disk, then restart broker {id}."),
+        ),
+        Cause::Lagging(id) => (
+            Check::ReplicaLagging,
+            Some(id),
+            format!("Broker {id} runs, but has replicas that are not in sync"),
+            format!(
+                "After a restart, wait. Otherwise check the log and the disk of broker {id}. The \
+                 cause can also be a leader that it does not reach: {}.",
+                list(others(subject, lists, id, |it| vec![it.leader()]))
+            ),
+        ),
+        Cause::Unfollowed(id) => (
+            Check::FollowersLagging,
+            Some(id),
+            format!("Broker {id} leads partitions whose followers all run, but are not in sync"),
+            format!(
+                "If the followers have restarted, wait. Otherwise check that they reach broker \
+                 {id} at its advertised.listeners, and its log and its disk."
+            ),
+        ),
+        Cause::NoCandidate if is_waiting => (
+            Check::ComparingReplicas,
+            None,
+            "An election waits for a comparison of the replicas".to_owned(),
+            WAIT_ADVICE.to_owned(),
+        ),
+        Cause::NoCandidate => (
+            Check::NoCandidate,
+            None,
+            "All replicas of a partition run, but none is known to have all messages".to_owned(),
+            "Only an unclean election helps, and it can lose messages.".to_owned(),
+        ),
+        Cause::Reassignment => (
+            Check::ReassignmentBlocksWrites,
+            None,
+            "A reassignment raises the number of replicas that must be in sync".to_owned(),
+            "Wait until a new replica has caught up, raise its throttle, or cancel the move."
+                .to_owned(),
+        ),
+    };
+    let since = earliest(subject, lists);
+    let text = format!("{what}{}.", Since::clause(since, subject.now));
+    Finding {
+        since,
+        brokers: Vec::from_iter(broker),
+        remedies: actions(subject, cause, lists)
+            .into_iter()
+            .map(Remedy::from)
+            .collect(),
+        ..Finding::new(check, Severity::Degraded, text, advice)
+    }
+}
+
+/// Adds what is measured of the missing followers. One that does not advance gets no advice to
+/// wait.
+fn add_progress(subject: &Subject<'_>, finding: &mut Finding, cause: Cause, lists: &Lists) {
+    let followers = match cause {
+        Cause::Lagging(id) => vec![id],
+        Cause::Unfollowed(id) => others(subject, lists, id, |state| state.replicas().to_vec()),
+        Cause::Reassignment => others(subject, lists, -1, |state| state.adding().to_vec()),
+        Cause::Down(_) | Cause::Directory(_) | Cause::NoCandidate => return,
+    };
+    let is_move = cause == Cause::Reassignment;
+    let known = Vec::from_iter(
+        followers
+            .iter()
+            .filter_map(|id| subject.quorum.progress(subject.image(), *id, is_move)),
+    );
+    if !known.is_empty() && known.iter().all(|progress| progress.is_stuck) {
+        let leaders = list(others(subject, lists, -1, |state| vec![state.leader()]));
+        finding.advice = format!(
+            "Read the errors of ReplicaFetcher in the follower's log. Check its disk, and its way \
+             to the leaders ({leaders}): their advertised.listeners, the certificates and the \
+             login."
+        );
+        finding
+            .remedies
+            .retain(|remedy| !matches!(remedy.action, Action::WaitFor(_)));
+        if matches!(cause, Cause::Lagging(_)) {
+            finding.check = Check::ReplicaStuck;
+        }
+    }
+    let sentences = String::from_iter(
+        known
+            .into_iter()
+            .map(|known| progress::sentence(known) + " "),
+    );
+    finding.advice.insert_str(0, &sentences);
+    if !is_move {
+        blame_throttle(subject, finding, lists);
+    }
+}
+
+/// In the order of their likelihood: the metadata does not show which end of a connection fails.
+fn actions(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Vec<Action> {
+    let (id, others) = match cause {
+        Cause::Directory(id) => return vec![Action::RepairDirectory(id)],
+        Cause::Lagging(id) => (id, others(subject, lists, id, |it| vec![it.leader()])),
+        Cause::Unfollowed(id) => (id, others(subject, lists, id, |it| it.replicas().to_vec())),
+        Cause::Reassignment => {
+            let added = others(subject, lists, -1, |it| it.adding().to_vec());
+            return added.into_iter().map(Action::WaitFor).collect();
+        }
+        Cause::Down(_) | Cause::NoCandidate => return Vec::new(),
+    };
+    let suspects = [id].into_iter().chain(others).map(Action::Inspect);
+    [Action::WaitFor(id)].into_iter().chain(suspects).collect()
+}
+
+/// The first brokers other than `id` that `select` finds in the listed partitions.
+fn others(
+    subject: &Subject<'_>,
+    lists: &Lists,
+    id: i32,
+    select: fn(Partition<'_>) -> Vec<i32>,
+) -> Vec<i32> {
+    let partitions = lists.iter().flat_map(|it| subject.partitions(it));
+    let ids = BTreeSet::from_iter(partitions.flat_map(|it| select(it.state)));
+    ids.into_iter()
+        .filter(|it| *it != id)
+        .take(EXAMPLES_MAX)
+        .collect()
+}
+
+/// A throttle that a reassignment has left behind can keep a replica out of sync for ever.
+fn blame_throttle(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
+    let topics = lists.iter().flat_map(Listed::topics);
+    let mut configs = topics.filter_map(|name| subject.image().topic_config(name));
+    if configs.any(|it| THROTTLED.iter().any(|key| it.get(key).is_some()))
+        && let Some(throttle) =
+            moves::throttles(subject, &moves::RATES).filter(|it| !it.remedies.is_empty())
+    {
+        finding.advice += " First remove the replication throttle, which no reassignment needs:";
+        finding.remedies.splice(..0, throttle.remedies);
+    }
+}
+
+/// Why a start may not bring the broker back, as a further sentence of the advice.
+fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
+    let (image, node) = (subject.image(), NodeId(id));
+    if subject.quorum.refused.contains(&node) || subject.quorum.has_note(node, NoteKind::Refused) {
+        return Some(
+            " The controller has refused its process; another finding says why.".to_owned(),
+        );
+    }
+    let mut voters = subject.quorum.voters.iter();
+    let age_ms = voters
+        .find(|it| it.key.id == node)
+        .and_then(|it| it.fetch_age_ms);
+    if age_ms.is_some_and(|ms| ms <= STOP_EVIDENCE_MS) {
+        return Some(format!(
+            " Node {id} runs as a controller: if it has lost its broker role, drain it with \
+             `kraftd plan --drain {id}`, and unregister the broker."
+        ));
+    }
+    let own = &image.broker(node)?.endpoints;
+    let is_own = |host: &str, port| own.iter().any(|it| (&*it.host, it.port) == (host, port));
+    let mut others = image
+        .brokers()
+        .values()
+        .filter(|it| it.id != node && it.is_active());
+    let other = others
+        .find(|broker| broker.endpoints.iter().any(|it| is_own(&it.host, it.port)))?
+        .id;
+    Some(format!(
+        " Broker {other} now has its address: if that is the same machine, restore its old node.id \
+         and its data."
+    ))
+}
+
+/// What to do if the broker does not return, as further sentences. A drain must move something.
+fn retirement(subject: &Subject<'_>, id: i32, lists: &Lists, actions: &mut Vec<Action>) -> String {
+    let [offline, led @ ..] = lists;
+    let led = Vec::from_iter(led.iter().flat_map(|it| subject.partitions(it)));
+    let stay = match offline.count {
+        0 => "",
+        _ => {
+            " Offline partitions can move to other brokers only after they have a leader: see \
+             docs/guide/emergencies.md#a-broker-is-dead-for-good."
+        }
+    };
+    match check_drain(subject.image(), id, &led) {
+        _ if led.is_empty() => stay.to_owned(),
+        Ok(()) => {
+            actions.push(Action::Drain(id));
+            " If it was retired, the commands below move its replicas to other brokers.".to_owned()
+                + stay
+        }
+        Err(why) => format!(" If it was retired, its drain has an obstacle: {why}"),
+    }
+}
+
+fn broker_down(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
+    let (broker, event) = (
+        subject.image().broker(NodeId(id)),
+        subject.timeline.broker_state(id),
+    );
+    let since = event.map(|(time, _)| Since::exactly(time));
+    let since = since.or_else(|| subject.timeline.before_start());
+    let state = match BrokerPhase::of(broker) {
+        BrokerPhase::Unregistered => "is not registered",
+        BrokerPhase::ShuttingDown | BrokerPhase::Active => "is shutting down",
+        BrokerPhase::ShutDown => "is shut down",
+        BrokerPhase::Fenced => "is fenced",
+    };
+    let at = |time| clock(time, subject.now);
+    let endpoint = broker.and_then(|it| it.endpoints.first());
+    let address = endpoint.map(|it| format!(" ({})", Replica::address(&it.host, it.port)));
+    let name = format!("broker {id}{}", address.unwrap_or_default());
+    let mut advice = format!("Start {name}.");
+    let text = match event {
+        Some((time, BrokerEvent::Registered)) => {
+            advice = format!("Wait for {name}. If this lasts, check that it still runs.");
+            format!(
+                "Broker {id} is still fenced after its start at {}.",
+                at(time)
+            )
+        }
+        Some((time, event)) => format!("Broker {id} {} at {}.", subject.words(id, event), at(time)),
+        None => format!("Broker {id} {state}{}.", Since::clause(since, subject.now)),
+    };
+    let is_long = subject.may_be_retired(id);
+    let mut finding = if is_long && !subject.counts.brokers.contains_key(&id) {
+        let advice = "It has no replicas, but can get new ones and block upgrades. If it was \
+                      retired, unregister it:";
+        Finding {
+            remedies: vec![Action::UnregisterBroker(id).into()],
+            ..Finding::advice(Check::GhostBroker, text, advice)
+        }
+    } else {
+        let mut actions = match event {
+            Some((_, BrokerEvent::Registered)) => {
+                vec![Action::WaitFor(id), Action::StartBroker(id)]
+            }
+            _ => vec![Action::StartBroker(id)],
+        };
+        if let Some((starts, since)) = subject.restarts(id) {
+            advice = format!(
+                "It has started {starts} times since {}: its log says why it ends. Then start \
+                 {name}.",
+                at(since)
+            );
+            actions.insert(0, Action::Inspect(id));
+        }
+        advice.extend(obstacle(subject, id));
+        if is_long {
+            advice += &retirement(subject, id, lists, &mut actions);
+        }
+        let check = broker.map_or(Check::BrokerUnregistered, |_| Check::BrokerDown);
+        Finding {
+            remedies: actions.into_iter().map(Remedy::from).collect(),
+            ..Finding::new(check, Severity::Degraded, text, advice)
+        }
+    };
+    (finding.since, finding.brokers) = (since, vec![id]);
+    finding
+}
+
+/// Kafka elects the last replica in sync whatever is left of it.
+fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Listed) {
+    let shared =
+        || (subject.partitions(offline).map(|it| it.state)).filter(|it| it.replicas().len() > 1);
+    let (&[id], Some(_)) = (&finding.brokers[..], shared().next()) else {
+        return;
+    };
+    if subject.quorum.has_note(NodeId(id), NoteKind::NewDisk) {
+        return;
+    }
+    if shared().any(|it| would_erase(subject, it, id)) {
+        finding.remedies = vec![Action::StopBroker(id).into()];
+        finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
+    }
+    finding.advice += match subject.quorum.leader_has(Protection::ReplacedDisks) {
+        true => {
+            " On a new disk, the controller keeps it from leading, unless a topic allows unclean \
+             elections. If its data is lost, elect another replica first."
+        }
+        false => {
+            " On a new disk it can lead with empty replicas. The other replicas would then delete \
+             all their messages: if its data is lost, elect another replica first."
+        }
+    };
+}
+
+fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
+    for (condition, listed) in Condition::ALL.into_iter().zip(lists) {
+        if listed.count == 0 {
+            continue;
+        }
+        let more = if finding.effects.is_empty() {
+            ""
+        } else {
+            "more "
+        };
+        let (total, verb) = (listed.count, form(listed.count, "is", "are"));
+        let names = listed.examples();
+        let text = match condition {
+            Condition::UnderMinIsr => {
+                let mut needs = BTreeSet::new();
+                needs.extend(subject.partitions(listed).map(|it| shortage(subject, it)));
+                let common = needs.first().filter(|_| needs.len() == 1);
+                let common = common.filter(|_| !listed.is_cut());
+                format!(
+                    "{} {} acks=all: {names}{}.",
+                    count(total, "partition"),
+                    form(total, "rejects", "reject"),
+                    common.map(|it| format!(" ({it})")).unwrap_or_default()
+                )
+            }
+            _ => format!(
+                "{} {more}{} {verb} {}: {names}.",
+                number(total),
+                form(total, "partition", "partitions"),
+                condition.label()
+            ),
+        };
+        finding.severity = finding.severity.min(Severity::of(condition));
+        finding.effects.push(Effect {
+            condition,
+            partitions: listed.clone(),
+            text,
+        });
+    }
+    let names = lists.iter().flat_map(Listed::topics);
+    finding.topics = BTreeSet::from_iter(names).into_iter().cloned().collect();
+    let offline = lists[Condition::Offline as usize].names().next();
+    if let (Some(name), Scope::Cluster | Scope::Broker(_)) = (offline, subject.scope) {
+        let topic = word(&name.topic);
+        finding.advice += &format!(" `kraftd status --topic {topic}` lists all remedies.");
+    }
+}
+
+/// A broker that has crashed stays in every ISR until its session ends.
+fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
+    let ages = subject.quorum.fetch_ages_ms.iter();
+    let silent = ages.filter(|(id, ms)| {
+        let is_active = subject.image().broker(**id).is_some_and(|it| !it.fenced);
+        is_active && **ms > BROKER_SILENT_MS && !subject.quorum.has_note(**id, NoteKind::Sick)
+    });
+    let findings = silent.map(|(id, ms)| {
+        let time = Timestamp(subject.now.0.saturating_sub_unsigned(*ms));
+        let since = Some(Since::exactly(time));
+        let clause = Since::clause(since, subject.now);
+        let text = format!("Broker {id} is not fenced, but has fetched no metadata{clause}.");
+        let advice = "Check that it runs. Its partitions may be worse off than they are shown.";
+        Finding {
+            since,
+            brokers: vec![id.0],
+            remedies: vec![Action::Inspect(id.0).into()],
+            ..Finding::new(Check::BrokerSilent, Severity::Degraded, text, advice)
+        }
+    });
+    findings.collect()
+}
+
+/// A new leader gives every active broker a whole session, also those that have died.
+fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
+    let quorum = Some(subject.quorum).filter(|it| it.is_whole)?;
+    let has_fetched = |id: &NodeId| quorum.fetch_ages_ms.contains_key(id) || quorum.has_voter(*id);
+    let brokers = subject.image().brokers().iter();
+    let missing = brokers
+        .filter(|(id, it)| !it.fenced && !has_fetched(id) && !quorum.has_note(**id, NoteKind::Sick))
+        .map(|(id, _)| id.0);
+    let brokers = Vec::from_iter(missing.filter(|id| subject.timeline.precedes_leader(*id)));
+    let text = format!(
+        "{} not fetched metadata from the present leader yet, such as broker {}.",
+        count(brokers.len(), "broker") + if brokers.len() == 1 { " has" } else { " have" },
+        brokers.first()?
+    );
+    let advice = "Try again in some seconds: a broker that has died is fenced then.";
+    Some(Finding {
+        brokers,
+        ..Finding::new(Check::BrokerUnconfirmed, Severity::Unknown, text, advice)
+    })
+}

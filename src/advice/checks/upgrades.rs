@@ -1,0 +1,130 @@
+//! Advice on the levels of features.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::table::Check;
+use crate::advice::facts::subject::Subject;
+use crate::advice::finding::Finding;
+use crate::advice::remedies::Action;
+use crate::image::FeatureRange;
+use crate::types::NodeId;
+use crate::types::features::{
+    ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
+};
+use crate::types::format::{examples, list};
+
+fn level_name(level: i16) -> String {
+    let known = MetadataVersion::from_level(level);
+    known.map_or_else(|| format!("level {level}"), |it| it.name().to_owned())
+}
+
+/// As in the controller, every registered node counts, also one that does not run.
+pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
+    let image = subject.image();
+    let highest = |features: &BTreeMap<String, FeatureRange>| {
+        features.get(METADATA_VERSION).map_or(0, |(_, max)| *max)
+    };
+    let brokers = image.brokers().values();
+    let brokers = brokers.map(|it| ("broker", it.id, highest(&it.features)));
+    let controllers = image.controllers().values();
+    let controllers = controllers.map(|it| ("controller", it.id, highest(&it.features)));
+    let nodes: Vec<(&str, NodeId, i16)> = brokers.chain(controllers).collect();
+    // Only a broker shows that an upgrade has begun: kraftd supports every level from the start.
+    let of_brokers = nodes.iter().filter(|it| it.0 == "broker");
+    let (Some(used), Some(common), Some(newest)) = (
+        image.features().metadata_version(),
+        nodes.iter().map(|(.., level)| *level).min(),
+        of_brokers.map(|(.., level)| *level).max(),
+    ) else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    let (name, uses) = (level_name(common), used.name());
+    let mut voters = subject.quorum.voter_ids();
+    let are_known =
+        used.controller_registration() && voters.all(|id| image.controllers().contains_key(&id));
+    if common > used.level() {
+        let (check, who, advice) = match are_known {
+            true => (
+                Check::UpgradeAvailable,
+                "nodes",
+                "An upgrade can rarely be undone.",
+            ),
+            false => (
+                Check::UpgradeUnknown,
+                "registered nodes",
+                "Not every controller is registered: check their releases first. An upgrade can \
+                 rarely be undone.",
+            ),
+        };
+        let text = format!(
+            "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
+            BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
+        );
+        found.push(match image.brokers().values().all(|it| it.is_active()) {
+            true => Finding {
+                remedies: vec![Action::UpgradeFeature(METADATA_VERSION, common).into()],
+                ..Finding::advice(check, text, advice)
+            },
+            false => Finding::advice(check, text, "Wait until all brokers run."),
+        });
+    }
+    found.extend(features_behind(subject, used, are_known).filter(|_| common <= used.level()));
+    if newest > common.max(used.level()) {
+        let older = nodes.iter().filter(|(.., level)| *level < newest);
+        let names = older.clone();
+        let names = names.map(|(role, id, level)| format!("{role} {id} ({})", level_name(*level)));
+        let names = Vec::from_iter(names);
+        let text = format!(
+            "The upgrade of {METADATA_VERSION} from {uses} to {} is blocked by {}.",
+            level_name(newest),
+            examples(&names, names.len())
+        );
+        let advice = "Upgrade these nodes, or unregister those that were retired.";
+        let brokers = older.filter(|it| it.0 == "broker").map(|it| it.1.0);
+        found.push(Finding {
+            brokers: brokers.collect(),
+            ..Finding::advice(Check::UpgradeBlocked, text, advice)
+        });
+    }
+    found
+}
+
+/// An upgrade of `metadata.version` raises no other feature. `kraft.version` changes the kind of
+/// the quorum, which is a decision of its own.
+fn features_behind(
+    subject: &Subject<'_>,
+    used: MetadataVersion,
+    are_known: bool,
+) -> Option<Finding> {
+    let image = subject.image();
+    let brokers = image.brokers().values().map(|it| &it.features);
+    let nodes = brokers.chain(image.controllers().values().map(|it| &it.features));
+    let others = FEATURES.iter().filter(|it| it.name != KRAFT_VERSION);
+    let levels = others.map(|it| (it.name, it.default_level(used)));
+    let behind = Vec::from_iter(levels.filter(|(name, level)| {
+        let mut ranges = nodes.clone().map(|it| it.get(*name));
+        image.features().level(name) < *level
+            && ranges.all(|range| range.is_some_and(|it| it.1 >= *level))
+    }));
+    let text = format!(
+        "A new cluster with {METADATA_VERSION} {} would also have {}.",
+        used.name(),
+        list(behind.iter().map(|(name, level)| format!("{name}={level}")))
+    );
+    // The controller would write its own minimum as the default, over that of the brokers' files.
+    let is_risky = |name| name == ELR_VERSION && subject.counts.default_min_isr.assumed().is_some();
+    let mut advice = "Raise those that you want while all nodes run.".to_owned();
+    if behind.iter().any(|it| is_risky(it.0)) {
+        advice += &format!(" Before {ELR_VERSION}, set min.insync.replicas for all brokers.");
+    }
+    // A controller refuses a level unless it knows that all voters support it.
+    let all_run = are_known && image.brokers().values().all(|it| it.is_active());
+    let safe = behind.iter().filter(|it| all_run && !is_risky(it.0));
+    (!behind.is_empty()).then(|| Finding {
+        remedies: safe
+            .map(|it| Action::UpgradeFeature(it.0, it.1).into())
+            .collect(),
+        ..Finding::advice(Check::FeaturesBehind, text, &advice)
+    })
+}

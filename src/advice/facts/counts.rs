@@ -1,0 +1,357 @@
+//! Counts over all partitions. An update reads only what has changed.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+
+use foldhash::fast::FixedState;
+use indexmap::IndexMap;
+
+use super::condition::{ByCondition, Condition};
+use super::layout::{Layout, Weakness};
+use super::survey::{LISTED_MAX, Scope, Survey};
+use crate::controller::configs::min_isr::{Defaults, MinIsr};
+use crate::image::diff::{TopicChange, TopicChangeKind};
+use crate::image::{Broker, Image, Partition, TopicRef, configs};
+use crate::types::Uuid;
+use crate::types::ids::DIR_MIGRATING;
+
+/// The counts of one image.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Counts {
+    image: Image,
+    pub default_min_isr: Defaults,
+    total: ByCondition,
+    /// Only topics that need attention.
+    pub topics: BTreeMap<Arc<str>, ByCondition>,
+    /// Only brokers with replicas, registered or not.
+    pub brokers: BTreeMap<i32, Load>,
+    layout: Layout,
+    /// The topics with each weakness that occurs.
+    pub(crate) weaknesses: BTreeMap<Weakness, BTreeSet<Arc<str>>>,
+    /// Computed on demand, and kept until a topic or a broker changes.
+    survey: OnceLock<Survey>,
+}
+
+/// The partitions of a broker.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Load {
+    pub leaders: usize,
+    /// Partitions of which it is the first replica.
+    pub preferred: usize,
+    /// Those of them that another broker leads, although this one is in sync.
+    pub displaced: usize,
+    /// Its replicas outside of the ISR.
+    pub(crate) out_of_sync: usize,
+    by_directory: BTreeMap<u128, usize>,
+}
+
+impl Load {
+    pub fn replicas(&self) -> usize {
+        self.by_directory.values().sum()
+    }
+
+    /// The replicas that are older than `metadata.version` 3.7-IV2, until their broker restarts.
+    pub(crate) fn has_replicas_without_directory(&self) -> bool {
+        self.by_directory.contains_key(&DIR_MIGRATING.as_u128())
+    }
+
+    pub fn offline_directories(&self, broker: &Broker) -> usize {
+        self.by_directory
+            .keys()
+            .filter(|id| !broker.has_online_dir(Uuid::from_u128(**id)))
+            .count()
+    }
+}
+
+impl Counts {
+    pub const fn image(&self) -> &Image {
+        &self.image
+    }
+
+    /// Whether a topic belongs to Kafka or a tool. Lists have such topics after those of the users.
+    pub fn is_internal(topic: &str) -> bool {
+        topic.starts_with("__")
+    }
+
+    /// The topics that need attention, by name, with the internal ones last.
+    pub fn troubled(&self) -> impl Iterator<Item = (&Arc<str>, &ByCondition)> {
+        let part = move |wanted| {
+            self.topics
+                .iter()
+                .filter(move |it| Self::is_internal(it.0) == wanted)
+        };
+        part(false).chain(part(true))
+    }
+
+    /// Reads only the topics that need attention.
+    pub(crate) fn survey(&self, scope: Scope<'_>, limit: usize) -> Survey {
+        let names = self.troubled().map(|it| it.0);
+        let names = names.filter(|name| !matches!(scope, Scope::Topic(only) if *only != ***name));
+        let topics = names.filter_map(|name| self.image.topic_by_name(name));
+        Survey::of(&self.image, topics, &self.default_min_isr, scope, limit)
+    }
+
+    pub(crate) fn cached_survey(&self) -> &Survey {
+        self.survey
+            .get_or_init(|| self.survey(Scope::Cluster, LISTED_MAX))
+    }
+
+    pub const fn of(&self, condition: Condition) -> usize {
+        self.total[condition as usize]
+    }
+
+    pub fn min_isr(&self, topic: &str) -> MinIsr<'_> {
+        self.default_min_isr.of_topic(&self.image, topic)
+    }
+
+    /// Makes these the counts of `image`.
+    pub fn update(&mut self, image: &Image, default_min_isr: Defaults) {
+        let layout = Layout::new(image);
+        if default_min_isr != self.default_min_isr
+            || layout != self.layout
+            || self.image.topic_count() == 0
+        {
+            *self = Self {
+                image: image.clone(),
+                default_min_isr,
+                layout,
+                ..Self::default()
+            };
+            return self.count(image.topics_unordered(), 1);
+        }
+        let before = std::mem::replace(&mut self.image, image.clone());
+        let diff = before.diff(image);
+        let keys = diff.configs.iter().map(|change| change.key);
+        let configured = keys.filter(|it| it.kind == configs::TOPIC);
+        let mut whole: BTreeSet<&str> = configured.map(|it| it.name).collect();
+        if !whole.is_empty() || !diff.topics.is_empty() || before.brokers() != image.brokers() {
+            self.survey.take();
+        }
+        let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
+        for change in &diff.topics {
+            if whole.contains(change.name) || !self.recount_partitions(change, &mut loads) {
+                whole.insert(change.name);
+            }
+        }
+        self.brokers = loads.into_iter().collect();
+        for (image, sign) in [(&before, -1), (image, 1)] {
+            self.count(whole.iter().filter_map(|it| image.topic_by_name(it)), sign);
+        }
+        self.weaknesses.retain(|_, topics| !topics.is_empty());
+        self.brokers.retain(|_, load| {
+            load.by_directory.retain(|_, replicas| *replicas > 0);
+            !load.by_directory.is_empty()
+        });
+    }
+
+    /// Counts only the changed partitions of a topic, unless its weaknesses can have changed too.
+    fn recount_partitions(&mut self, change: &TopicChange<'_>, loads: &mut Loads) -> bool {
+        let Some(topic) = (change.after).filter(|_| change.kind() == TopicChangeKind::Changed)
+        else {
+            return false;
+        };
+        let min_isr = self.default_min_isr.with_config(topic.config());
+        let minimum = |it: Partition<'_>| min_isr.known_on_leader(it.leader());
+        let is_alike = |(old, new): (Partition<'_>, Partition<'_>)| {
+            old.replicas().iter().eq(new.replicas())
+                && old.directories() == new.directories()
+                && (old.reassigning(), minimum(old)) == (new.reassigning(), minimum(new))
+        };
+        let pairs = change.partitions.iter().map(|it| it.before.zip(it.after));
+        if !pairs.clone().all(|it| it.is_some_and(is_alike)) {
+            return false;
+        }
+        let mut own = match self.topics.entry(topic.shared_name()) {
+            Entry::Occupied(entry) => entry,
+            Entry::Vacant(entry) => entry.insert_entry(ByCondition::default()),
+        };
+        for (old, new) in pairs.flatten() {
+            for (it, sign) in [(old, -1), (new, 1)] {
+                count_state(it, min_isr, [own.get_mut(), &mut self.total], loads, sign);
+            }
+        }
+        if *own.get() == ByCondition::default() {
+            own.remove();
+        }
+        true
+    }
+
+    /// Adds topics (`sign` 1) or removes them (-1).
+    fn count<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
+        let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
+        topics.for_each(|topic| self.count_topic(topic, &mut loads, sign));
+        self.brokers = loads.into_iter().collect();
+    }
+
+    fn count_topic(&mut self, topic: TopicRef<'_>, loads: &mut Loads, sign: isize) {
+        let min_isr = self.default_min_isr.with_config(topic.config());
+        let mut own = ByCondition::default();
+        for (_, it) in topic.partitions() {
+            count_replicas(it, loads, sign);
+            count_state(it, min_isr, [&mut own, &mut self.total], loads, sign);
+        }
+        for weakness in self.layout.weaknesses(topic, topic.config(), min_isr) {
+            let topics = self.weaknesses.entry(weakness).or_default();
+            match sign < 0 {
+                true => topics.remove(topic.name()),
+                false => topics.insert(topic.shared_name()),
+            };
+        }
+        if sign < 0 {
+            self.topics.remove(topic.name());
+        } else if own != ByCondition::default() {
+            self.topics.insert(topic.shared_name(), own);
+        }
+    }
+}
+
+/// By broker. Each replica is a lookup.
+type Loads = IndexMap<i32, Load, FixedState>;
+
+const fn step(count: &mut usize, sign: isize) {
+    *count = count.saturating_add_signed(sign);
+}
+
+/// Adds the replicas of a partition (`sign` 1) or removes them (-1).
+fn count_replicas(partition: Partition<'_>, loads: &mut Loads, sign: isize) {
+    let replicas = partition.replicas().iter().zip(partition.directories());
+    for (at, (broker, directory)) in replicas.enumerate() {
+        let load = loads.entry(*broker).or_default();
+        step(
+            load.by_directory.entry(directory.as_u128()).or_default(),
+            sign,
+        );
+        step(&mut load.preferred, sign * isize::from(at == 0));
+    }
+}
+
+/// The same for what depends on its leader and its ISR.
+fn count_state(
+    partition: Partition<'_>,
+    min_isr: MinIsr<'_>,
+    [own, total]: [&mut ByCondition; 2],
+    loads: &mut Loads,
+    sign: isize,
+) {
+    for condition in Condition::ALL.into_iter().filter(|_| !partition.is_whole()) {
+        if condition.applies(partition, min_isr) {
+            step(&mut own[condition as usize], sign);
+            step(&mut total[condition as usize], sign);
+        }
+    }
+    let (leader, replicas) = (partition.leader(), partition.replicas());
+    if replicas.contains(&leader) {
+        step(&mut loads.entry(leader).or_default().leaders, sign);
+    }
+    for id in replicas.iter().filter(|id| !partition.isr().contains(id)) {
+        step(&mut loads.entry(*id).or_default().out_of_sync, sign);
+    }
+    if let Some(first) = replicas.first().filter(|it| **it != leader && leader >= 0)
+        && partition.isr().contains(first)
+    {
+        step(&mut loads.entry(*first).or_default().displaced, sign);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::configs::min_isr::KEY as MIN_ISR;
+    use crate::records::{
+        ConfigRecord, PartitionRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    };
+    use crate::types::Offset;
+
+    const TOPIC_ID: Uuid = Uuid::from_u128(777);
+
+    fn partition(partition_id: i32, leader: i32, isr: &[i32], adding: &[i32]) -> Record {
+        Record::from(PartitionRecord {
+            topic_id: TOPIC_ID,
+            partition_id,
+            leader,
+            replicas: [1, 2, 3][..].into(),
+            isr: isr.into(),
+            adding_replicas: adding.into(),
+            leader_epoch: 0,
+            partition_epoch: 0,
+            ..PartitionRecord::default()
+        })
+    }
+
+    fn min_isr(resource_type: i8, name: &str, value: &str) -> Record {
+        Record::from(ConfigRecord {
+            resource_type,
+            resource_name: name.into(),
+            name: MIN_ISR.into(),
+            value: Some(value.into()),
+            ..ConfigRecord::default()
+        })
+    }
+
+    fn topic() -> Record {
+        Record::from(TopicRecord {
+            name: "a".into(),
+            topic_id: TOPIC_ID,
+            ..TopicRecord::default()
+        })
+    }
+
+    #[test]
+    fn minimum_comes_from_topic_leader_cluster_or_an_assumption() {
+        let broker = RegisterBrokerRecord {
+            broker_id: 2,
+            ..RegisterBrokerRecord::default()
+        };
+        let assumed = "min ISR is in the brokers' files; assuming 1";
+        let (mut image, mut counts) = (Image::empty(), Counts::default());
+        for (record, below, text) in [
+            (topic(), 0, assumed),
+            (broker.into(), 0, assumed),
+            (partition(0, 2, &[2, 3], &[]), 0, assumed),
+            // One replica, which a reassignment is copying.
+            (partition(1, 1, &[1], &[2, 3]), 0, assumed),
+            (min_isr(configs::BROKER, "", "2"), 1, "min ISR 2"),
+            (
+                min_isr(configs::BROKER, "2", "3"),
+                2,
+                "min ISR 2; 3 where broker 2 leads",
+            ),
+            (min_isr(configs::TOPIC, "a", "1"), 0, "min ISR 1"),
+            (min_isr(configs::TOPIC, "a", "9"), 2, "min ISR 9"),
+            (partition(0, 2, &[1, 2, 3], &[]), 1, "min ISR 9"),
+        ] {
+            image.replay(&record, Offset::ZERO).unwrap();
+            counts.update(&image, Defaults::new(&image, None));
+            assert_eq!(counts.of(Condition::UnderMinIsr), below, "{record:?}");
+            assert_eq!(counts.min_isr("a").describe(), text);
+        }
+    }
+
+    #[test]
+    fn updated_counts_equal_fresh_ones() {
+        let remove = RemoveTopicRecord {
+            topic_id: TOPIC_ID,
+            ..RemoveTopicRecord::default()
+        };
+        let (mut image, mut counts) = (Image::empty(), Counts::default());
+        for (record, total, leaders) in [
+            (topic(), [0, 0, 0, 0], 0),
+            (partition(0, 1, &[1, 2], &[]), [0, 0, 1, 0], 1),
+            (partition(1, 1, &[1, 2], &[3]), [0, 0, 1, 1], 2),
+            (min_isr(configs::TOPIC, "a", "3"), [0, 2, 1, 1], 2),
+            (partition(0, -1, &[1], &[]), [1, 1, 0, 1], 1),
+            (partition(0, 2, &[1, 2, 3], &[]), [0, 1, 0, 1], 1),
+            (partition(1, 1, &[1, 2, 3], &[]), [0, 0, 0, 0], 1),
+            (remove.into(), [0, 0, 0, 0], 0),
+        ] {
+            image.replay(&record, Offset::ZERO).unwrap();
+            counts.update(&image, Defaults::new(&image, Some(2)));
+            assert_eq!(counts.total, total, "{record:?}");
+            assert_eq!(counts.brokers.get(&1).map_or(0, |it| it.leaders), leaders);
+            let mut fresh = Counts::default();
+            fresh.update(&image, Defaults::new(&image, Some(2)));
+            assert_eq!(counts, fresh);
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! The weaknesses of one topic: of its replicas, their racks, and its configuration.
+
+use std::collections::BTreeMap;
+
+use foldhash::fast::FixedState;
+use indexmap::IndexMap;
+use smallvec::SmallVec;
+
+use crate::controller::configs::min_isr::MinIsr;
+use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::stop::{allows_unclean, is_true};
+use crate::image::{ConfigMap, Image, TopicRef};
+
+/// All consumer groups or transactions depend on these.
+pub(crate) const INTERNAL: [&str; 2] = ["__consumer_offsets", TRANSACTIONS];
+pub(crate) const TRANSACTIONS: &str = "__transaction_state";
+pub(crate) const CLEANUP: &str = "cleanup.policy";
+
+/// The keys of a topic that list its throttled replicas.
+pub const THROTTLED: [&str; 2] = [
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+];
+
+/// The keys of a broker that limit replication, and last the one for moves between its disks.
+pub const THROTTLE_RATES: [&str; 3] = [
+    "leader.replication.throttled.rate",
+    "follower.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Weakness {
+    SingleReplica,
+    NoRestart,
+    MinIsrAboveReplicas,
+    WeakMinIsr,
+    UncleanElection,
+    UnevenReplicas,
+    RackSpread,
+    RackLoss,
+    Throttled,
+    NotCompacted,
+}
+
+/// What the weaknesses of all topics depend on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Layout {
+    /// The number of each broker's rack, by broker; empty unless there are several racks.
+    racks: IndexMap<i32, usize, FixedState>,
+    rack_count: usize,
+    allows_unclean: bool,
+}
+
+impl Layout {
+    pub(crate) fn new(image: &Image) -> Self {
+        let (mut names, mut racks) = (BTreeMap::new(), IndexMap::default());
+        for broker in image.brokers().values() {
+            if let Some(rack) = &broker.rack {
+                let next = names.len();
+                racks.insert(broker.id.0, *names.entry(rack).or_insert(next));
+            }
+        }
+        racks.retain(|_, _| names.len() > 1);
+        Self {
+            racks,
+            rack_count: names.len(),
+            allows_unclean: allows_unclean(image)(None),
+        }
+    }
+
+    /// Partitions that are being reassigned are skipped, and so is a minimum that is only assumed.
+    pub(crate) fn weaknesses(
+        &self,
+        topic: TopicRef<'_>,
+        config: Option<&ConfigMap>,
+        min_isr: MinIsr<'_>,
+    ) -> SmallVec<[Weakness; 9]> {
+        let mut found = SmallVec::new();
+        let mut add = |weakness, applies: bool| {
+            if applies && !found.contains(&weakness) {
+                found.push(weakness);
+            }
+        };
+        let own = |key| config?.get(key);
+        let is_unclean = own(UNCLEAN).map_or(self.allows_unclean, is_true);
+        add(Weakness::UncleanElection, is_unclean);
+        let is_set = |key| own(key).is_some_and(|it| !it.trim().is_empty());
+        add(Weakness::Throttled, THROTTLED.into_iter().any(is_set));
+        let policy = match topic.name() {
+            // A producer can create this topic before the registry does.
+            "_schemas" => own(CLEANUP).or(Some("delete")),
+            name => own(CLEANUP).filter(|_| INTERNAL.contains(&name)),
+        };
+        add(
+            Weakness::NotCompacted,
+            policy.is_some_and(|it| it.contains("delete")),
+        );
+        let mut first = None;
+        for (_, partition) in topic.partitions().filter(|(_, it)| !it.reassigning()) {
+            let replicas = partition.replicas();
+            let size = replicas.len();
+            add(Weakness::UnevenReplicas, *first.get_or_insert(size) != size);
+            add(Weakness::SingleReplica, size == 1);
+            if size < 2 {
+                continue;
+            }
+            let needed = min_isr.known_on_leader(partition.leader());
+            add(Weakness::NoRestart, needed >= Some(size));
+            add(Weakness::MinIsrAboveReplicas, needed > Some(size));
+            add(Weakness::WeakMinIsr, needed == Some(1) && size >= 3);
+            if let Some((used, largest)) = self.spread(replicas) {
+                add(Weakness::RackSpread, used < size.min(self.rack_count));
+                let needed = needed.unwrap_or(1);
+                add(Weakness::RackLoss, needed < size && size - largest < needed);
+            }
+        }
+        found
+    }
+
+    /// The number of racks of the replicas, and the most replicas in one of them.
+    fn spread(&self, replicas: &[i32]) -> Option<(usize, usize)> {
+        let mut racks: SmallVec<[usize; 8]> = SmallVec::new();
+        let (mut used, mut most) = (0, 0);
+        for id in replicas {
+            let rack = *self.racks.get(id)?;
+            let earlier = racks.iter().filter(|it| **it == rack).count();
+            (used, most) = (used + usize::from(earlier == 0), most.max(earlier + 1));
+            racks.push(rack);
+        }
+        Some((used, most))
+    }
+}

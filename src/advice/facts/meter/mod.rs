@@ -1,0 +1,273 @@
+//! Measures what the metadata does not show: disks, slow brokers, the progress of followers, and
+//! fenced brokers that run. The controller, the observer and the commands use the same meter.
+//!
+//! [`Meter::due`] returns jobs, the shell runs them, and [`Meter::learn`] takes their results.
+
+mod catch_up;
+mod disks;
+pub mod job;
+mod lateness;
+mod trend;
+mod visits;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use self::catch_up::CatchUp;
+pub(crate) use self::catch_up::STUCK_MS;
+use self::disks::Disks;
+use self::job::{Job, Outcome, Pace, Task};
+use self::lateness::Lateness;
+pub(crate) use self::visits::BROKERS_MIN;
+use self::visits::Visits;
+use crate::image::{BrokerPhase, Image};
+use crate::records::readings::{CutOff, Disk, Gap, Readings};
+use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
+
+/// Limits the sockets.
+const RUNNING_MAX: usize = 48;
+/// The pause between two questions to a fenced broker.
+const FENCED_MS: u64 = 2_000;
+/// A JVM is slow after its start.
+pub(crate) const WARM_UP_MS: u64 = 30_000;
+/// A broker logs each denial. After so many, a watch reads no offsets for a while.
+const DENIALS_MAX: usize = 3;
+
+/// The facts about one registration of a broker.
+#[derive(Default)]
+struct Known {
+    epoch: BrokerEpoch,
+    phase: Option<BrokerPhase>,
+    warm_from: Instant,
+    disks: Disks,
+    next_call: Instant,
+    line: Option<String>,
+    has_authorizer: Option<bool>,
+    offsets_failure: Option<String>,
+}
+
+pub struct Meter {
+    pace: Pace,
+    reads_disks: bool,
+    /// As in the last call of [`Self::due`].
+    warn_percent: i64,
+    /// The measuring controller, if it has no authorizer.
+    open_controller: Option<NodeId>,
+    brokers: BTreeMap<i32, Known>,
+    running: BTreeSet<(i32, BrokerEpoch, u8)>,
+    visits: Visits,
+    lateness: Lateness,
+    catch_up: CatchUp,
+    /// The topics on which the login lacks DESCRIBE.
+    hidden: BTreeSet<Uuid>,
+    denials: Vec<Instant>,
+}
+
+impl Meter {
+    /// Its clock starts at 0.
+    pub fn new(pace: Pace, open_controller: Option<NodeId>, hidden: BTreeSet<Uuid>) -> Self {
+        Self {
+            pace,
+            reads_disks: true,
+            warn_percent: 100,
+            open_controller,
+            brokers: BTreeMap::new(),
+            running: BTreeSet::new(),
+            visits: Visits::default(),
+            lateness: Lateness::default(),
+            catch_up: CatchUp::default(),
+            hidden,
+            denials: Vec::new(),
+        }
+    }
+
+    /// A query of a hung disk blocks a thread of the broker, so it needs a purpose.
+    #[must_use]
+    pub const fn reading_disks(mut self, reads_disks: bool) -> Self {
+        self.reads_disks = reads_disks;
+        self
+    }
+
+    /// The login may have got a right.
+    pub fn forget_denials(&mut self, now: Instant) {
+        (self.denials, self.hidden) = Default::default();
+        let soon = now.plus_ms(self.pace.disk_period_ms(self.brokers.len()));
+        self.brokers
+            .values_mut()
+            .for_each(|known| known.disks.retry_by(soon));
+    }
+
+    fn follow_brokers(&mut self, image: &Image, now: Instant) {
+        let is_first = self.brokers.is_empty();
+        if self.brokers.len() > image.brokers().len() {
+            self.brokers
+                .retain(|id, _| image.broker(NodeId(*id)).is_some());
+        }
+        for broker in image.brokers().values() {
+            let known = self.brokers.entry(broker.id.0).or_default();
+            let (epoch, phase) = (broker.epoch, Some(BrokerPhase::of(Some(broker))));
+            if (known.epoch, known.phase) != (epoch, phase) {
+                *known = Known {
+                    epoch,
+                    phase,
+                    warm_from: now.plus_ms(if is_first { 0 } else { WARM_UP_MS }),
+                    // A broker that shuts down still answers for a moment.
+                    next_call: now.plus_ms(if is_first { 0 } else { FENCED_MS }),
+                    disks: known.disks.reset(),
+                    ..Known::default()
+                };
+                self.lateness.forget(broker.id.0);
+            }
+        }
+    }
+
+    /// Call this every [`job::TICK_MS`]. From `warn_percent` on, a disk is urgent.
+    pub fn due(&mut self, image: &Image, warn_percent: i64, now: Instant) -> Vec<Job> {
+        self.warn_percent = warn_percent;
+        self.follow_brokers(image, now);
+        if self
+            .denials
+            .last()
+            .is_some_and(|last| now.since(*last) > job::REFUSED_MS)
+        {
+            (self.denials, self.hidden) = Default::default();
+        }
+        let mut tasks = Vec::new();
+        if self.denials.len() < DENIALS_MAX {
+            let suspects = self.lateness.leaders_with_delays(now);
+            tasks.extend(self.visits.due(image, self.pace, &suspects, &self.hidden));
+            tasks.extend(self.catch_up.due(image, self.pace, &self.hidden, now));
+        }
+        let mut overdue = Vec::new();
+        for (id, known) in &self.brokers {
+            let is_active = known.phase == Some(BrokerPhase::Active);
+            let is_doubted = self.open_controller.is_some() && known.has_authorizer.is_none();
+            if is_active && self.reads_disks {
+                overdue.extend(known.disks.due_since(now).map(|since| (since, *id)));
+            }
+            if known.next_call <= now
+                && (known.phase == Some(BrokerPhase::Fenced) || is_active && is_doubted)
+            {
+                tasks.push((*id, Task::Settings));
+            }
+        }
+        overdue.sort_unstable();
+        let queries = overdue.into_iter().take(2 * RUNNING_MAX);
+        tasks.extend(queries.map(|(_, id)| (id, self.brokers[&id].disks.task(warn_percent, now))));
+        let jobs = tasks.into_iter().filter_map(|(broker, task)| {
+            let epoch = self.brokers.get(&broker)?.epoch;
+            let job = Job {
+                broker,
+                epoch,
+                task,
+            };
+            (self.running.len() < RUNNING_MAX && self.running.insert(job.key())).then_some(job)
+        });
+        jobs.collect()
+    }
+
+    pub fn learn(&mut self, job: Job, outcome: Outcome, now: Instant) {
+        self.running.remove(&job.key());
+        let period_ms = self.pace.disk_period_ms(self.brokers.len());
+        let known = self.brokers.get_mut(&job.broker);
+        let Some(known) = known.filter(|known| known.epoch == job.epoch) else {
+            return;
+        };
+        match (job.task, outcome) {
+            (Task::Disks { with_sizes }, Outcome::Disks(result)) => {
+                if self.catch_up.is_copying(job.broker) {
+                    known.disks.excuse_growth();
+                }
+                known.disks.learn(result, with_sizes, period_ms, now);
+                known.disks.hurry(self.warn_percent, now);
+            }
+            (_, Outcome::Settings(result)) => {
+                let is_fenced = known.phase == Some(BrokerPhase::Fenced);
+                known.next_call = now.plus_ms(if is_fenced { FENCED_MS } else { period_ms });
+                known.has_authorizer = result.as_ref().map(|file| file.has_authorizer);
+                known.line = result.filter(|_| is_fenced).map(|file| file.controllers);
+            }
+            (task, Outcome::Ends(ends)) => {
+                known.offsets_failure.clone_from(&ends.failure);
+                if !ends.denied.is_empty() {
+                    self.denials.push(now);
+                    self.hidden.extend(&ends.denied);
+                }
+                match task {
+                    Task::Visit(probes) => {
+                        let mut late = self.visits.learn(job.broker, &probes, &ends);
+                        let is_warm = |id| {
+                            self.brokers
+                                .get(&id)
+                                .is_some_and(|known| known.warm_from <= now)
+                        };
+                        late.retain(|id, _| is_warm(*id));
+                        self.lateness
+                            .add(job.broker, &late, ends.round_trip_ms, now);
+                    }
+                    Task::CatchUp(probes) => self.catch_up.learn(job.broker, &probes, &ends, now),
+                    Task::Disks { .. } | Task::Settings => {}
+                }
+            }
+            (_, Outcome::Disks(_)) => {}
+        }
+    }
+
+    /// Whether a longer watch can change the findings of a command.
+    pub fn has_suspicion(&self, now: Instant) -> bool {
+        self.lateness.has_suspicion(now) || self.catch_up.has_suspicion()
+    }
+
+    /// Whether a first look has left questions: about a broker, an urgent disk, or writes.
+    pub fn needs_time(&self) -> bool {
+        let mut active = self
+            .brokers
+            .values()
+            .filter(|known| known.phase == Some(BrokerPhase::Active));
+        active.any(|known| self.reads_disks && known.disks.needs_time(self.warn_percent))
+            || self.lateness.has_samples()
+            || self.catch_up.has_followers()
+            || !self.running.is_empty()
+    }
+
+    pub fn readings(&self, image: &Image, now: Instant) -> Readings {
+        let mut all = Readings {
+            watched_ms: now.0.max(1).cast_signed(),
+            slow: self.lateness.slow(image, now),
+            progress: self.catch_up.progress(now),
+            open_controller: Vec::from_iter(self.open_controller.map(|id| id.0)),
+            ..Readings::default()
+        };
+        let denial = (!self.hidden.is_empty()).then_some("the login lacks DESCRIBE on some topics");
+        for (&broker, known) in &self.brokers {
+            let gap = |reason: &str| Gap {
+                broker,
+                reason: reason.to_owned(),
+                ..Gap::default()
+            };
+            all.cut_off.extend(known.line.clone().map(|line| CutOff {
+                broker,
+                line,
+                ..CutOff::default()
+            }));
+            let filled = known.disks.filled.iter().cloned();
+            all.filled
+                .extend(filled.map(|disk| Disk { broker, ..disk }));
+            if known.phase != Some(BrokerPhase::Active) {
+                continue;
+            }
+            match known.disks.volumes(broker, now) {
+                Ok(volumes) => all
+                    .disks
+                    .extend(disks::with_spares(volumes, self.warn_percent)),
+                Err(reason) => all.without_disks.push(gap(reason)),
+            }
+            all.without_offsets
+                .extend(known.offsets_failure.as_deref().or(denial).map(gap));
+            all.authorizing
+                .extend((known.has_authorizer == Some(true)).then_some(broker));
+        }
+        all.disks
+            .sort_by_key(|disk| (!disk.is_urgent(self.warn_percent), -disk.percent()));
+        all
+    }
+}

@@ -1,0 +1,15 @@
+//! What is known of a cluster: its metadata and history, its quorum, and measurements at brokers.
+
+pub(super) mod condition;
+pub(super) mod counts;
+pub(super) mod endings;
+pub(super) mod isr_order;
+pub(super) mod layout;
+pub mod meter;
+pub(super) mod producer_ids;
+pub(super) mod progress;
+pub mod quorum;
+pub mod series;
+pub(super) mod subject;
+pub(super) mod survey;
+pub mod timeline;

@@ -1,0 +1,143 @@
+//! The input of the checks, and the wording that they share.
+
+use std::borrow::Cow;
+
+use super::counts::Counts;
+use super::quorum::QuorumView;
+use super::survey::{LISTED_MAX, Listed, Scope, Survey};
+use super::timeline::{BrokerEvent, Timeline};
+use crate::image::{FoundPartition, Image};
+use crate::types::format::{EXAMPLES_MAX, age_ms, examples};
+use crate::types::{NodeId, NoteKind, PartitionId, Timestamp};
+
+/// A broker that is fenced for this long was probably retired.
+const RETIRED_MS: u64 = 3_600_000;
+/// So many starts within this time are a loop.
+const RESTARTS_MIN: usize = 4;
+const RESTARTS_MS: u64 = 1_800_000;
+
+/// A cluster at one offset.
+#[derive(Clone, Copy)]
+pub struct Subject<'a> {
+    /// Has the image.
+    pub counts: &'a Counts,
+    /// Ends at the offset of the image, or is empty.
+    pub timeline: &'a Timeline,
+    pub quorum: &'a QuorumView,
+    /// The time of day, for the wording of times.
+    pub now: Timestamp,
+    /// The time until which the state is known to hold: `now`, or the end of files.
+    pub as_of: Timestamp,
+    pub scope: Scope<'a>,
+    /// Lists and commands are not cut.
+    pub lists_all: bool,
+}
+
+impl<'a> Subject<'a> {
+    pub const fn image(&self) -> &'a Image {
+        self.counts.image()
+    }
+
+    /// Why the scope names nothing, as a sentence.
+    pub fn why_invalid(&self) -> Option<String> {
+        let is_known =
+            |id| self.image().broker(NodeId(id)).is_some() || self.counts.brokers.contains_key(&id);
+        match self.scope {
+            Scope::Topic(name) if self.image().topic_by_name(name).is_none() => Some(format!(
+                "There is no topic '{}'; `kraftd history` shows whether it was deleted.",
+                crate::types::quote(name)
+            )),
+            Scope::Broker(id) if !is_known(id) => Some(format!(
+                "Broker {id} is not registered and has no replicas."
+            )),
+            _ => None,
+        }
+    }
+
+    pub(crate) const fn listed_max(&self) -> usize {
+        if self.lists_all {
+            usize::MAX
+        } else {
+            LISTED_MAX
+        }
+    }
+
+    /// How many examples people get.
+    pub const fn examples_max(&self) -> usize {
+        if self.lists_all {
+            usize::MAX
+        } else {
+            EXAMPLES_MAX
+        }
+    }
+
+    pub(crate) fn survey(&self) -> Cow<'a, Survey> {
+        match (self.scope, self.lists_all) {
+            (Scope::Cluster, false) => Cow::Borrowed(self.counts.cached_survey()),
+            _ => Cow::Owned(self.counts.survey(self.scope, self.listed_max())),
+        }
+    }
+
+    /// Whether the broker has registered, and has not become active since.
+    pub(crate) fn is_starting(&self, id: i32) -> bool {
+        matches!(
+            self.timeline.broker_state(id),
+            Some((_, BrokerEvent::Registered))
+        )
+    }
+
+    /// For the last event of a broker. Only the active controller knows of a crash.
+    pub fn words(&self, id: i32, event: BrokerEvent) -> &'static str {
+        let has_crashed = self.quorum.has_note(NodeId(id), NoteKind::Crashed);
+        match event {
+            BrokerEvent::FellSilent | BrokerEvent::Fenced if has_crashed => "crashed",
+            _ => event.words(),
+        }
+    }
+
+    /// Whether the broker is not registered, or has been fenced for an hour.
+    pub(crate) fn may_be_retired(&self, id: i32) -> bool {
+        let since = self.timeline.broker_state(id).map(|it| it.0);
+        let since = since.or_else(|| Some(self.timeline.start()?.1));
+        let is_long = since.is_some_and(|it| age_ms(it, self.as_of) >= RETIRED_MS);
+        self.image()
+            .broker(NodeId(id))
+            .is_none_or(|it| it.fenced && is_long)
+    }
+
+    /// If the broker has often started in the last minutes: how often, and since when.
+    pub(crate) fn restarts(&self, id: i32) -> Option<(usize, Timestamp)> {
+        let events = self.timeline.broker(id)?.events.iter();
+        let recent = events.filter(|it| age_ms(it.0, self.as_of) < RESTARTS_MS);
+        // Restarts after a controlled shutdown are an operator's.
+        let (mut starts, mut is_clean) = (Vec::new(), false);
+        for (time, event) in recent {
+            is_clean |= *event == BrokerEvent::BeganShutdown;
+            if *event == BrokerEvent::Registered && !std::mem::take(&mut is_clean) {
+                starts.push(*time);
+            }
+        }
+        (starts.len() >= RESTARTS_MIN).then(|| (starts.len(), starts[0]))
+    }
+
+    pub fn partitions(&self, listed: &Listed) -> impl Iterator<Item = FoundPartition<'a>> {
+        let image = self.image();
+        listed.names().filter_map(|name| {
+            let (topic, index) = (image.topic_by_name(&name.topic)?, PartitionId(name.index));
+            Some(FoundPartition {
+                topic,
+                index,
+                state: topic.partition(index)?,
+            })
+        })
+    }
+}
+
+/// `Broker 1 has` or `Brokers 1, 2 have`.
+pub(crate) fn brokers_have(ids: &[i32]) -> String {
+    let names = examples(ids, ids.len());
+    match ids {
+        [_] => format!("Broker {names} has"),
+        _ => format!("Brokers {names} have"),
+    }
+}

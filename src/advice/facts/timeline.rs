@@ -1,0 +1,592 @@
+//! The history that findings need, from the records of the log alone. Its size is limited.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::hash::Hash;
+
+use foldhash::quality::FixedState;
+use indexmap::IndexMap;
+use smallvec::SmallVec;
+
+use super::endings::Endings;
+use super::isr_order::IsrOrder;
+use super::layout::INTERNAL;
+use super::producer_ids::Blocks;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
+use crate::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
+use crate::image::configs;
+use crate::records::batch::Batch;
+use crate::records::comparison::Comparison;
+use crate::records::rescue::Rescue;
+use crate::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
+use crate::types::format::clock;
+use crate::types::ids::is_reserved;
+use crate::types::{Epoch, Offset, Timestamp, Uuid};
+
+/// The longest start of a broker.
+const START_MS: u64 = 3_600_000;
+/// A map keeps at least this many entries, and at most twice as many.
+const ENTRIES_MIN: usize = 100_000;
+/// The ids of new topics.
+const TOPICS_MAX: usize = 10_000;
+/// Events and ISR exits of one broker.
+const EVENTS_MAX: usize = 16;
+/// A follower that falls behind leaves its partitions one by one within this time.
+const EXIT_MS: i64 = 30_000;
+
+/// A topic id and a partition index.
+pub type PartitionKey = (Uuid, i32);
+
+/// When a state began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Since {
+    pub time: Timestamp,
+    /// Otherwise it may have begun earlier.
+    pub is_exact: bool,
+}
+
+impl Since {
+    pub const fn exactly(time: Timestamp) -> Self {
+        let is_exact = true;
+        Self { time, is_exact }
+    }
+
+    pub const fn at_least(time: Timestamp) -> Self {
+        let is_exact = false;
+        Self { time, is_exact }
+    }
+
+    /// ` since 21:55:10 UTC`, or nothing if the time is unknown.
+    pub fn clause(since: Option<Self>, now: Timestamp) -> String {
+        since.map_or_else(String::new, |it| {
+            let bound = if it.is_exact { "" } else { "at least " };
+            format!(" since {bound}{}", clock(it.time, now))
+        })
+    }
+}
+
+/// What happened to a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerEvent {
+    Registered,
+    Unfenced,
+    BeganShutdown,
+    /// Fenced after a controlled shutdown.
+    ShutDown,
+    /// Fenced while it led partitions.
+    FellSilent,
+    /// For a broker that leads nothing, a shutdown and silence write the same records.
+    Fenced,
+    LostDirectory,
+    Unregistered,
+}
+
+impl BrokerEvent {
+    /// The words after "broker 3".
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::Registered => "started",
+            Self::Unfenced => "became active",
+            Self::BeganShutdown => "began to shut down",
+            Self::ShutDown => "was shut down",
+            Self::FellSilent => "stopped responding",
+            Self::Fenced => "was fenced",
+            Self::LostDirectory => "lost a log directory",
+            Self::Unregistered => "was unregistered",
+        }
+    }
+}
+
+/// The recent past of a broker, oldest first.
+#[derive(Clone, Debug, Default)]
+pub struct BrokerPast {
+    pub events: VecDeque<(Timestamp, BrokerEvent)>,
+    /// Each time that it fell out of sync since its registration, with the first partition.
+    pub exits: VecDeque<(Timestamp, PartitionKey)>,
+    /// Those of its last registration.
+    directories: Vec<Uuid>,
+    /// The last registration that lacked one of the previous directories, or may have.
+    lost_directory_at: Option<Timestamp>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct PartitionPast {
+    members: IsrOrder,
+    /// Since when the ISR has had at most so many members, as in [`Since`]; the largest size first.
+    sizes: SmallVec<[(u16, bool, Timestamp); 1]>,
+    rare: Option<Box<RarePast>>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct RarePast {
+    offline: Option<Timestamp>,
+    reassigning: Option<Timestamp>,
+    /// The eligible leader replicas, while the partition recovers from an unclean election.
+    recovering: Option<Vec<i32>>,
+}
+
+impl PartitionPast {
+    fn isr(&self) -> &[i32] {
+        &self.members.brokers()[..self.sizes.last().map_or(0, |it| it.0.into())]
+    }
+
+    /// Returns whether the change is an unclean election. The record marks such an election only if
+    /// the partition has recovered from the previous one.
+    fn follow_recovery(&mut self, change: &PartitionChangeRecord) -> bool {
+        let eligible = self.rare.as_mut().and_then(|it| it.recovering.take());
+        let is_outsider = eligible.as_ref().is_some_and(|all| {
+            !all.contains(&change.leader) && !self.isr().contains(&change.leader)
+        });
+        let eligible = match change.leader_recovery_state {
+            0 => return false,
+            1 => Some(Vec::new()),
+            _ => eligible,
+        };
+        if let Some(known) = eligible {
+            self.rare.get_or_insert_default().recovering =
+                change.eligible_leader_replicas.clone().or(Some(known));
+        }
+        change.leader >= 0 && (change.leader_recovery_state == 1 || is_outsider)
+    }
+
+    /// `is_known`: the ISR was complete before, unless a change of it was seen.
+    fn set_isr(&mut self, isr: &[i32], time: Timestamp, is_known: bool) {
+        let is_exact = is_known || !self.sizes.is_empty();
+        let size = u16::try_from(isr.len()).unwrap_or(u16::MAX);
+        let larger = self.sizes.partition_point(|it| it.0 > size);
+        let (_, is_exact, time) = *self.sizes.get(larger).unwrap_or(&(size, is_exact, time));
+        self.sizes.truncate(larger);
+        self.sizes.push((size, is_exact, time));
+        self.members.set_isr(isr);
+    }
+}
+
+/// The past of the topics in [`INTERNAL`], in that order. The record of a deletion has only an id.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct InternalPast {
+    ids: [Option<Uuid>; INTERNAL.len()],
+    /// Of other topics that the history has created.
+    other_ids: BTreeSet<Uuid>,
+    /// Whether a topic was deleted that may be older than the history.
+    has_unnamed_deletion: bool,
+    /// The last deletion; if not exact, a creation that followed the deletion of some topic.
+    pub(crate) deleted: [Option<Since>; INTERNAL.len()],
+}
+
+impl InternalPast {
+    fn create(&mut self, name: &str, id: Uuid, time: Timestamp) {
+        let Some(at) = INTERNAL.iter().position(|it| *it == name) else {
+            return self
+                .other_ids
+                .extend((self.other_ids.len() < TOPICS_MAX).then_some(id));
+        };
+        if self.ids[at].replace(id).is_none() && self.has_unnamed_deletion {
+            self.deleted[at] = Some(Since::at_least(time));
+        }
+    }
+
+    fn delete(&mut self, id: Uuid, time: Timestamp, is_whole: bool) {
+        match self.ids.iter().position(|it| *it == Some(id)) {
+            Some(at) => self.deleted[at] = Some(Since::exactly(time)),
+            None => self.has_unnamed_deletion |= !self.other_ids.remove(&id) && !is_whole,
+        }
+    }
+}
+
+/// A map that forgets the entries that were not written for the longest time.
+#[derive(Clone, Debug, Default)]
+struct Recent<K, V> {
+    newer: IndexMap<K, V, FixedState>,
+    older: IndexMap<K, V, FixedState>,
+    newer_since: Option<Timestamp>,
+    /// Entries that were last written before this time are forgotten.
+    horizon: Option<Timestamp>,
+}
+
+impl<K: Hash + Eq, V: Clone + Default> Recent<K, V> {
+    fn get(&self, key: &K) -> Option<&V> {
+        self.newer.get(key).or_else(|| self.older.get(key))
+    }
+
+    fn entry(&mut self, key: K, time: Timestamp) -> &mut V {
+        if self.newer.len() >= ENTRIES_MIN {
+            std::mem::swap(&mut self.older, &mut self.newer);
+            self.newer.clear();
+            self.horizon = self.newer_since.replace(time);
+        }
+        // Growing in steps would leave as much memory behind.
+        if self.newer.len() == ENTRIES_MIN / 20 {
+            self.newer.reserve_exact(ENTRIES_MIN - self.newer.len());
+        }
+        let entry = self.newer.entry(key);
+        entry.or_insert_with_key(|key| self.older.get(key).cloned().unwrap_or_default())
+    }
+}
+
+/// When brokers, partitions and ACLs got into their state.
+#[derive(Clone, Debug, Default)]
+pub struct Timeline {
+    /// The first record after the last gap.
+    start: Option<(Offset, Timestamp)>,
+    end: Offset,
+    brokers: BTreeMap<i32, BrokerPast>,
+    partitions: Recent<PartitionKey, PartitionPast>,
+    /// The last change of `min.insync.replicas` by topic; of the brokers under the empty name.
+    min_isr: Recent<String, Timestamp>,
+    acls: Recent<Uuid, Timestamp>,
+    /// The last unclean election of each topic, with its partition.
+    pub(crate) unclean: BTreeMap<Uuid, (Timestamp, i32)>,
+    /// The last rescue of each topic. Its election is not in `unclean`.
+    pub(crate) rescues: BTreeMap<Uuid, (Timestamp, Rescue)>,
+    /// The last partition of each topic whose only replica has begun in another directory.
+    pub(crate) emptied: BTreeMap<Uuid, (Timestamp, i32)>,
+    /// How the comparisons have ended, but for rescues without a doubt.
+    pub(crate) endings: Endings,
+    pub producers: Blocks,
+    /// What the previous record has announced.
+    announced: Option<Rescue>,
+    compared: Option<Comparison>,
+    pub(crate) internal: InternalPast,
+    /// The time of a change of a leader, while only changes of partitions have followed it.
+    leader_moved: Option<Timestamp>,
+    /// The epoch of the quorum's leader, and when it began.
+    election: Option<(Epoch, Timestamp)>,
+}
+
+fn push<T>(list: &mut VecDeque<T>, item: T) {
+    if list.len() == EVENTS_MAX {
+        list.pop_front();
+    }
+    list.push_back(item);
+}
+
+impl Timeline {
+    /// Adds the records of a batch below `until`. One that cannot be read counts as a gap.
+    pub fn add_batch(&mut self, batch: &Batch, until: Offset) {
+        let time = batch.max_timestamp();
+        if batch.is_control() {
+            self.advance(batch.base_offset(), batch.end_offset(), time);
+            return self.elect(batch.epoch(), time);
+        }
+        for (offset, decoded) in batch.metadata_records().take_while(|it| it.0 < until) {
+            if let Ok(decoded) = decoded {
+                self.add(&decoded.record, offset, time);
+            }
+        }
+    }
+
+    /// Each epoch of the quorum begins with a control batch.
+    pub(crate) fn elect(&mut self, epoch: Epoch, time: Timestamp) {
+        if self.election.is_none_or(|(known, _)| known != epoch) {
+            self.election = Some((epoch, time));
+        }
+    }
+
+    /// Whether the quorum has elected a leader since the last event of this broker.
+    pub(crate) fn precedes_leader(&self, broker: i32) -> bool {
+        let last = self.broker(broker).and_then(|it| it.events.back());
+        self.election
+            .is_some_and(|(_, time)| last.is_none_or(|(at, _)| *at < time))
+    }
+
+    /// Adds the next record. After a gap in the offsets, the history begins anew.
+    pub fn add(&mut self, record: &Record, offset: Offset, time: Timestamp) {
+        self.advance(offset, offset.next(), time);
+        let moved = self.leader_moved.take().filter(|it| *it == time);
+        let announced = std::mem::replace(&mut self.announced, Rescue::of(record));
+        let compared = std::mem::replace(&mut self.compared, Comparison::of(record));
+        match record {
+            Record::PartitionChange(it) => {
+                let has_moved = moved.is_some() || it.leader != NO_LEADER_CHANGE;
+                self.leader_moved = has_moved.then_some(time);
+                // The same record can end the outage.
+                self.check_emptied(it, time);
+                if let Some(ended) = compared
+                    && ended.announces(it.topic_id, it.partition_id, it.leader)
+                    && (announced.is_none() || ended.doubt().is_some())
+                {
+                    self.endings.add(ended, time);
+                }
+                self.change_partition(it, time, announced);
+            }
+            Record::Partition(it) if it.isr.len() < it.replicas.len() => {
+                let past = self.partitions.entry((it.topic_id, it.partition_id), time);
+                past.set_isr(&it.isr, time, true);
+            }
+            Record::Topic(it) => self.internal.create(&it.name, it.topic_id, time),
+            Record::RemoveTopic(removed) => {
+                self.endings.forget(removed.topic_id);
+                self.internal
+                    .delete(removed.topic_id, time, self.is_whole());
+            }
+            Record::RegisterBroker(new) => {
+                let is_whole = self.is_whole();
+                let past = self.broker_mut(new.broker_id);
+                let is_unknown = !is_whole && past.directories.is_empty();
+                if is_unknown || past.directories.iter().any(|id| !new.log_dirs.contains(id)) {
+                    past.lost_directory_at = Some(time);
+                }
+                past.directories.clone_from(&new.log_dirs);
+                self.note(new.broker_id, time, BrokerEvent::Registered);
+            }
+            Record::ProducerIds(block) => self.producers.add(time, block.broker_id),
+            Record::UnregisterBroker(it) => {
+                self.note(it.broker_id, time, BrokerEvent::Unregistered);
+            }
+            Record::FenceBroker(it) => self.note(it.id, time, BrokerEvent::Fenced),
+            Record::UnfenceBroker(it) => self.note(it.id, time, BrokerEvent::Unfenced),
+            Record::BrokerRegistrationChange(it) => self.change_broker(it, time, moved.is_some()),
+            Record::Config(it) if it.name == MIN_ISR => {
+                let topic = (it.resource_type == configs::TOPIC).then(|| it.resource_name.clone());
+                *self.min_isr.entry(topic.unwrap_or_default(), time) = time;
+            }
+            Record::AccessControlEntry(it) => *self.acls.entry(it.id, time) = time,
+            _ => {}
+        }
+    }
+
+    fn is_whole(&self) -> bool {
+        self.start.is_some_and(|(first, _)| first == Offset::ZERO)
+    }
+
+    fn advance(&mut self, first: Offset, end: Offset, time: Timestamp) {
+        if self.start.is_none() || first != self.end {
+            *self = Self {
+                start: Some((first, time)),
+                acls: std::mem::take(&mut self.acls),
+                ..Self::default()
+            };
+        }
+        self.end = end;
+    }
+
+    fn note(&mut self, broker: i32, time: Timestamp, event: BrokerEvent) {
+        let past = self.broker_mut(broker);
+        if event == BrokerEvent::Registered {
+            past.exits.clear();
+        }
+        push(&mut past.events, (time, event));
+    }
+
+    fn broker_mut(&mut self, id: i32) -> &mut BrokerPast {
+        if self.brokers.len() >= ENTRIES_MIN && !self.brokers.contains_key(&id) {
+            self.brokers.pop_first();
+        }
+        self.brokers.entry(id).or_default()
+    }
+
+    fn change_broker(&mut self, it: &BrokerRegistrationChangeRecord, time: Timestamp, led: bool) {
+        let id = it.broker_id;
+        if !it.log_dirs.is_empty() {
+            self.note(id, time, BrokerEvent::LostDirectory);
+        }
+        if it.in_controlled_shutdown == 1 {
+            self.note(id, time, BrokerEvent::BeganShutdown);
+        }
+        let event = match (it.fenced, self.broker_state(id)) {
+            (1, Some((_, BrokerEvent::BeganShutdown))) => BrokerEvent::ShutDown,
+            (1, _) if led => BrokerEvent::FellSilent,
+            (1, _) => BrokerEvent::Fenced,
+            (-1, _) => BrokerEvent::Unfenced,
+            _ => return,
+        };
+        self.note(id, time, event);
+    }
+
+    fn change_partition(
+        &mut self,
+        it: &PartitionChangeRecord,
+        time: Timestamp,
+        announced: Option<Rescue>,
+    ) {
+        let key = (it.topic_id, it.partition_id);
+        let is_known = self.is_whole() && self.partitions.horizon.is_none();
+        let past = self.partitions.entry(key, time);
+        let is_unclean = past.follow_recovery(it);
+        let is_own = |rescue: &Rescue| rescue.announces(it.topic_id, it.partition_id, it.leader);
+        if let Some(rescue) = announced.filter(is_own) {
+            self.rescues.insert(it.topic_id, (time, rescue));
+            if self.rescues.len() > ENTRIES_MIN {
+                self.rescues.pop_first();
+            }
+        } else if is_unclean {
+            self.unclean.insert(it.topic_id, (time, it.partition_id));
+            if self.unclean.len() > ENTRIES_MIN {
+                self.unclean.pop_first();
+            }
+        }
+        if it.leader == NO_LEADER {
+            past.rare
+                .get_or_insert_default()
+                .offline
+                .get_or_insert(time);
+        } else if let Some(rare) = past.rare.as_mut().filter(|_| it.leader != NO_LEADER_CHANGE) {
+            rare.offline = None;
+        }
+        let moves = [&it.adding_replicas, &it.removing_replicas];
+        if moves.iter().any(|list| list.is_some()) {
+            let is_moving = moves.into_iter().flatten().any(|list| !list.is_empty());
+            past.rare.get_or_insert_default().reassigning = is_moving.then_some(time);
+        }
+        let before = SmallVec::<[i32; 4]>::from_slice(past.isr());
+        if let Some(replicas) = &it.replicas {
+            past.members
+                .retain(|id| before.contains(id) || replicas.contains(id));
+        }
+        let Some(isr) = &it.isr else { return };
+        past.set_isr(isr, time, is_known);
+        // A reassignment removes replicas on purpose.
+        let is_exit = |id: &i32| !isr.contains(id) && it.replicas.is_none();
+        for id in before.into_iter().filter(is_exit) {
+            let exits = &mut self.broker_mut(id).exits;
+            let is_new = |&(last, of): &(Timestamp, PartitionKey)| {
+                of == key || time.0.saturating_sub(last.0) > EXIT_MS
+            };
+            if exits.back().is_none_or(is_new) {
+                push(exits, (time, key));
+            }
+        }
+    }
+
+    /// A broker creates the replicas of a missing directory anew, and reports their new place.
+    fn check_emptied(&mut self, change: &PartitionChangeRecord, time: Timestamp) {
+        let (Some(&[new]), None) = (change.directories.as_deref(), &change.replicas) else {
+            return;
+        };
+        let offline = self.offline_since((change.topic_id, change.partition_id));
+        if offline.is_some_and(|since| since.is_exact)
+            && !is_reserved(new)
+            && self.emptied.len() < ENTRIES_MIN
+        {
+            self.emptied
+                .insert(change.topic_id, (time, change.partition_id));
+        }
+    }
+
+    /// A broker can report the new place of a replica before it registers, or after a long start.
+    pub(crate) fn has_lost_directory_near(&self, broker: i32, time: Timestamp) -> bool {
+        let lost = self
+            .brokers
+            .get(&broker)
+            .and_then(|past| past.lost_directory_at);
+        lost.is_some_and(|lost| lost.0.abs_diff(time.0) < START_MS)
+    }
+
+    /// The offset and time from which the history has no gap.
+    pub const fn start(&self) -> Option<(Offset, Timestamp)> {
+        self.start
+    }
+
+    /// The end of the records that were added, exclusive.
+    pub const fn end(&self) -> Offset {
+        self.end
+    }
+
+    /// The start of a state that no record of the history began.
+    pub fn before_start(&self) -> Option<Since> {
+        self.start.map(|(_, time)| Since::at_least(time))
+    }
+
+    pub fn acl_added(&self, id: Uuid) -> Option<Timestamp> {
+        self.acls.get(&id).copied()
+    }
+
+    pub fn broker(&self, id: i32) -> Option<&BrokerPast> {
+        self.brokers.get(&id)
+    }
+
+    /// The last event that changed whether the broker is registered, fenced or shutting down.
+    pub fn broker_state(&self, id: i32) -> Option<(Timestamp, BrokerEvent)> {
+        let mut events = self.broker(id)?.events.iter().copied();
+        events.rfind(|(_, event)| *event != BrokerEvent::LostDirectory)
+    }
+
+    fn of_partition(
+        &self,
+        key: PartitionKey,
+        read: impl FnOnce(&PartitionPast) -> Option<Since>,
+    ) -> Option<Since> {
+        let found = self.partitions.get(&key).and_then(read);
+        let forgotten = self.partitions.horizon.map(Since::at_least);
+        found.or(forgotten).or_else(|| self.before_start())
+    }
+
+    /// The replicas that the history shows in the ISR, the latest first.
+    pub(crate) fn last_in_sync(&self, key: PartitionKey) -> Option<&IsrOrder> {
+        self.partitions.get(&key).map(|past| &past.members)
+    }
+
+    /// The last election in the topic whose leader may have lacked committed messages.
+    pub(crate) fn last_lossy_election(&self, topic_id: Uuid) -> Option<Timestamp> {
+        let unclean = self.unclean.get(&topic_id).map(|(time, _)| *time);
+        let rescued = self.rescues.get(&topic_id).map(|(time, _)| *time);
+        unclean.max(rescued).max(self.endings.last_doubt(topic_id))
+    }
+
+    /// For a partition that is offline.
+    pub fn offline_since(&self, key: PartitionKey) -> Option<Since> {
+        self.of_partition(key, |it| it.rare.as_ref()?.offline.map(Since::exactly))
+    }
+
+    /// For a partition that is being reassigned.
+    pub fn reassigning_since(&self, key: PartitionKey) -> Option<Since> {
+        self.of_partition(key, |it| it.rare.as_ref()?.reassigning.map(Since::exactly))
+    }
+
+    /// For a partition that has fewer than `size` replicas in sync.
+    pub fn isr_below_since(&self, key: PartitionKey, size: usize) -> Option<Since> {
+        self.of_partition(key, |history| {
+            let &(_, is_exact, time) = history.sizes.iter().find(|it| usize::from(it.0) < size)?;
+            Some(Since { time, is_exact })
+        })
+    }
+
+    /// The last change of a `min.insync.replicas` that may apply to the topic.
+    pub fn min_isr_changed(&self, topic: &str) -> Option<Timestamp> {
+        let times = [topic, ""].map(|name| self.min_isr.get(&name.to_owned()).copied());
+        times.into_iter().flatten().max()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn election_during_a_recovery_is_unclean_unless_the_leader_was_eligible() {
+        let mut timeline = Timeline::default();
+        let steps = [
+            (1, 1, None, 0),
+            (-1, -1, Some(1), 0),
+            (1, -1, None, 0),
+            (-1, -1, None, 0),
+            (1, -1, None, 4),
+        ];
+        for (at, (leader, leader_recovery_state, eligible, last)) in (0..).zip(steps) {
+            let change = PartitionChangeRecord {
+                partition_id: 0,
+                leader,
+                leader_recovery_state,
+                isr: Some(Vec::from_iter((leader >= 0).then_some(leader))),
+                eligible_leader_replicas: Some(Vec::from_iter(eligible)),
+                ..Default::default()
+            };
+            timeline.add(&change.into(), Offset(at), Timestamp(at));
+            assert!(
+                timeline.unclean.values().eq([&(Timestamp(last), 0)]),
+                "{at}"
+            );
+        }
+    }
+
+    #[test]
+    fn oldest_entries_are_forgotten_and_the_horizon_says_so() {
+        let mut recent = Recent::<usize, bool>::default();
+        for key in 0..=2 * ENTRIES_MIN {
+            assert_eq!(recent.horizon, None);
+            *recent.entry(key, Timestamp(key as i64)) = true;
+        }
+        assert_eq!(recent.horizon, Some(Timestamp(ENTRIES_MIN as i64)));
+        assert_eq!(recent.get(&(ENTRIES_MIN - 1)), None);
+        assert!(*recent.entry(ENTRIES_MIN, Timestamp(0)));
+    }
+}
