@@ -20,8 +20,10 @@ mod tests;
 mod verdict;
 
 pub use self::checks::table::Check;
+pub use self::facts::cluster::ClusterFacts;
 pub use self::facts::condition::{ByCondition, Condition};
 pub use self::facts::counts::{Counts, Load};
+pub use self::facts::fact::Fact;
 pub use self::facts::layout::{THROTTLE_RATES, THROTTLED};
 pub use self::facts::quorum::QuorumView;
 pub use self::facts::subject::Subject;

@@ -53,15 +53,15 @@ impl Verdict {
             let others = others
                 .chain(cluster::findings(subject))
                 .chain(outages::findings(subject));
-            let readings = &subject.quorum.readings;
-            if !readings.authorizing.is_empty()
+            let mut brokers = subject.facts.brokers.values();
+            if brokers.any(|broker| broker.has_authorizer == Some(true))
                 && findings
                     .iter()
                     .all(|known| known.check != Check::AuthorizerMissing)
             {
                 findings.extend(agreement::missing_authorizer(
                     &[],
-                    &readings.open_controller,
+                    &subject.facts.open_controller,
                 ));
             }
             findings.extend(others.filter(|it| match subject.scope {

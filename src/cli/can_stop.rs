@@ -9,8 +9,9 @@ use serde_json::json;
 use super::past::Past;
 use super::remote::SourceArgs;
 use super::{progress, quorum, report, status, watch};
+use crate::advice::facts::broker::BrokerFacts;
 use crate::advice::stop::{Answer, Evidence, Nodes, Proof, Question, Reply, waves};
-use crate::advice::{Check, Finding, QuorumView, Severity};
+use crate::advice::{Check, ClusterFacts, Finding, Severity};
 use crate::observe::text::one_line;
 use crate::server::brokers::closed_brokers;
 use crate::types::format::list;
@@ -87,7 +88,7 @@ fn parse_time(text: &str) -> Result<Duration, &'static str> {
 /// One look at the cluster.
 struct Look {
     past: Past,
-    quorum: QuorumView,
+    facts: ClusterFacts,
     doubt: Option<String>,
 }
 
@@ -106,7 +107,7 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
     let mut query = || {
         let requested_ms = elapsed_ms();
         let mut outline = quorum::outline(&source.fetch.remote)?;
-        let has_ended = proof.judge(&mut outline.facts, requested_ms..=elapsed_ms());
+        let has_ended = proof.judge(&mut outline.facts.quorum, requested_ms..=elapsed_ms());
         Ok::<_, Failure>((outline, has_ended || requested_ms > PROOF_MS_MAX))
     };
     let outline = loop {
@@ -147,14 +148,14 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
         Some("Files show neither the quorum nor later changes; use --bootstrap-controller.")
     } else if past.lacks_records {
         Some("Records are missing or unknown to this release.")
-    } else if outline.facts.leader.is_none() {
+    } else if outline.facts.quorum.leader.is_none() {
         Some(unknown.map_or("The leader did not list its replicas.", |it| &it.text))
     } else {
         None
     };
     Ok(Ok(Look {
         doubt: doubt.map(str::to_owned),
-        quorum: outline.facts,
+        facts: outline.facts,
         past,
     }))
 }
@@ -184,18 +185,22 @@ fn look_and_watch(
     let waits = question
         .answer(first.evidence())
         .is_ok_and(|answer| answer.waits_for_nodes());
-    let extent = match waits && !watch::is_measured(&first.quorum.readings) {
+    let extent = match waits
+        && !first
+            .facts
+            .all_active(&first.past.image, BrokerFacts::is_replication_measured)
+    {
         true => watch::Extent::Followers,
         false => watch::Extent::SickBrokers,
     };
     let (remote, image) = (&source.fetch.remote, &first.past.image);
-    let watched = watch::watch(remote, &first.quorum, image, extent)?;
+    let watched = watch::watch(remote, &first.facts, image, extent)?;
     if watched.took_long {
         drop(seen);
         seen = look(source)?;
     }
     if let Ok(it) = &mut seen {
-        watched.add_to(&mut it.quorum, &it.past.image);
+        watched.add_to(&mut it.facts, &it.past.image);
     }
     Ok(seen)
 }
@@ -217,7 +222,7 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
         return Ok(answer);
     }
     if let Some(failure) = args.source.fetch.remote.broker_failure()
-        && look.quorum.needs_outside_watch(&look.past.image)
+        && look.facts.quorum.needs_outside_watch(&look.past.image)
     {
         return Ok(never_known(format!(
             "A sick broker may go unnoticed. {failure}."
@@ -227,7 +232,7 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
     if closed.is_empty() {
         return Ok(answer);
     }
-    look.quorum.unproven.extend(closed);
+    look.facts.quorum.unproven.extend(closed);
     question.answer(look.evidence())
 }
 
@@ -236,7 +241,7 @@ impl Look {
         Evidence {
             image: &self.past.image,
             offset: self.past.provenance.offset,
-            quorum: &self.quorum,
+            facts: &self.facts,
             doubt: self.doubt.as_deref(),
         }
     }
@@ -298,7 +303,7 @@ fn print_waves(args: &CanStopArgs) -> Result<ExitCode, Failure> {
         return Err(unknown(doubt));
     }
     let max = args.max.map_or(usize::MAX, usize::from);
-    let waves = waves(&look.past.image, &look.quorum, max);
+    let waves = waves(&look.past.image, &look.facts.quorum, max);
     let text = match args.json {
         true => format!("{}\n", json!({"waves": waves})),
         false => waves

@@ -11,7 +11,7 @@ use super::past::Past;
 use super::remote::{self, FetchArgs};
 use super::{path, progress, quorum, report};
 use crate::advice::elect::{self, Admin, Case, Options, Refusals, Reorder, Report, Restored};
-use crate::advice::{Counts, Defaults, PartitionName, QuorumView, Scope, Subject};
+use crate::advice::{ClusterFacts, Counts, Defaults, PartitionName, Scope, Subject};
 use crate::config::HostPort;
 use crate::image::Image;
 use crate::observe::text::one_line;
@@ -157,7 +157,7 @@ fn compare(
     args: &ElectArgs,
     past: &Past,
     cluster_id: &str,
-    quorum: &QuorumView,
+    facts: &ClusterFacts,
 ) -> Result<Vec<Case>, Failure> {
     let (image, remote, topic) = (&past.image, &args.fetch.remote, args.topic.as_deref());
     let mut counts = Counts::default();
@@ -165,7 +165,7 @@ fn compare(
     let subject = Subject {
         counts: &counts,
         timeline: &past.timeline,
-        quorum,
+        facts,
         now: past.provenance.time,
         as_of: past.provenance.time,
         scope: topic.map(Scope::Topic).unwrap_or_default(),

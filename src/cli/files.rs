@@ -25,7 +25,7 @@ pub(super) fn compare(
         for (id, result) in
             network::with_client(remote.client_with(ClientOptions::default())?, None, work)?
         {
-            let brokers = brokers.filter(|_| outline.facts.leader == Some(id));
+            let brokers = brokers.filter(|_| outline.facts.quorum.leader == Some(id));
             match result {
                 Ok(layers) => {
                     values.extend(

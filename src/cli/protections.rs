@@ -59,7 +59,7 @@ pub(super) fn run(args: &ProtectionsArgs) -> Result<ExitCode, Failure> {
 
 fn of_cluster(fetch: &FetchArgs) -> Result<Table, Failure> {
     let outline = quorum::outline(&fetch.remote)?;
-    if outline.facts.voters.is_empty() {
+    if outline.facts.quorum.voters.is_empty() {
         let why = outline
             .findings
             .iter()
@@ -67,7 +67,7 @@ fn of_cluster(fetch: &FetchArgs) -> Result<Table, Failure> {
         let text = format!("the voters are unknown.{}", String::from_iter(why));
         return Err(FailureKind::Unreachable.with(text));
     }
-    Ok(Table::of(&outline.facts))
+    Ok(Table::of(&outline.facts.quorum))
 }
 
 fn of_file(file: &Path, fetch: &FetchArgs) -> Result<Table, Failure> {

@@ -127,7 +127,7 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
     let subject = Subject {
         counts: &counts,
         timeline: &past.timeline,
-        quorum: &outline.facts,
+        facts: &outline.facts,
         now,
         as_of: if is_live { now } else { past.provenance.time },
         scope: args.scope(),
@@ -234,7 +234,7 @@ fn of_brokers(
     let subject = Subject {
         counts: &counts,
         timeline: &Timeline::default(),
-        quorum: &outline.facts,
+        facts: &outline.facts,
         now,
         as_of: now,
         scope: args.scope(),

@@ -2,18 +2,17 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::remote::RemoteArgs;
 use super::{network, report};
-use crate::advice::QuorumView;
+use crate::advice::ClusterFacts;
+use crate::advice::facts::broker::{BrokerFacts, Brokers, WATCH_MS};
 use crate::advice::facts::meter::Meter;
 use crate::advice::facts::meter::job::Pace;
 use crate::image::Image;
-use crate::records::readings::Readings;
 use crate::runtime::{Client, Measurement};
 use crate::server::brokers::Rounds;
 use crate::tools::elect::answers::Listener;
@@ -28,66 +27,29 @@ const SECOND_LOOK: Duration = Duration::from_secs(3);
 /// After this time, the command's copy of the metadata is too old.
 const QUICK: Duration = Duration::from_secs(2);
 /// A session, and the time to notice a silent broker.
-const LIMIT: Duration = Duration::from_secs(14);
+const LIMIT: Duration = Duration::from_millis(WATCH_MS);
 
 #[derive(Default)]
 pub(super) struct Watched {
     diagnoses: Vec<(BrokerEpoch, Diagnosis)>,
-    readings: Option<Readings>,
+    measured: Brokers,
     /// The caller must look at the cluster again.
     pub(super) took_long: bool,
 }
 
-/// Whether the leader knows as much of the replicas as a command could find out.
-pub(super) fn is_measured(leader: &Readings) -> bool {
-    leader.watched_ms >= LIMIT.as_millis() as i64 && leader.without_offsets.is_empty()
-}
-
 impl Watched {
     /// Leaves out brokers that have stopped or restarted meanwhile.
-    pub(super) fn add_to(self, quorum: &mut QuorumView, image: &Image) {
+    pub(super) fn add_to(self, facts: &mut ClusterFacts, image: &Image) {
         let current = self.diagnoses.iter().filter(|(epoch, diagnosis)| {
             let broker = image.broker(diagnosis.broker);
             broker.is_some_and(|broker| broker.is_active() && broker.epoch == *epoch)
         });
-        quorum
+        facts
+            .quorum
             .notes
             .extend(current.map(|(_, diagnosis)| diagnosis.note()));
-        if let Some(own) = self.readings {
-            quorum.readings = Arc::new(merge(own, Readings::clone(&quorum.readings)));
-        }
+        facts.merge(self.measured);
     }
-}
-
-/// The command has the newer levels, and the leader the longer history.
-fn merge(mut own: Readings, leader: Readings) -> Readings {
-    if is_measured(&leader) {
-        (own.slow, own.progress, own.without_offsets) = (leader.slow, leader.progress, Vec::new());
-    }
-    (own.authorizing, own.filled) = (leader.authorizing, leader.filled);
-    own.open_controller = leader.open_controller;
-    let missing = Vec::from_iter(own.without_disks.iter().map(|gap| gap.broker));
-    for known in leader.disks {
-        let mut disks = own.disks.iter_mut();
-        if let Some(disk) =
-            disks.find(|disk| (disk.broker, &disk.paths) == (known.broker, &known.paths))
-        {
-            disk.lasting_rate = known.lasting_rate;
-            // After a minute, the mean is better, unless the growth has just begun or ended.
-            if known.rate == 0 && !known.topics.is_empty()
-                || (known.rate / 2..known.rate.saturating_mul(3) / 2).contains(&disk.rate)
-            {
-                disk.rate = known.rate;
-            }
-            if disk.topics.is_empty() {
-                disk.topics = known.topics;
-            }
-        } else if missing.contains(&known.broker) {
-            own.without_disks.retain(|gap| gap.broker != known.broker);
-            own.disks.push(known);
-        }
-    }
-    own
 }
 
 /// What a command wants to know.
@@ -104,11 +66,11 @@ pub(super) enum Extent {
 /// Does nothing without `--bootstrap-server`.
 pub(super) fn watch(
     remote: &RemoteArgs,
-    quorum: &QuorumView,
+    facts: &ClusterFacts,
     image: &Image,
     extent: Extent,
 ) -> Result<Watched, Failure> {
-    let examines = extent != Extent::Readings && quorum.needs_outside_watch(image);
+    let examines = extent != Extent::Readings && facts.quorum.needs_outside_watch(image);
     let measures = extent != Extent::SickBrokers;
     let Some(brokers) = remote.brokers()?.filter(|_| examines || measures) else {
         return Ok(Watched::default());
@@ -129,7 +91,7 @@ pub(super) fn watch(
             start: Instant::now(),
             is_announced: Cell::new(false),
         };
-        let (diagnoses, readings) = tokio::join!(
+        let (diagnoses, measured) = tokio::join!(
             async {
                 if examines {
                     wait.until_clear(rounds, image).await
@@ -139,15 +101,15 @@ pub(super) fn watch(
             },
             async {
                 if measures {
-                    Some(wait.measure(measurement, quorum, image).await)
+                    wait.measure(measurement, facts, image).await
                 } else {
-                    None
+                    Brokers::new()
                 }
             },
         );
         Watched {
             diagnoses,
-            readings,
+            measured,
             took_long: wait.start.elapsed() > QUICK,
         }
     })
@@ -171,23 +133,23 @@ impl Wait {
     async fn measure(
         &self,
         mut running: Measurement,
-        quorum: &QuorumView,
+        facts: &ClusterFacts,
         image: &Image,
-    ) -> Readings {
-        let level = quorum.disk_warn_percent(image);
+    ) -> Brokers {
+        let is_measured = facts.all_active(image, BrokerFacts::is_replication_measured);
+        let level = facts.quorum.disk_warn_percent(image);
         loop {
             running.start_jobs(image, level);
             running.collect().await;
-            let limit =
-                if running.meter.has_suspicion(running.now()) && !is_measured(&quorum.readings) {
-                    LIMIT
-                } else if running.meter.needs_time() {
-                    SECOND_LOOK
-                } else {
-                    FIRST_LOOK
-                };
+            let limit = if running.meter.has_suspicion(running.now()) && !is_measured {
+                LIMIT
+            } else if running.meter.needs_time() {
+                SECOND_LOOK
+            } else {
+                FIRST_LOOK
+            };
             if self.start.elapsed() > limit {
-                return running.meter.readings(image, running.now());
+                return running.meter.facts(image, running.now());
             }
             self.announce(SECOND_LOOK, "slow or stuck");
         }

@@ -7,7 +7,7 @@ use crate::advice::access::{Answer, Evidence, Question};
 use crate::advice::checks::agreement::Open;
 use crate::advice::checks::node;
 use crate::advice::health::{self, Applied};
-use crate::advice::{QuorumView, Scope, Severity, Subject, Verdict, stop};
+use crate::advice::{ClusterFacts, Scope, Severity, Subject, Verdict, stop};
 use crate::controller::Settings;
 use crate::net::Expiry;
 use crate::node::Status;
@@ -19,8 +19,7 @@ use crate::types::{Failure, NodeId, Timestamp};
 pub(super) struct Facts {
     pub(super) now: Timestamp,
     pub(super) status: Arc<Status>,
-    /// From `status`.
-    pub(super) quorum: QuorumView,
+    pub(super) cluster: ClusterFacts,
     pub(super) metadata: Metadata,
     /// Each listener with TLS, and when its certificate expires.
     pub(super) certificates: Vec<(String, Expiry)>,
@@ -60,7 +59,7 @@ impl Facts {
             doubt: doubt.as_deref(),
         });
         let open = Open {
-            controllers: self.quorum.readings.open_controller.clone(),
+            controllers: self.cluster.open_controller.clone(),
             ..Open::default()
         };
         answer.doubt_denial(question.operation, &open);
@@ -87,7 +86,9 @@ impl Facts {
             Some("This node has skipped records.")
         } else if status.source.is_some() {
             Some("Files do not show which nodes run: ask with `kraftd can-stop`.")
-        } else if self.quorum.leader.is_none() || age_ms(reported, self.now) > STOP_EVIDENCE_MS {
+        } else if self.cluster.quorum.leader.is_none()
+            || age_ms(reported, self.now) > STOP_EVIDENCE_MS
+        {
             Some("This node has no current report from the leader.")
         } else {
             lags.then_some("This node has not applied the newest records yet.")
@@ -96,7 +97,7 @@ impl Facts {
         question.answer(stop::Evidence {
             image: &self.metadata.image,
             offset,
-            quorum: &self.quorum,
+            facts: &self.cluster,
             doubt: not_ready.as_deref().or(doubt),
         })
     }
@@ -106,7 +107,7 @@ impl Facts {
         Subject {
             counts: &self.metadata.counts,
             timeline: &self.metadata.timeline,
-            quorum: &self.quorum,
+            facts: &self.cluster,
             now: self.now,
             as_of: self.now,
             scope: Scope::Cluster,

@@ -19,7 +19,6 @@ use super::settings::{LISTENER, Level};
 use super::workers::Workers;
 use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::advice::QuorumView;
-use crate::advice::checks::node::quorum_view;
 use crate::advice::stop::Reply;
 use crate::observe::json;
 use crate::observe::past::{parse_after, parse_at};
@@ -196,7 +195,7 @@ impl Service {
             let (status, now) = live.status_now();
             Facts {
                 now,
-                quorum: quorum_view(&status),
+                cluster: live.facts(&status),
                 status,
                 metadata,
                 certificates,
@@ -212,7 +211,7 @@ impl Service {
             let downloads = self.downloads.clone();
             self.images.run(move || {
                 let (mut facts, is_proven) = (facts(reader.now()), proven.is_some());
-                facts.quorum = proven.unwrap_or(facts.quorum);
+                facts.cluster.quorum = proven.unwrap_or(facts.cluster.quorum);
                 let answer = can_stop::answer(&facts, &query)?;
                 match answer.reply == Reply::Yes && !is_proven {
                     true => Ok(Continue(())),

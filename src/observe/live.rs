@@ -2,17 +2,33 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::recent::Recent;
+use crate::advice::ClusterFacts;
+use crate::advice::checks::node::quorum_view;
+use crate::advice::facts::broker::Brokers;
 use crate::controller::rehearsal::Counts;
 use crate::node::{Published, Status};
-use crate::records::readings::Readings;
 use crate::types::protection::Standing;
 use crate::types::{Diagnosis, Offset, Timestamp};
+
+/// The meter reports each second. If its thread is blocked, its facts become missing.
+const MEASURED_FOR: Duration = Duration::from_secs(30);
+
+/// What this node has measured at the brokers.
+#[derive(Debug)]
+struct Measured {
+    at: Instant,
+    brokers: Brokers,
+    /// The same facts, encoded for the node's own view.
+    report: Bytes,
+}
 
 /// The image, the status and the recent changes of a running node.
 #[derive(Debug)]
@@ -25,7 +41,7 @@ pub struct Live {
     dir: PathBuf,
     rehearsed: ArcSwapOption<Counts>,
     diagnoses: ArcSwap<Vec<Diagnosis>>,
-    readings: ArcSwap<Readings>,
+    measured: ArcSwapOption<Measured>,
     protections: ArcSwapOption<Arc<[Standing]>>,
 }
 
@@ -41,7 +57,7 @@ impl Live {
             dir,
             rehearsed: ArcSwapOption::empty(),
             diagnoses: ArcSwap::default(),
-            readings: ArcSwap::default(),
+            measured: ArcSwapOption::empty(),
             protections: ArcSwapOption::empty(),
         }
     }
@@ -95,8 +111,41 @@ impl Live {
         self.diagnoses.store(Arc::new(all));
     }
 
-    pub fn set_readings(&self, readings: Readings) {
-        self.readings.store(Arc::new(readings));
+    pub fn set_measured(&self, brokers: Brokers, report: Bytes) {
+        let at = Instant::now();
+        self.measured.store(Some(Arc::new(Measured {
+            at,
+            brokers,
+            report,
+        })));
+    }
+
+    fn measured(&self) -> Option<Arc<Measured>> {
+        let last = self.measured.load_full();
+        last.filter(|measured| measured.at.elapsed() < MEASURED_FOR)
+    }
+
+    /// The measurements for the node's own view; empty if the node does not measure.
+    pub fn report(&self) -> Bytes {
+        self.measured()
+            .map(|own| own.report.clone())
+            .unwrap_or_default()
+    }
+
+    /// What this node knows at the time of `status`, itself or from the leader.
+    pub fn facts(&self, status: &Status) -> ClusterFacts {
+        let leader = status
+            .leader_answer
+            .as_ref()
+            .and_then(|answer| answer.own.as_ref());
+        let readings = leader.map_or_else(|| self.report(), |own| own.readings.clone());
+        let mut facts = ClusterFacts::reported(quorum_view(status), &readings);
+        facts.merge(
+            self.measured()
+                .map(|own| own.brokers.clone())
+                .unwrap_or_default(),
+        );
+        facts
     }
 
     pub fn set_protections(&self, own: Vec<Standing>) {
@@ -107,7 +156,7 @@ impl Live {
         status
             .notes
             .extend(self.diagnoses.load().iter().map(Diagnosis::note));
-        status.readings = self.readings.load_full();
+
         let own = self.protections.load_full().map(Arc::unwrap_or_clone);
         status
             .protections

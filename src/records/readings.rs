@@ -33,6 +33,18 @@ message! {
         without_offsets: Vec<Gap>, 0+;
         /// The volumes that were about to be full when their brokers last reported them.
         filled: Vec<Disk>, 0+;
+        /// All brokers, with their gaps. Release 0.4.0 knows only the two lists of gaps above.
+        coverage: Vec<Coverage>, 0+, tag 0;
+    }
+
+    /// Brokers of which the same is known. A gap is the reason as a clause, or empty.
+    pub struct Coverage {
+        /// Their ids.
+        brokers: Vec<i32>, 0+;
+        /// Why some or all of their volumes are missing.
+        disks_gap: String, 0+;
+        /// Why some or all of their log ends are unknown.
+        offsets_gap: String, 0+;
     }
 
     /// One volume of a broker. All sizes are in bytes.
@@ -134,8 +146,6 @@ message! {
     }
 }
 
-impl Eq for Readings {}
-
 impl Disk {
     pub const fn used(&self) -> i64 {
         self.total.saturating_sub(self.free)
@@ -163,7 +173,7 @@ impl Readings {
     /// For a node's own view; empty if the node does not measure.
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Vec::new();
-        match self.watched_ms > 0 && self.shortened().put(&mut out, FORMAT).is_ok() {
+        match self.watched_ms > 0 && self.put(&mut out, FORMAT).is_ok() {
             true => out.into(),
             false => Bytes::new(),
         }
@@ -176,26 +186,6 @@ impl Readings {
         readings
             .filter(|_| input.finish().is_ok())
             .unwrap_or_default()
-    }
-
-    /// The part that fits into a node's own view.
-    fn shortened(&self) -> Self {
-        fn first<T: Clone>(all: &[T], count: usize) -> Vec<T> {
-            all.iter().take(count).cloned().collect()
-        }
-        Self {
-            watched_ms: self.watched_ms,
-            disks: first(&self.disks, 20),
-            filled: first(&self.filled, 10),
-            slow: first(&self.slow, 20),
-            progress: first(&self.progress, 100),
-            cut_off: first(&self.cut_off, 20),
-            authorizing: first(&self.authorizing, 1_000),
-            open_controller: self.open_controller.clone(),
-            without_disks: first(&self.without_disks, 10),
-            without_offsets: first(&self.without_offsets, 10),
-            ..Self::default()
-        }
     }
 }
 

@@ -167,6 +167,7 @@ fn add_described(
         status
             .is_kraftd
             .extend(status.leader.map(|id| (id, described.own.is_some())));
+        status.leader_answer = Some(described.clone());
         status.reported_at = Some(Timestamp(status.at.0.saturating_sub_unsigned(age_ms)));
         if let Some(own) = described.own.as_ref().filter(|_| !status.is_active) {
             status.notes.clone_from(&own.notes);

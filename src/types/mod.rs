@@ -16,6 +16,7 @@ mod plural;
 pub mod principal;
 pub mod proof;
 pub mod protection;
+pub mod reason;
 pub mod report;
 pub mod rng;
 pub mod scram;

@@ -7,7 +7,7 @@
 //! A partition whose ISR a replica has yet to leave is checked only for a wrong yes: the order
 //! decides who stays. The questions have no voters and no silent brokers.
 
-use kraftd::advice::QuorumView;
+use kraftd::advice::ClusterFacts;
 use kraftd::advice::stop::{Evidence, Nodes, Question, Reply};
 use kraftd::controller::{self, Context, Request, Settings, SoftState, View};
 use kraftd::image::{FoundPartition, Image, Partition};
@@ -49,7 +49,7 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
     let answer = question.answer(Evidence {
         image,
         offset: Offset::ZERO,
-        quorum: &QuorumView::default(),
+        facts: &ClusterFacts::default(),
         doubt: None,
     });
     let answer = answer.expect("the brokers are registered");

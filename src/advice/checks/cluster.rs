@@ -168,7 +168,7 @@ fn skew(
 
 fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
-    let sick = subject.quorum.sick(subject.image());
+    let sick = subject.quorum().sick(subject.image());
     // A broker that still copies replicas should not lead yet.
     let is_due = |id: i32, load: &Load| {
         load.out_of_sync == 0 && !subject.demoted().contains(id) && !sick.contains(&id)
@@ -209,7 +209,7 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
-    let voters = subject.quorum.voters.len();
+    let voters = subject.quorum().voters.len();
     let text = format!(
         "The quorum has {}, so it stops with any one controller.",
         count(voters, "voter")

@@ -17,7 +17,7 @@ use crate::types::{NodeId, NoteKind, PartitionId};
 /// The advice for a broker that is down, if an election waits for the end of its start.
 pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Option<String> {
     let id = *finding.brokers.first()?;
-    let is_awaited = subject.quorum.has_note(NodeId(id), NoteKind::Awaited);
+    let is_awaited = subject.quorum().has_note(NodeId(id), NoteKind::Awaited);
     let is_loading =
         subject.is_starting(id) && !finding.remedies.contains(&Action::StopBroker(id).into());
     (finding.check == Check::BrokerDown && is_awaited && is_loading).then(|| {

@@ -1,36 +1,31 @@
 //! A fenced broker that still answers clients. Advice to start it would mislead.
 
 use super::table::Check;
-use crate::advice::facts::quorum::QuorumView;
+use crate::advice::facts::cluster::ClusterFacts;
 use crate::advice::facts::subject::Subject;
 use crate::advice::facts::timeline::Since;
 use crate::advice::finding::{Finding, Severity};
 use crate::advice::remedies::Action;
 use crate::image::{BrokerPhase, Image};
 use crate::node::Replica;
-use crate::records::readings::CutOff;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{NodeId, NoteKind};
 
-impl QuorumView {
+impl ClusterFacts {
     /// The controller keeps a sick broker fenced on purpose.
-    pub fn cut_off(&self, image: &Image, id: i32) -> Option<&CutOff> {
+    pub fn cut_off(&self, image: &Image, id: i32) -> Option<&str> {
         let is_fenced = BrokerPhase::of(image.broker(NodeId(id))) == BrokerPhase::Fenced;
-        let found = self
-            .readings
-            .cut_off
-            .iter()
-            .find(|known| known.broker == id);
-        found.filter(|_| is_fenced && !self.has_note(NodeId(id), NoteKind::Sick))
+        let found = self.brokers.get(&id)?.cut_off.as_deref();
+        found.filter(|_| is_fenced && !self.quorum.has_note(NodeId(id), NoteKind::Sick))
     }
 }
 
 pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
-    let (quorum, node) = (subject.quorum, NodeId(id));
-    let line = &quorum
+    let (quorum, node) = (subject.quorum(), NodeId(id));
+    let line = subject
+        .facts
         .cut_off(subject.image(), id)
-        .filter(|_| !subject.is_starting(id))?
-        .line;
+        .filter(|_| !subject.is_starting(id))?;
     let leader = quorum
         .leader
         .and_then(|leader| subject.image().controllers().get(&leader));

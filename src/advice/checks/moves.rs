@@ -24,7 +24,7 @@ pub(super) const RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RATES[1]];
 pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let moving = &survey.affected[Condition::Reassigning as usize];
     // Without its throttle, a running move between disks could fill its target at once.
-    let mut disks = subject.quorum.readings.disks.iter();
+    let mut disks = subject.facts.disks();
     let rates = match disks.any(|disk| !disk.copies.is_empty()) {
         true => &RATES[..],
         false => &THROTTLE_RATES,
@@ -114,7 +114,7 @@ fn outlook(subject: &Subject<'_>, moving: &Listed, is_throttled: bool) -> (Check
     let mut known = Vec::from_iter(
         targets
             .into_iter()
-            .filter_map(|id| subject.quorum.progress(subject.image(), *id, true)),
+            .filter_map(|id| subject.facts.progress(subject.image(), *id, true)),
     );
     known.sort_by_key(|progress| (!progress.is_stuck, progress.left_ms().map(Reverse)));
     let sentences = String::from_iter(

@@ -34,7 +34,7 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     let is_java = |id: &NodeId| status.is_kraftd.get(id) == Some(&false);
     QuorumView {
         notes: status.notes.clone(),
-        readings: status.readings.clone(),
+
         protections: status.protections.clone(),
         refused: status
             .refusals

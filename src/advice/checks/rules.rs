@@ -23,11 +23,11 @@ const NEAR_PERCENT: usize = 90;
 
 impl<'a> Subject<'a> {
     pub(crate) fn policy(&self) -> Policy<'a> {
-        Policy::resolve(self.image(), self.quorum)
+        Policy::resolve(self.image(), self.quorum())
     }
 
     pub(crate) fn rules(&self) -> Rules<'a> {
-        self.quorum.rules(self.image())
+        self.quorum().rules(self.image())
     }
 
     /// A dynamic value, or else that in the file of the leader.
@@ -39,7 +39,10 @@ impl<'a> Subject<'a> {
         &self,
         kind: NoteKind,
     ) -> impl Iterator<Item = &'a BrokerNote> + Clone + use<'a> {
-        self.quorum.notes.iter().filter(move |it| it.kind() == kind)
+        self.quorum()
+            .notes
+            .iter()
+            .filter(move |it| it.kind() == kind)
     }
 
     pub(crate) fn has_failover(&self) -> bool {
@@ -125,7 +128,7 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
 
 /// A replica without a directory id is held only if its broker replaces all registered directories.
 fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
-    let (image, quorum) = (subject.image(), subject.quorum);
+    let (image, quorum) = (subject.image(), subject.quorum());
     quorum
         .leader
         .filter(|it| !quorum.java_voters.contains(it) && image.brokers().len() > 1)?;
@@ -255,7 +258,7 @@ fn ignored(subject: &Subject<'_>) -> Option<Finding> {
             .filter(|key| subject.setting(key).is_some())
             .filter(|key| *key != SICK_ACTION || subject.has_failover()),
     );
-    let java = &subject.quorum.java_voters;
+    let java = &subject.quorum().java_voters;
     let text = format!(
         "{} {} {} Java, which ignores {}.",
         form(java.len(), "Voter", "Voters"),

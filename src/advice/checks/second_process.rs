@@ -57,7 +57,7 @@ pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
 pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
     for noted in subject.notes(NoteKind::SecondProcess) {
         let (id, mut new) = (noted.broker.0, finding(subject.image(), noted));
-        if may_have_the_data(subject.quorum, noted) {
+        if may_have_the_data(subject.quorum(), noted) {
             new.advice = format!(
                 "The registered process runs on a new disk, so the refused process may have the \
                  old disk of broker {id}. Keep its directories, and see the finding about the disk."

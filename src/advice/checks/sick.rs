@@ -17,8 +17,8 @@ use crate::types::format::{count, examples, form};
 use crate::types::{Diagnosis, Illness, NodeId};
 
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
-    let all = subject.quorum.diagnoses();
-    let listed = subject.quorum.listed_as_sick(subject.image());
+    let all = subject.quorum().diagnoses();
+    let listed = subject.quorum().listed_as_sick(subject.image());
     let listed = listed.filter(|id| !all.contains_key(id));
     let found = all.values().map(|it| diagnosed(subject, it));
     let found = found.chain(listed.map(|id| awaits_trial(subject, id)));
@@ -54,7 +54,7 @@ pub(super) fn explains(
         }
         Cause::Lagging(id) => {
             // A trial takes a healthy follower out of one ISR.
-            let listed = Vec::from_iter(subject.quorum.listed_as_sick(subject.image()));
+            let listed = Vec::from_iter(subject.quorum().listed_as_sick(subject.image()));
             let is_trial = |it: Partition<'_>| {
                 listed.contains(&it.leader()) && lists[Condition::UnderMinIsr as usize].count == 0
             };
@@ -282,8 +282,8 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
 
 /// What the controller could do or has done, as a further sentence.
 fn failover(subject: &Subject<'_>, id: i32) -> String {
-    let mut listed = subject.quorum.listed_as_sick(subject.image());
-    if subject.quorum.is_led_by_java() || !subject.has_failover() {
+    let mut listed = subject.quorum().listed_as_sick(subject.image());
+    if subject.quorum().is_led_by_java() || !subject.has_failover() {
         format!(" With {SICK_ACTION}=failover, a kraftd controller moves such leaders by itself.")
     } else if listed.any(|it| it == id) {
         " The failover moves only partitions with another safe replica on a healthy broker."

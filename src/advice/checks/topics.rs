@@ -102,7 +102,7 @@ fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Acti
 
 /// Whether the active controller is known to fence a crashed broker before its session ends.
 fn fences_early(subject: &Subject<'_>) -> bool {
-    let quorum = subject.quorum;
+    let quorum = subject.quorum();
     quorum.leader.is_some() && !quorum.is_led_by_java() && subject.policy().detects_crashes()
 }
 

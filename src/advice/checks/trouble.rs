@@ -28,7 +28,7 @@ use crate::types::{NodeId, Timestamp};
 
 pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();
-    let (mut found, diagnoses) = (sick::findings(subject), subject.quorum.diagnoses());
+    let (mut found, diagnoses) = (sick::findings(subject), subject.quorum().diagnoses());
     for broker in subject.image().brokers().values() {
         let id = broker.id.0;
         if ![Scope::Cluster, Scope::Broker(id)].contains(&subject.scope) {
@@ -117,7 +117,7 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     let is_waiting = offline.all(|it| is_compared(subject, it));
     let (check, broker, what, advice) = match cause {
         Cause::Down(id) => return broker_down(subject, id, lists),
-        Cause::Directory(id) if subject.quorum.has_note(NodeId(id), NoteKind::NewDisk) => (
+        Cause::Directory(id) if subject.quorum().has_note(NodeId(id), NoteKind::NewDisk) => (
             Check::DirectoryOffline,
             Some(id),
             format!("Broker {id} has replicas on a disk that was replaced"),
@@ -194,7 +194,7 @@ fn add_progress(subject: &Subject<'_>, finding: &mut Finding, cause: Cause, list
     let known = Vec::from_iter(
         followers
             .iter()
-            .filter_map(|id| subject.quorum.progress(subject.image(), *id, is_move)),
+            .filter_map(|id| subject.facts.progress(subject.image(), *id, is_move)),
     );
     if !known.is_empty() && known.iter().all(|progress| progress.is_stuck) {
         let leaders = list(others(subject, lists, -1, |state| vec![state.leader()]));
@@ -268,12 +268,14 @@ fn blame_throttle(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
 /// Why a start may not bring the broker back, as a further sentence of the advice.
 fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
     let (image, node) = (subject.image(), NodeId(id));
-    if subject.quorum.refused.contains(&node) || subject.quorum.has_note(node, NoteKind::Refused) {
+    if subject.quorum().refused.contains(&node)
+        || subject.quorum().has_note(node, NoteKind::Refused)
+    {
         return Some(
             " The controller has refused its process; another finding says why.".to_owned(),
         );
     }
-    let mut voters = subject.quorum.voters.iter();
+    let mut voters = subject.quorum().voters.iter();
     let age_ms = voters
         .find(|it| it.key.id == node)
         .and_then(|it| it.fetch_age_ms);
@@ -393,14 +395,14 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
     let (&[id], Some(_)) = (&finding.brokers[..], shared().next()) else {
         return;
     };
-    if subject.quorum.has_note(NodeId(id), NoteKind::NewDisk) {
+    if subject.quorum().has_note(NodeId(id), NoteKind::NewDisk) {
         return;
     }
     if shared().any(|it| would_erase(subject, it, id)) {
         finding.remedies = vec![Action::StopBroker(id).into()];
         finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
     }
-    finding.advice += match subject.quorum.leader_has(Protection::ReplacedDisks) {
+    finding.advice += match subject.quorum().leader_has(Protection::ReplacedDisks) {
         true => {
             " On a new disk, the controller keeps it from leading, unless a topic allows unclean \
              elections. If its data is lost, elect another replica first."
@@ -462,10 +464,10 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
 
 /// A broker that has crashed stays in every ISR until its session ends.
 fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
-    let ages = subject.quorum.fetch_ages_ms.iter();
+    let ages = subject.quorum().fetch_ages_ms.iter();
     let silent = ages.filter(|(id, ms)| {
         let is_active = subject.image().broker(**id).is_some_and(|it| !it.fenced);
-        is_active && **ms > BROKER_SILENT_MS && !subject.quorum.has_note(**id, NoteKind::Sick)
+        is_active && **ms > BROKER_SILENT_MS && !subject.quorum().has_note(**id, NoteKind::Sick)
     });
     let findings = silent.map(|(id, ms)| {
         let time = Timestamp(subject.now.0.saturating_sub_unsigned(*ms));
@@ -485,7 +487,7 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
 
 /// A new leader gives every active broker a whole session, also those that have died.
 fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
-    let quorum = Some(subject.quorum).filter(|it| it.is_whole)?;
+    let quorum = Some(subject.quorum()).filter(|it| it.is_whole)?;
     let has_fetched = |id: &NodeId| quorum.fetch_ages_ms.contains_key(id) || quorum.has_voter(*id);
     let brokers = subject.image().brokers().iter();
     let missing = brokers

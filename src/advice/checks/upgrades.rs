@@ -40,7 +40,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     };
     let mut found = Vec::new();
     let (name, uses) = (level_name(common), used.name());
-    let mut voters = subject.quorum.voter_ids();
+    let mut voters = subject.quorum().voter_ids();
     let are_known =
         used.controller_registration() && voters.all(|id| image.controllers().contains_key(&id));
     if common > used.level() {

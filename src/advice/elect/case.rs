@@ -139,7 +139,7 @@ impl Case {
             phase: ReplicaPhase::of(rules.image, it, broker),
             can_lead: rules.image.may_lead(it, broker),
             is_starting: subject.is_starting(broker) && rules.image.has_online_replica(it, broker),
-            is_cut_off: subject.quorum.cut_off(rules.image, broker).is_some()
+            is_cut_off: subject.facts.cut_off(rules.image, broker).is_some()
                 && rules.image.has_online_replica(it, broker),
             is_complete: it.isr().contains(&broker) || it.elr().contains(&broker),
             isr_rank: isr_rank(broker).unwrap_or(u32::MAX),

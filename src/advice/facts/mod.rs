@@ -1,14 +1,18 @@
 //! What is known of a cluster: its metadata and history, its quorum, and measurements at brokers.
 
+pub mod broker;
+pub(super) mod cluster;
 pub(super) mod condition;
 pub(super) mod counts;
 pub(super) mod endings;
+pub(super) mod fact;
 pub(super) mod isr_order;
 pub(super) mod layout;
 pub mod meter;
 pub(super) mod producer_ids;
 pub(super) mod progress;
 pub mod quorum;
+pub mod report;
 pub mod series;
 pub(super) mod subject;
 pub(super) mod survey;

@@ -1,18 +1,18 @@
 //! The progress of followers in words, which `status`, `can-stop` and the page share.
 
+use super::cluster::ClusterFacts;
 use super::meter::STUCK_MS;
-use super::quorum::QuorumView;
 use crate::image::Image;
 use crate::records::readings::Progress;
 use crate::types::NodeId;
 use crate::types::format::{count, span};
 
-impl QuorumView {
+impl ClusterFacts {
     /// Of the lagging replicas of a broker, or with `is_move` of its new ones.
     pub fn progress(&self, image: &Image, id: i32, is_move: bool) -> Option<&Progress> {
         let epoch = image.broker(NodeId(id))?.epoch.0;
-        let mut all = self.readings.progress.iter();
-        all.find(|known| (known.broker, known.epoch, known.is_move) == (id, epoch, is_move))
+        let mut all = self.brokers.get(&id)?.replication.value()?.progress.iter();
+        all.find(|known| (known.epoch, known.is_move) == (epoch, is_move))
     }
 
     pub fn is_stuck(&self, image: &Image, id: i32, is_move: bool) -> bool {

@@ -7,7 +7,6 @@ use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::{Action, FileValues, Policy};
 use crate::image::{Broker, Image};
 use crate::node::Replica;
-use crate::records::readings::Readings;
 use crate::types::format::age_ms;
 use crate::types::protection::Standing;
 use crate::types::silence::STOP_EVIDENCE_MS;
@@ -101,8 +100,7 @@ pub struct QuorumView {
     pub log_ends: BTreeMap<NodeId, i64>,
     /// Those of a kraftd leader, and the diagnoses of this process.
     pub notes: Vec<BrokerNote>,
-    /// What the leader or this process has measured at the brokers.
-    pub readings: Arc<Readings>,
+
     /// The nodes that a kraftd controller keeps refusing.
     pub refused: BTreeSet<NodeId>,
     /// Voters that run Java, as far as that is known.

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use super::cluster::ClusterFacts;
 use super::counts::Counts;
 use super::quorum::QuorumView;
 use super::survey::{LISTED_MAX, Listed, Scope, Survey};
@@ -23,7 +24,7 @@ pub struct Subject<'a> {
     pub counts: &'a Counts,
     /// Ends at the offset of the image, or is empty.
     pub timeline: &'a Timeline,
-    pub quorum: &'a QuorumView,
+    pub facts: &'a ClusterFacts,
     /// The time of day, for the wording of times.
     pub now: Timestamp,
     /// The time until which the state is known to hold: `now`, or the end of files.
@@ -36,6 +37,10 @@ pub struct Subject<'a> {
 impl<'a> Subject<'a> {
     pub const fn image(&self) -> &'a Image {
         self.counts.image()
+    }
+
+    pub const fn quorum(&self) -> &'a QuorumView {
+        &self.facts.quorum
     }
 
     /// Why the scope names nothing, as a sentence.
@@ -88,7 +93,7 @@ impl<'a> Subject<'a> {
 
     /// For the last event of a broker. Only the active controller knows of a crash.
     pub fn words(&self, id: i32, event: BrokerEvent) -> &'static str {
-        let has_crashed = self.quorum.has_note(NodeId(id), NoteKind::Crashed);
+        let has_crashed = self.quorum().has_note(NodeId(id), NoteKind::Crashed);
         match event {
             BrokerEvent::FellSilent | BrokerEvent::Fenced if has_crashed => "crashed",
             _ => event.words(),

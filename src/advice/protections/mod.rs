@@ -161,7 +161,7 @@ impl QuorumView {
 
 /// A cluster without kraftd controllers expects no protection, and one broker needs none.
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
-    let quorum = subject.quorum;
+    let quorum = subject.quorum();
     let mut voters = quorum.voters.iter();
     let has_kraftd = voters.any(|voter| quorum.protections.contains_key(&voter.key.id));
     let table = (has_kraftd && subject.image().brokers().len() > 1).then(|| Table::of(quorum))?;

@@ -78,7 +78,7 @@ fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
     if found.state.leader() >= 0 {
         return String::new();
     }
-    let (image, quorum) = (subject.image(), subject.quorum);
+    let (image, quorum) = (subject.image(), subject.quorum());
     let unclean = elected(change(subject.rules(), found), Election::Unclean);
     let text = match unclean.filter(|_| allows_unclean(image)(found.topic.config())) {
         _ if is_compared(subject, found) => " The controller compares its replicas.".to_owned(),
@@ -220,14 +220,19 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
     let (rules, partition) = (subject.rules(), found.state);
     let is_stuck = |id| {
         subject
-            .quorum
+            .facts
             .is_stuck(rules.image, id, partition.adding().contains(&id))
     };
     let action = |id: i32| match ReplicaPhase::of(rules.image, partition, id) {
         _ if would_erase(subject, partition, id) => Action::StopBroker(id),
-        _ if subject.quorum.has_note(NodeId(id), NoteKind::SecondProcess) => Action::Inspect(id),
+        _ if subject
+            .quorum()
+            .has_note(NodeId(id), NoteKind::SecondProcess) =>
+        {
+            Action::Inspect(id)
+        }
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),
-        ReplicaPhase::Down(_) if subject.quorum.cut_off(rules.image, id).is_some() => {
+        ReplicaPhase::Down(_) if subject.facts.cut_off(rules.image, id).is_some() => {
             Action::Inspect(id)
         }
         ReplicaPhase::Down(_) => Action::StartBroker(id),
@@ -238,7 +243,7 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
     let replicas = partition.replicas().iter().copied();
     if partition.leader() >= 0 {
         let missing = replicas.filter(|id| !partition.isr().contains(id));
-        let sick = subject.quorum.diagnoses();
+        let sick = subject.quorum().diagnoses();
         let leader = sick
             .get(&partition.leader())
             .filter(|it| it.illness.is_grave());
@@ -287,14 +292,7 @@ fn for_offline(
     let name = PartitionName::of(topic, index);
     // A stopped broker can return however long it takes, and so can a disk that is only full. The
     // only replica of a partition starts anew by itself once its disk is replaced.
-    let was_full = |id| {
-        subject
-            .quorum
-            .readings
-            .filled
-            .iter()
-            .any(|disk| disk.broker == id)
-    };
+    let was_full = |id| subject.facts.filled_disk(id).is_some();
     let is_given_up = |id| match ReplicaPhase::of(rules.image, partition, id) {
         ReplicaPhase::DirectoryOffline => partition.replicas().len() > 1 && !was_full(id),
         phase => phase == ReplicaPhase::Down(BrokerPhase::Unregistered),

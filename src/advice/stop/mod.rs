@@ -51,8 +51,8 @@ pub(super) struct Cost {
 impl Cost {
     pub(super) fn of(subject: &Subject<'_>, id: i32) -> Self {
         let (image, nodes) = (subject.image(), BTreeSet::from([id]));
-        let (silent, _) = absent(image, subject.quorum, &nodes);
-        let sick = Vec::from_iter(subject.quorum.diagnoses().into_values());
+        let (silent, _) = absent(image, subject.quorum(), &nodes);
+        let sick = Vec::from_iter(subject.quorum().diagnoses().into_values());
         let defaults = &subject.counts.default_min_isr;
         let it = Forecast::new(
             subject.rules(),
@@ -84,12 +84,12 @@ impl Question<'_> {
         } else {
             LISTED_MAX
         };
-        let (silent, unseen) = absent(image, evidence.quorum, &nodes);
+        let (silent, unseen) = absent(image, evidence.quorum(), &nodes);
         let starting = starting(evidence);
-        let sick = Vec::from_iter(evidence.quorum.diagnoses().into_values());
+        let sick = Vec::from_iter(evidence.quorum().diagnoses().into_values());
         let without = |silent: &BTreeSet<i32>, limit| {
             Forecast::new(
-                evidence.quorum.rules(image),
+                evidence.quorum().rules(image),
                 &defaults,
                 &nodes,
                 (silent, &starting),
@@ -99,8 +99,11 @@ impl Question<'_> {
         };
         let forecast = without(&silent, limit);
         let (voters, mut wait_for) = match self.removes {
-            true => (text::still_voters(evidence.quorum, &nodes), BTreeSet::new()),
-            false => text::voters(evidence.quorum, &nodes, self.allows_unavoidable),
+            true => (
+                text::still_voters(evidence.quorum(), &nodes),
+                BTreeSet::new(),
+            ),
+            false => text::voters(evidence.quorum(), &nodes, self.allows_unavoidable),
         };
         wait_for.extend(&forecast.wait_for);
         let left = text::replicas_left(&forecast, &nodes).filter(|_| self.removes);
@@ -115,7 +118,7 @@ impl Question<'_> {
                 wait_for.extend(worst.wait_for.intersection(&unseen));
             }
         }
-        let is_stuck = |id: &i32| evidence.quorum.is_stuck(image, *id, false);
+        let is_stuck = |id: &i32| evidence.facts.is_stuck(image, *id, false);
         let mut answer = Answer {
             reply: objections.first().map_or(Reply::Yes, |it| it.reply),
             is_final: objections.iter().any(|it| it.is_final),
@@ -128,12 +131,12 @@ impl Question<'_> {
             forecast,
         };
         if answer.reply == Reply::Yes {
-            answer.lines = text::yes(evidence.quorum, &answer.nodes, &answer.forecast, self);
+            answer.lines = text::yes(evidence.quorum(), &answer.nodes, &answer.forecast, self);
             answer
                 .lines
                 .extend(text::starting(&(&starting & &answer.nodes)));
         }
-        let is_stalled = answer.reply == Reply::Yes && evidence.quorum.lacks_majority();
+        let is_stalled = answer.reply == Reply::Yes && evidence.quorum().lacks_majority();
         let stalled = "No majority of the voters is in sync, so no leader could move.";
         if let Some(doubt) = evidence.doubt.or_else(|| is_stalled.then_some(stalled)) {
             answer.lines[0].insert_str(0, "In the last known state: ");
@@ -163,7 +166,7 @@ impl Question<'_> {
                 let is_known = |id: NodeId| {
                     image.broker(id).is_some()
                         || image.controllers().contains_key(&id)
-                        || evidence.quorum.has_voter(id)
+                        || evidence.quorum().has_voter(id)
                         || image
                             .partitions()
                             .any(|it| it.state.replicas().contains(&id.0))
@@ -209,7 +212,7 @@ pub fn absent(
 
 /// The fenced brokers that fetch, and have not shut down.
 fn starting(evidence: Evidence<'_>) -> BTreeSet<i32> {
-    let (quorum, brokers) = (evidence.quorum, evidence.image.brokers().values());
+    let (quorum, brokers) = (evidence.quorum(), evidence.image.brokers().values());
     let fenced = brokers.filter(|it| BrokerPhase::of(Some(it)) == BrokerPhase::Fenced);
     let fetches = |id: &NodeId| {
         let age = quorum.fetch_ages_ms.get(id);

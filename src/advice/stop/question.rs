@@ -1,5 +1,6 @@
 //! The input of `can-stop`, and the first word of its answer.
 
+use crate::advice::facts::cluster::ClusterFacts;
 use crate::advice::facts::quorum::QuorumView;
 use crate::image::Image;
 use crate::types::Offset;
@@ -42,7 +43,13 @@ pub struct Question<'a> {
 pub struct Evidence<'a> {
     pub image: &'a Image,
     pub offset: Offset,
-    pub quorum: &'a QuorumView,
+    pub facts: &'a ClusterFacts,
     /// Why this may not be the present state, as a sentence.
     pub doubt: Option<&'a str>,
+}
+
+impl<'a> Evidence<'a> {
+    pub(super) const fn quorum(&self) -> &'a QuorumView {
+        &self.facts.quorum
+    }
 }

@@ -95,22 +95,22 @@ pub(super) fn partitions(
 }
 
 fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
-    let mut diagnoses = evidence.quorum.diagnoses().into_values();
+    let mut diagnoses = evidence.quorum().diagnoses().into_values();
     let leader =
         diagnoses.find(|it| it.illness == Illness::Unreachable && it.peers.contains(&NodeId(id)));
     let cause = leader.map_or(id, |it| it.broker.0);
-    if evidence.quorum.sick(evidence.image).contains(&cause) {
+    if evidence.quorum().sick(evidence.image).contains(&cause) {
         return format!("Repair broker {cause}, which counts as sick; see `kraftd status`.");
     }
     match BrokerPhase::of(evidence.image.broker(NodeId(id))) {
         BrokerPhase::Unregistered => {
             return format!("Start broker {id}, which is not registered, or move its replicas.");
         }
-        BrokerPhase::Active if evidence.quorum.has_note(NodeId(id), NoteKind::Delayed) => {
+        BrokerPhase::Active if evidence.quorum().has_note(NodeId(id), NoteKind::Delayed) => {
             return format!("Wait until broker {id}, whose shutdown is held back, has restarted.");
         }
         BrokerPhase::Active => {}
-        _ if evidence.quorum.cut_off(evidence.image, id).is_some() => {
+        _ if evidence.facts.cut_off(evidence.image, id).is_some() => {
             return format!("Check broker {id}, which runs, but is fenced; see `kraftd status`.");
         }
         _ => return format!("Wait for broker {id}, which is stopped or still starting."),
@@ -130,7 +130,7 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
     );
     match [false, true]
         .into_iter()
-        .find_map(|is_move| evidence.quorum.progress(evidence.image, id, is_move))
+        .find_map(|is_move| evidence.facts.progress(evidence.image, id, is_move))
     {
         _ if in_sync == all => {
             format!("Check broker {id}: it has stopped fetching metadata, and counts as gone.")
@@ -145,10 +145,10 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
 }
 
 pub(super) fn claimed_id(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option<Objection> {
-    let notes = evidence.quorum.notes.iter();
+    let notes = evidence.quorum().notes.iter();
     let noted = notes
         .filter(|noted| noted.kind() == NoteKind::SecondProcess && nodes.contains(&noted.broker.0))
-        .find(|noted| !second_process::may_have_the_data(evidence.quorum, noted))?;
+        .find(|noted| !second_process::may_have_the_data(evidence.quorum(), noted))?;
     let finding = second_process::finding(evidence.image, noted);
     Some(no(false, vec![finding.text, finding.advice]))
 }
@@ -321,7 +321,7 @@ pub fn survival(subject: &Subject<'_>) -> String {
     let are_several = racks.len() > 1;
     let racks = racks.into_iter().filter(|_| are_several);
     let mut groups = singles.chain(racks.map(|(name, ids)| (format!("rack {name}"), ids)));
-    match groups.find(|(_, ids)| voters(subject.quorum, ids, false).0.is_some()) {
+    match groups.find(|(_, ids)| voters(subject.quorum(), ids, false).0.is_some()) {
         Some((name, _)) => format!(
             "If {name} fails, the quorum has no leader, and no partition gets a new leader."
         ),

@@ -72,13 +72,13 @@ fn unclean_election_names_the_early_fencing_only_where_it_is_on() {
     cluster.topic("t", &[&[1, 2]]);
     cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
     assert!(!names_key(&cluster));
-    cluster.quorum.leader = Some(NodeId(9));
+    cluster.facts.quorum.leader = Some(NodeId(9));
     assert!(names_key(&cluster));
-    cluster.quorum.notes = vec![BrokerNote::setting(key, "false")];
+    cluster.facts.quorum.notes = vec![BrokerNote::setting(key, "false")];
     assert!(!names_key(&cluster));
     cluster.set(configs::BROKER, "", key, "true");
     assert!(names_key(&cluster));
-    cluster.quorum.java_voters = vec![NodeId(9)];
+    cluster.facts.quorum.java_voters = vec![NodeId(9)];
     assert!(!names_key(&cluster));
 }
 
@@ -147,6 +147,7 @@ fn no_advice_gives_a_right_to_clients_without_a_login() {
         cluster.topic("t", &[&[1, 2]]);
         let (broker, sentence) = (NodeId(1), "t".to_owned());
         cluster
+            .facts
             .quorum
             .notes
             .push(BrokerNote::plain(broker, kind, sentence));
@@ -232,7 +233,7 @@ fn upgrade_names_the_blocking_node_or_the_command() {
     cluster.change_broker(2, -1, 0);
     assert_eq!(cluster.checks(), ["upgrade-available"]);
     assert!(cluster.commands("upgrade-available")[0].ends_with("metadata.version=33"));
-    cluster.quorum.voters = vec![member(9, 0)];
+    cluster.facts.quorum.voters = vec![member(9, 0)];
     assert_eq!(cluster.checks(), ["few-voters", "upgrade-unknown"]);
     // A node with both roles is one node.
     cluster.add(RegisterControllerRecord {

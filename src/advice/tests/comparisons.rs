@@ -88,8 +88,8 @@ fn wait_names_its_brokers_and_its_end() {
         numbers: String::new(),
     };
     let awaited = [2, 3].map(|id| BrokerNote::plain(NodeId(id), NoteKind::Awaited, ""));
-    cluster.quorum.notes.extend(awaited);
-    cluster.quorum.notes.push(BrokerNote {
+    cluster.facts.quorum.notes.extend(awaited);
+    cluster.facts.quorum.notes.push(BrokerNote {
         broker: NodeId(1),
         note,
     });

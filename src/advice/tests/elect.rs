@@ -63,7 +63,7 @@ impl Cluster {
             if new.is_empty() { old.to_vec() } else { new }
         };
         let old = found.state.replicas();
-        let change = change(self.quorum.rules(&self.image), found)
+        let change = change(self.facts.quorum.rules(&self.image), found)
             .replicas([target, &missing(old, target, &[])].concat())
             .removing(missing(old, target, found.state.removing()))
             .adding(missing(target, old, found.state.adding()));
@@ -71,14 +71,15 @@ impl Cluster {
     }
 
     pub(super) fn demote_in_file(&mut self, id: i32) {
-        self.quorum.notes.push(BrokerNote::setting(
+        self.facts.quorum.notes.push(BrokerNote::setting(
             "kraftd.demoted.brokers",
             &id.to_string(),
         ));
     }
 
     fn note(&mut self, id: i32, kind: NoteKind, sentence: &str) {
-        self.quorum
+        self.facts
+            .quorum
             .notes
             .push(BrokerNote::plain(NodeId(id), kind, sentence));
     }
@@ -90,7 +91,7 @@ impl Cluster {
             index: PartitionId(0),
             numbers: "broker 2 has not answered".into(),
         };
-        self.quorum.notes.push(BrokerNote {
+        self.facts.quorum.notes.push(BrokerNote {
             broker: NodeId(1),
             note,
         });
@@ -215,7 +216,7 @@ impl Admin for Scene {
         assert!(partitions.len() <= 10_000);
         for it in partitions.iter().filter(|_| refusal.is_none()) {
             let change = change(
-                self.cluster.quorum.rules(&self.cluster.image),
+                self.cluster.facts.quorum.rules(&self.cluster.image),
                 self.cluster.found(it.index),
             );
             self.cluster
@@ -277,15 +278,7 @@ fn operator_chooses_if_each_replica_lacks_messages() {
 #[test]
 fn fenced_broker_that_runs_is_awaited() {
     let mut scene = Scene::new();
-    let cut_off = readings::CutOff {
-        broker: 1,
-        ..Default::default()
-    };
-    let known = readings::Readings {
-        cut_off: vec![cut_off],
-        ..Default::default()
-    };
-    scene.cluster.quorum.readings = known.into();
+    scene.cluster.facts.brokers.entry(1).or_default().cut_off = Some(String::new());
     assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Unanswered(1)));
     scene.options.allows_unanswered = true;
     assert_eq!(scene.outcome(), Outcome::Led(3));

@@ -6,6 +6,7 @@ use super::*;
 use crate::advice::facts::meter::Meter;
 use crate::advice::facts::meter::job::{BrokerFile, Ends, Job, Outcome, Pace, TICK_MS, Task};
 use crate::types::directory::Directory;
+use crate::types::reason::{Reason, Right};
 use crate::types::{Instant, SplitMix};
 
 const GB: i64 = 1_000_000_000;
@@ -22,7 +23,7 @@ struct Model {
     late_percent: fn(Moment, i32) -> u64,
     /// The log end of a replica outside of the ISR. Leaders are at 100,000, and stay there.
     copied: fn(Moment) -> i64,
-    disks: fn(Moment) -> Result<Option<Vec<Directory>>, String>,
+    disks: fn(Moment) -> Result<Vec<Directory>, Reason>,
     is_listening: bool,
     denies_topics: bool,
 }
@@ -36,16 +37,16 @@ const CALM: Model = Model {
 };
 
 /// A volume of 100 GB, with one replica of each topic.
-fn disk(used: i64, topics: &[(&str, i64)]) -> Result<Option<Vec<Directory>>, String> {
+fn disk(used: i64, topics: &[(&str, i64)]) -> Result<Vec<Directory>, Reason> {
     let topics = topics.iter();
-    Ok(Some(vec![Directory {
+    Ok(vec![Directory {
         path: "/data".to_owned(),
         is_offline: false,
         total: 100 * GB,
         free: 100 * GB - used,
         topics: Vec::from_iter(topics.map(|(name, size)| ((*name).into(), vec![(0, *size)]))),
         copies: Vec::new(),
-    }]))
+    }])
 }
 
 struct Watch {
@@ -130,8 +131,7 @@ impl Watch {
             }
             self.cluster.wait(1);
             if second % 5 == 0 || second == seconds {
-                self.cluster.quorum.readings =
-                    self.meter.readings(&self.cluster.image, self.now).into();
+                self.cluster.facts.brokers = self.meter.facts(&self.cluster.image, self.now);
                 seen.extend(self.problems());
             }
         }
@@ -252,11 +252,7 @@ fn throttled_move_is_stuck_only_after_a_minute() {
     watch.expect("reassignment-stuck", "waiting does not help");
 }
 
-fn only_first(
-    at: Moment,
-    used: i64,
-    topics: &[(&str, i64)],
-) -> Result<Option<Vec<Directory>>, String> {
+fn only_first(at: Moment, used: i64, topics: &[(&str, i64)]) -> Result<Vec<Directory>, Reason> {
     disk(if at.broker == 1 { used } else { GB }, topics)
 }
 
@@ -289,7 +285,7 @@ fn filling_disk_has_its_forecast_and_explains_the_crash() {
     watch.expect("broker-down", "Its disk with /data was 99 % full");
     watch.cluster.change_broker(1, -1, 0);
     watch.run(10, &CALM);
-    assert_eq!(watch.cluster.quorum.readings.filled, []);
+    assert_eq!(watch.cluster.facts.filled_disk(1), None);
 }
 
 #[test]
@@ -319,7 +315,7 @@ fn deleted_segments_are_no_growth_of_other_files() {
 }
 
 /// Broker 1 has the directories /0, /1 and so on.
-fn with_directories(at: Moment, all: Vec<Directory>) -> Result<Option<Vec<Directory>>, String> {
+fn with_directories(at: Moment, all: Vec<Directory>) -> Result<Vec<Directory>, Reason> {
     let named = all
         .into_iter()
         .enumerate()
@@ -328,7 +324,7 @@ fn with_directories(at: Moment, all: Vec<Directory>) -> Result<Option<Vec<Direct
             ..directory
         });
     match at.broker {
-        1 => Ok(Some(named.collect())),
+        1 => Ok(named.collect()),
         _ => disk(GB, &[]),
     }
 }
@@ -440,7 +436,7 @@ fn missing_facts_cost_only_their_broker_and_few_denials() {
     let mut watch = Watch::new("---");
     let disks = |at: Moment| match at.broker {
         1 => disk(99 * GB, &[]),
-        _ => Ok(None),
+        _ => Err(Reason::Denied(Right::DescribeCluster)),
     };
     let model = Model {
         disks,

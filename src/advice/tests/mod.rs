@@ -32,7 +32,7 @@ struct Cluster {
     image: Image,
     counts: Counts,
     timeline: Timeline,
-    quorum: QuorumView,
+    facts: ClusterFacts,
     end: Offset,
     now: Timestamp,
 }
@@ -189,7 +189,7 @@ impl Cluster {
         Subject {
             counts: &self.counts,
             timeline: &self.timeline,
-            quorum: &self.quorum,
+            facts: &self.facts,
             now: self.now,
             as_of: self.now,
             scope,

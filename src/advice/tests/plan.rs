@@ -494,7 +494,7 @@ fn demotion_in_the_leaders_file_gives_a_warning() {
         ignores_racks: false,
         min_isr: Some(1),
         silent: &[],
-        quorum: &cluster.quorum,
+        quorum: &cluster.facts.quorum,
     };
     let warnings = Plan::new(&cluster.image, request).unwrap().warnings;
     assert_eq!(

@@ -22,7 +22,7 @@ fn passed() -> Trial {
 /// Broker 1 has passed its trial.
 fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
     let trials = BTreeMap::from_iter([(1, passed())].into_iter().chain(Some(2).zip(second)));
-    let policy = Policy::resolve(&cluster.image, &cluster.quorum);
+    let policy = Policy::resolve(&cluster.image, &cluster.facts.quorum);
     Means {
         policy,
         user: None,
@@ -107,23 +107,35 @@ fn standby_without_a_protection_counts_but_a_silent_one_is_no_alarm() {
         ..passed()
     };
     let blind = standings(&cluster, Some(denied));
-    cluster.quorum.voters = vec![member(11, 0), member(12, 0)];
+    cluster.facts.quorum.voters = vec![member(11, 0), member(12, 0)];
     cluster
+        .facts
         .quorum
         .protections
         .insert(NodeId(11), whole.clone().into());
     let line = |cluster: &Cluster| {
         let has_line = cluster.checks().contains(&"protection-off");
         let text = has_line.then(|| cluster.finding("protection-off").text);
-        (Table::of(&cluster.quorum).force(), text.unwrap_or_default())
+        (
+            Table::of(&cluster.facts.quorum).force(),
+            text.unwrap_or_default(),
+        )
     };
     assert_eq!(line(&cluster), (Force::Unknown, String::new()));
-    cluster.quorum.protections.insert(NodeId(12), blind.into());
+    cluster
+        .facts
+        .quorum
+        .protections
+        .insert(NodeId(12), blind.into());
     let text = "Not protected: best-copy, sick-report are off at voter 12.";
     assert_eq!(line(&cluster), (Force::Off, text.to_owned()));
-    cluster.quorum.protections.insert(NodeId(12), whole.into());
+    cluster
+        .facts
+        .quorum
+        .protections
+        .insert(NodeId(12), whole.into());
     assert_eq!(line(&cluster), (Force::On, String::new()));
-    cluster.quorum.protections.clear();
-    cluster.quorum.java_voters = vec![NodeId(11), NodeId(12)];
+    cluster.facts.quorum.protections.clear();
+    cluster.facts.quorum.java_voters = vec![NodeId(11), NodeId(12)];
     assert_eq!(line(&cluster), (Force::Off, String::new()));
 }

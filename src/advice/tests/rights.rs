@@ -18,7 +18,7 @@ use crate::types::{BrokerNote, NoteKind};
 fn with_acls(entries: &str) -> Cluster {
     let mut cluster = Cluster::new("--");
     let login = BrokerNote::setting(BROKER_CLIENT_CONFIG, "file");
-    cluster.quorum.notes.push(login);
+    cluster.facts.quorum.notes.push(login);
     for (id, entry) in (1..).zip(entries.split_whitespace()) {
         let (user, name) = entry.split_once(['+', '-']).unwrap();
         let acl = Acl {
@@ -48,7 +48,7 @@ fn remedy(acls: &str, what: &str, keys: &str) -> String {
         ..Trial::default()
     };
     let means = Means {
-        policy: Policy::resolve(&cluster.image, &cluster.quorum),
+        policy: Policy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: Some(&AuthorizerRules {
             allow_everyone_if_no_acl_found: keys[2] == "on",
@@ -146,7 +146,7 @@ fn pass(cluster: &Cluster, trial: &mut Trial) {
 
 fn best_copy(cluster: &Cluster, trial: &Trial) -> Force {
     let means = Means {
-        policy: Policy::resolve(&cluster.image, &cluster.quorum),
+        policy: Policy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: None,
         trials: &BTreeMap::from([(1, trial.clone()), (2, Trial::default())]),
@@ -210,7 +210,7 @@ fn broker_without_super_user_is_named_until_the_cluster_has_an_acl() {
     for (acls, is_named) in [("x+a", true), ("x+kafka-cluster", false)] {
         let mut cluster = with_acls(acls);
         let note = BrokerNote::plain(NodeId(1), NoteKind::NoSuperUser, "User:b");
-        cluster.quorum.notes.push(note);
+        cluster.facts.quorum.notes.push(note);
         assert_eq!(cluster.checks().contains(&"super-user-missing"), is_named);
     }
 }

@@ -25,8 +25,8 @@ impl Cluster {
             illness,
             peers,
         };
-        self.quorum.notes.push(it.note());
-        assert_eq!(self.quorum.diagnoses()[&id], it);
+        self.facts.quorum.notes.push(it.note());
+        assert_eq!(self.facts.quorum.diagnoses()[&id], it);
         self
     }
 
@@ -74,7 +74,7 @@ fn each_verdict_has_its_partitions_and_its_cure() {
 #[test]
 fn hung_broker_is_neither_awaited_nor_started() {
     let mut cluster = three().with(1, Hung, &[2, 3]);
-    cluster.quorum.fetch_ages_ms.insert(NodeId(1), 60_000);
+    cluster.facts.quorum.fetch_ages_ms.insert(NodeId(1), 60_000);
     cluster.isr("b", &[2, 3]);
     cluster.isr("c", &[3, 2]);
     assert_eq!(cluster.cure(), "a-0 stop-broker");
@@ -150,8 +150,8 @@ fn listed_broker_counts_only_while_kraftd_leads() {
     assert_eq!(cluster.cure(), "inspect-broker delete-configs");
     assert_eq!(cluster.checks(), ["broker-sick"]);
     assert_eq!(cluster.brief(question(&[2])), "no stopsWrites [1]");
-    assert!(!cluster.quorum.needs_outside_watch(&cluster.image));
-    cluster.quorum.java_voters.push(NodeId(11));
+    assert!(!cluster.facts.quorum.needs_outside_watch(&cluster.image));
+    cluster.facts.quorum.java_voters.push(NodeId(11));
     for action in ["report", "failover", "off"] {
         cluster.set(configs::BROKER, "", SICK_ACTION, action);
         assert_eq!(cluster.checks()[0], "leaders-not-preferred");
@@ -160,7 +160,7 @@ fn listed_broker_counts_only_while_kraftd_leads() {
             action == "failover"
         );
         assert_eq!(
-            cluster.quorum.needs_outside_watch(&cluster.image),
+            cluster.facts.quorum.needs_outside_watch(&cluster.image),
             action != "off"
         );
     }

@@ -11,7 +11,7 @@ pub(super) fn cluster(racks: &str) -> Cluster {
     cluster.set(configs::BROKER, "", MIN_ISR, "2");
     let voters = Vec::from([11, 12, 13].map(|id| member(id, 0)));
     let fetches = cluster.image.brokers().keys().map(|id| member(id.0, 100));
-    cluster.quorum = QuorumView::new(Some(NodeId(11)), voters, fetches);
+    cluster.facts.quorum = QuorumView::new(Some(NodeId(11)), voters, fetches);
     cluster
 }
 
@@ -37,7 +37,7 @@ impl Cluster {
         Evidence {
             image: &self.image,
             offset: self.end,
-            quorum: &self.quorum,
+            facts: &self.facts,
             doubt: None,
         }
     }
@@ -186,18 +186,18 @@ fn reassignment_that_waits_for_a_change_keeps_the_minimum() {
 fn broker_counts_only_while_it_fetches() {
     let mut cluster = cluster("----");
     cluster.topic("t", &[&[1, 2, 3]]);
-    cluster.quorum.fetch_ages_ms.remove(&NodeId(4));
+    cluster.facts.quorum.fetch_ages_ms.remove(&NodeId(4));
     assert_eq!(cluster.brief(question(&[1])), "yes noReserve []");
-    cluster.quorum.fetch_ages_ms.remove(&NodeId(3));
+    cluster.facts.quorum.fetch_ages_ms.remove(&NodeId(3));
     assert_eq!(cluster.brief(question(&[1])), "unknown noReserve [3]");
-    cluster.quorum.fetch_ages_ms.insert(NodeId(3), 2_500);
+    cluster.facts.quorum.fetch_ages_ms.insert(NodeId(3), 2_500);
     assert_eq!(cluster.brief(question(&[1])), "no stopsWrites [3]");
     assert_eq!(cluster.brief(question(&[3])), "yes noReserve []");
     // A broker that is starting is needed; a stopped one can stop, whatever its partitions lack.
     cluster.isr("t", &[1]);
     cluster.change_broker(2, 1, 0);
     assert_eq!(cluster.brief(question(&[2])), "no delaysRecovery [2,3]");
-    cluster.quorum.fetch_ages_ms.insert(NodeId(2), 2_500);
+    cluster.facts.quorum.fetch_ages_ms.insert(NodeId(2), 2_500);
     assert_eq!(cluster.brief(question(&[2])), "yes []");
 }
 
@@ -223,9 +223,9 @@ fn missing_evidence_is_no_yes() {
 #[test]
 fn broker_cannot_stop_while_the_quorum_cannot_commit() {
     let mut cluster = cluster("---");
-    cluster.quorum.voters[1] = member(12, 2_500);
+    cluster.facts.quorum.voters[1] = member(12, 2_500);
     assert_eq!(cluster.brief(question(&[1])), "yes []");
-    cluster.quorum.voters[2] = member(13, 2_500);
+    cluster.facts.quorum.voters[2] = member(13, 2_500);
     assert_eq!(cluster.brief(question(&[1])), "unknown []");
 }
 
@@ -251,13 +251,13 @@ fn ready_voters_must_be_a_majority_of_all() {
     assert_eq!(cluster.brief(question(&[11])), "yes []");
     assert_eq!(cluster.brief(question(&[11, 12])), "no final []");
     assert_eq!(cluster.brief(accepting(&[11, 12])), "yes []");
-    cluster.quorum.voters[2] = member(13, 2_500);
+    cluster.facts.quorum.voters[2] = member(13, 2_500);
     assert_eq!(cluster.brief(accepting(&[12])), "no [13]");
     assert_eq!(cluster.brief(accepting(&[11, 12])), "no [13]");
     assert_eq!(cluster.brief(question(&[13])), "yes []");
     // A node with both roles that is no ready voter is no broker either.
     cluster.topic("t", &[&[1, 2, 3]]);
-    cluster.quorum.voters[2].key.id = NodeId(3);
+    cluster.facts.quorum.voters[2].key.id = NodeId(3);
     assert_eq!(cluster.brief(question(&[1])), "no stopsWrites [3]");
 }
 
@@ -283,7 +283,8 @@ fn node_can_leave_once_nothing_names_it() {
 fn waves_follow_the_replicas_and_end_with_the_leader() {
     let mut cluster = cluster("abcabc");
     cluster.topic("t", &[&[1, 2, 3], &[4, 5, 6], &[1, 5, 3], &[4, 2, 6]]);
-    let of = |cluster: &Cluster, max| format!("{:?}", waves(&cluster.image, &cluster.quorum, max));
+    let of =
+        |cluster: &Cluster, max| format!("{:?}", waves(&cluster.image, &cluster.facts.quorum, max));
     assert_eq!(of(&cluster, 9), "[[12, 2, 5], [13, 3, 6], [11, 1, 4]]");
     assert_eq!(of(&cluster, 2), "[[12, 4], [13, 2], [5], [3, 6], [11, 1]]");
     cluster.topic("u", &[&[1, 4]]);
@@ -308,7 +309,7 @@ fn survival_names_the_weakest_failure() {
         (&[1, 2, 3][..], "If rack a fails"),
         (&[4], "If broker 4 fails"),
     ] {
-        cluster.quorum.voters = voters.iter().map(|id| member(*id, 0)).collect();
+        cluster.facts.quorum.voters = voters.iter().map(|id| member(*id, 0)).collect();
         let text = survival(&cluster.subject(Scope::Cluster));
         assert!(text.starts_with(start), "{text}");
     }

@@ -196,7 +196,7 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
     let mut cluster = Cluster::new("--");
     let fetches = [(1, 60_000), (1, 100), (2, 6_000), (77, 6_000)];
     let fetches = fetches.into_iter().map(|(id, ms)| member(id, ms));
-    cluster.quorum = QuorumView::new(None, Vec::new(), fetches);
+    cluster.facts.quorum = QuorumView::new(None, Vec::new(), fetches);
     assert_eq!(cluster.checks(), ["broker-silent"]);
     assert_eq!(cluster.finding("broker-silent").brokers, [2]);
 }
@@ -204,8 +204,8 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
 #[test]
 fn brokers_are_unknown_until_they_fetch_from_a_new_leader() {
     let mut cluster = Cluster::new("--");
-    cluster.quorum = QuorumView::new(None, Vec::new(), [member(1, 100)].into_iter());
-    cluster.quorum.is_whole = true;
+    cluster.facts.quorum = QuorumView::new(None, Vec::new(), [member(1, 100)].into_iter());
+    cluster.facts.quorum.is_whole = true;
     assert_eq!(cluster.checks(), [""; 0]);
     cluster.wait(1);
     cluster.timeline.elect(crate::types::Epoch(2), cluster.now);
@@ -235,11 +235,11 @@ fn crash_loop_and_notes_of_the_leader_are_findings() {
         cluster.register(3, '-', 29);
         cluster.change_broker(3, -1, 0);
     }
-    cluster.quorum.notes = vec![
+    cluster.facts.quorum.notes = vec![
         BrokerNote::setting("kraftd.max.partitions", "1"),
         BrokerNote::plain(NodeId(2), NoteKind::Unwatched, "b2:9092"),
     ];
-    cluster.quorum.java_voters = vec![NodeId(11)];
+    cluster.facts.quorum.java_voters = vec![NodeId(11)];
     let checks = cluster.checks();
     for check in [
         "broker-restarting",
@@ -278,7 +278,7 @@ fn dead_broker_names_what_has_taken_its_place() {
     cluster.change_broker(7, -1, 0);
     assert!(advice(&cluster).contains("Broker 7 now has its address"));
     assert!(cluster.checks().contains(&"listener-missing"));
-    cluster.quorum.voters = vec![member(2, 0)];
+    cluster.facts.quorum.voters = vec![member(2, 0)];
     assert!(advice(&cluster).contains("Node 2 runs as a controller"));
     assert!(!cluster.checks().contains(&"listener-shared"));
     cluster.change_broker(2, -1, 0);
@@ -363,11 +363,7 @@ fn full_disk_is_no_lost_replica() {
         broker: 2,
         ..Default::default()
     };
-    let known = readings::Readings {
-        filled: vec![full],
-        ..Default::default()
-    };
-    cluster.quorum.readings = known.into();
+    cluster.facts.brokers.entry(2).or_default().filled = vec![full];
     assert!(!cluster.explained("t").concat().contains("start it anew"));
 }
 
@@ -444,7 +440,10 @@ fn predicted_leader_follows_a_demotion_in_the_leaders_file() {
     }
     assert_eq!(world.led_by(3), 1);
 
-    (cluster.quorum.leader, cluster.quorum.java_voters) = (Some(NodeId(9)), vec![NodeId(9)]);
+    (
+        cluster.facts.quorum.leader,
+        cluster.facts.quorum.java_voters,
+    ) = (Some(NodeId(9)), vec![NodeId(9)]);
     assert!(cluster.explained("t")[0].contains("will elect broker 2 by itself"));
 }
 

@@ -23,10 +23,13 @@ const WITH_ALERT: [Check; 9] = [
 
 pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     culprits(out, findings);
-    let readings = &facts.quorum.readings;
-    let level = facts.quorum.disk_warn_percent(&facts.metadata.image);
+    let cluster = &facts.cluster;
+    let level = facts
+        .cluster
+        .quorum
+        .disk_warn_percent(&facts.metadata.image);
     let (mut used, mut full, mut left) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-    for disk in &readings.disks {
+    for disk in cluster.disks() {
         let ratio: &mut f64 = used.entry(disk.broker).or_default();
         *ratio = ratio.max(disk.used() as f64 / disk.total.max(1) as f64);
         if let Some(ms) = disk.forecast_ms(level) {
@@ -34,7 +37,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
             *seconds = (ms / 1_000).min(*seconds);
         }
     }
-    for progress in &readings.progress {
+    for progress in cluster.replications().flat_map(|known| &known.progress) {
         if let Some(ms) = progress.left_ms() {
             let seconds = left.entry(progress.broker).or_insert(0);
             *seconds = (ms / 1_000).max(*seconds);
@@ -58,18 +61,15 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     let active = facts.metadata.image.brokers().values();
     let active =
         active.filter(|broker| broker.is_active() && facts.metadata.image.partition_count() > 0);
-    let gaps = readings
-        .without_disks
-        .iter()
-        .chain(&readings.without_offsets);
+    let unmeasured = active.filter(|broker| {
+        let known = cluster.brokers.get(&broker.id.0);
+        known.is_none_or(|known| known.disks.gap().is_some() || known.replication.gap().is_some())
+    });
     out.metric(
         "unmeasured_brokers",
         "Brokers whose disks or log ends this node cannot read",
     )
-    .set(match readings.watched_ms {
-        0 => active.count(),
-        _ => BTreeSet::from_iter(gaps.map(|gap| gap.broker)).len(),
-    });
+    .set(unmeasured.count());
     let mut rates = facts.metadata.timeline.producers.rates(facts.now);
     out.metric(
         "new_producers_per_second",

@@ -113,10 +113,10 @@ fn node(out: &mut Text, facts: &Facts) {
 }
 
 fn sick_brokers(out: &mut Text, facts: &Facts) {
-    let all = facts.quorum.diagnoses();
+    let all = facts.cluster.quorum.diagnoses();
     let count = |illness| all.values().filter(|it| it.illness == illness).count();
     let counts = Illness::ALL.map(|it| (it.name(), count(it)));
-    let listed = facts.quorum.sick(&facts.metadata.image).len() - all.len();
+    let listed = facts.cluster.quorum.sick(&facts.metadata.image).len() - all.len();
     out.metric("sick_brokers", "Brokers that run, but do not work")
         .by("verdict", counts.into_iter().chain([("listed", listed)]));
 }

@@ -293,12 +293,8 @@ fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
 
 /// The level of the fullest volume.
 fn disk(page: &Page<'_>, id: NodeId) -> Option<Markup> {
-    let quorum = Some(&page.facts.quorum).filter(|_| !page.is_past())?;
-    let own = quorum
-        .readings
-        .disks
-        .iter()
-        .filter(|disk| disk.broker == id.0);
+    let quorum = Some(&page.facts.cluster.quorum).filter(|_| !page.is_past())?;
+    let own = page.facts.cluster.brokers.get(&id.0)?.disks.value()?.iter();
     let fullest = own.max_by_key(|disk| disk.percent())?;
     let level = format!("{} %", fullest.percent());
     Some(

@@ -13,8 +13,9 @@ use std::sync::Arc;
 use self::counters::Counters;
 use crate::disk::StoredSnapshot;
 use crate::image::replayer::Incomplete;
-use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState, RoleName};
-use crate::records::readings::Readings;
+use crate::raft::{
+    DescribeQuorumResponse, DownloadProgress, Loss, ProvenLoss, ReplicaState, RoleName,
+};
 use crate::types::protection::Standing;
 use crate::types::report::Refusal;
 use crate::types::split::Split;
@@ -85,8 +86,8 @@ pub struct Status {
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
     /// Those of the leader, if it is kraftd.
     pub notes: Vec<BrokerNote>,
-    /// What this node has measured at the brokers.
-    pub readings: Arc<Readings>,
+    /// The last response of another node, the leader, to DescribeQuorum, while it is recent.
+    pub leader_answer: Option<DescribeQuorumResponse>,
     /// Those of this controller, and of the kraftd voters that have answered.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
     /// Those of this node, and those of a kraftd leader.

@@ -12,7 +12,8 @@ use crate::advice::facts::meter::job::{BrokerFile, Ends, Job, LATE_MS, Outcome, 
 use crate::image::{Broker, Image};
 use crate::server::brokers::Pool;
 use crate::types::NodeId;
-use crate::types::log_end::{LogEnds, NoLogEnd};
+use crate::types::log_end::{LogEnd, NoLogEnd};
+use crate::types::reason::Reason;
 
 const KEYS: [&str; 3] = [
     AUTHORIZER,
@@ -22,6 +23,8 @@ const KEYS: [&str; 3] = [
 const LINE_CHARS_MAX: usize = 500;
 /// A visit reads the followers of so many delayed partitions.
 const DELAYED_MAX: usize = 4;
+
+type LogEnds = Result<Vec<Result<LogEnd, NoLogEnd>>, Reason>;
 
 /// What a job needs. A job can take long, so it keeps no image.
 pub(super) struct Runner {
@@ -90,7 +93,7 @@ impl Runner {
         let result = offsets(&self.pool, broker, probes, are_committed).await;
         match &result {
             Ok(_) => ends.round_trip_ms = start.elapsed().as_millis().try_into().ok(),
-            Err(failure) => ends.failure = Some(failure.to_string()),
+            Err(failure) => ends.failure = Some(failure.clone()),
         }
         add(&mut ends, broker.id, probes, result);
         ends

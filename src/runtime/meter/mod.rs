@@ -12,14 +12,15 @@ use tokio::time::{Instant, sleep, timeout_at};
 use self::jobs::Runner;
 use super::protections::{keep_trying, rights_of};
 use crate::advice::checks::node::quorum_view;
+use crate::advice::facts::broker::Brokers;
 use crate::advice::facts::meter::Meter;
 use crate::advice::facts::meter::job::{Job, Outcome, Pace, TICK_MS};
+use crate::advice::facts::report;
 use crate::config::keys::BROKER_CLIENT_LISTENER;
 use crate::controller::Settings;
 use crate::controller::safeguards::{Action, Policy};
 use crate::image::Image;
 use crate::observe::live::Live;
-use crate::records::readings::Readings;
 use crate::server::PeerSettings;
 use crate::server::brokers::Pool;
 use crate::types;
@@ -144,18 +145,18 @@ impl Duty {
             }
             let Some(warn_percent) = self.warn_percent(&live) else {
                 if running.take().is_some() {
-                    live.set_readings(Readings::default());
+                    live.set_measured(Brokers::new(), Default::default());
                 }
                 sleep(TICK * TICKS_PER_REPORT as u32).await;
                 continue;
             };
+            let own = self.controller.as_ref();
+            let open = own
+                .filter(|own| own.authorizer.is_none())
+                .map(|own| own.node_id);
             let running = running.get_or_insert_with(|| {
                 let status = live.status();
-                let open = self
-                    .controller
-                    .as_ref()
-                    .filter(|own| own.authorizer.is_none());
-                let open = open.map(|own| own.node_id);
+
                 let meter = Meter::new(Pace::Steady, open, BTreeSet::new());
                 let (settings, listener) = (self.settings.clone(), self.listener.clone());
                 Measurement::new(meter, settings, status.cluster_id.clone(), listener)
@@ -164,11 +165,9 @@ impl Duty {
                 running.start_jobs(&live.published().image, warn_percent);
                 running.collect().await;
             }
-            live.set_readings(
-                running
-                    .meter
-                    .readings(&live.published().image, running.now()),
-            );
+            let brokers = running.meter.facts(&live.published().image, running.now());
+            let report = report::encode(&brokers, warn_percent, open);
+            live.set_measured(brokers, report);
         }
     }
 

@@ -7,13 +7,14 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::listing::Layers;
-use super::log_ends::{self, Identified, Recipient};
+use super::log_ends::{self, Attempt, Identified, Recipient};
 use crate::image::{Broker, configs};
 use crate::server::limits::open_files::OpenFiles;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::{PeerSettings, lock};
 use crate::types::directory::Directory;
-use crate::types::log_end::{LogEnds, QueriedPartition, QueryFailure};
+use crate::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
+use crate::types::reason::{CallStep, Reason, Right};
 use crate::types::{BrokerEpoch, NodeId};
 use crate::wire::log_ends::Edge;
 
@@ -27,7 +28,6 @@ const REFUSED: Duration = Duration::from_secs(300);
 const IDLE_PER_BROKER: usize = 3;
 /// Enough for the sizes of 100,000 replicas.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
-const REASON_CHARS_MAX: usize = 200;
 
 #[derive(Default)]
 struct Line {
@@ -37,7 +37,7 @@ struct Line {
     pause: Duration,
     /// The broker has denied its settings, and has logged that.
     hides_settings: bool,
-    failure: Option<(Instant, String)>,
+    failure: Option<(Instant, Reason)>,
 }
 
 pub struct Pool {
@@ -49,7 +49,6 @@ pub struct Pool {
     idle_max: usize,
 }
 
-/// Each error is a short clause.
 impl Pool {
     pub fn new(mut settings: PeerSettings, cluster_id: String, listener: Option<String>) -> Self {
         settings.request_timeout = DISKS_TIMEOUT;
@@ -63,15 +62,15 @@ impl Pool {
         }
     }
 
-    /// `None` without DESCRIBE on the cluster.
     pub async fn directories(
         &self,
         broker: &Broker,
         with_sizes: bool,
-    ) -> Result<Option<Vec<Directory>>, String> {
+    ) -> Result<Vec<Directory>, Reason> {
         let mut open = self.take(broker).await?;
         let result = open.connection.list_directories(with_sizes).await;
-        self.finish(broker, open, Some(result))
+        self.finish(broker, open, Some(result))?
+            .ok_or(Reason::Denied(Right::DescribeCluster))
     }
 
     /// `None` without DESCRIBE_CONFIGS on the cluster.
@@ -79,7 +78,7 @@ impl Pool {
         &self,
         broker: &Broker,
         keys: &[&'static str],
-    ) -> Result<Option<Layers>, String> {
+    ) -> Result<Option<Layers>, Reason> {
         let (mut open, names) = (self.take(broker).await?, [broker.id.to_string()]);
         if lock(&self.lines)[&broker.id].hides_settings {
             let sign_of_life = log_ends::sample(&mut open.connection, &[], Edge::End);
@@ -104,8 +103,8 @@ impl Pool {
         broker: &Broker,
         partitions: &[QueriedPartition],
         are_committed: bool,
-    ) -> LogEnds {
-        let mut open = self.take(broker).await.map_err(QueryFailure::Failed)?;
+    ) -> Result<Vec<Result<LogEnd, NoLogEnd>>, Reason> {
+        let mut open = self.take(broker).await?;
         let edge = if are_committed {
             Edge::HighWatermark
         } else {
@@ -117,7 +116,6 @@ impl Pool {
         )
         .await;
         self.finish(broker, open, result.ok())
-            .map_err(QueryFailure::Failed)
     }
 
     /// Shortens each pause, so that a new right or a new user soon takes effect.
@@ -127,15 +125,17 @@ impl Pool {
         }
     }
 
-    fn recipient(&self, broker: &Broker) -> Result<Recipient, String> {
+    fn recipient(&self, broker: &Broker) -> Result<Recipient, Reason> {
         let (settings, listener) = (&self.settings, self.listener.as_deref());
         Recipient::of(broker, settings, &self.cluster_id, listener).ok_or_else(|| {
             let protocol = settings.protocol().name();
-            format!("no matching {protocol} listener; see docs/leaders.md#access-to-the-brokers")
+            Reason::Other(format!(
+                "no matching {protocol} listener; see docs/leaders.md#access-to-the-brokers"
+            ))
         })
     }
 
-    async fn take(&self, broker: &Broker) -> Result<Identified, String> {
+    async fn take(&self, broker: &Broker) -> Result<Identified, Reason> {
         {
             let (mut lines, state) = (lock(&self.lines), (broker.epoch, broker.fenced));
             let line = lines.entry(broker.id).or_default();
@@ -163,18 +163,20 @@ impl Pool {
         let to = self.recipient(broker)?;
         let opened = timeout(
             TIMEOUT,
-            Box::pin(log_ends::open(&self.settings, &to, RESPONSE_BYTES_MAX)),
+            Box::pin(log_ends::attempt(&self.settings, &to, RESPONSE_BYTES_MAX)),
         )
         .await;
         opened
             .unwrap_or_else(|_| Err(late()))
-            .map_err(|failure| self.fail(broker, &failure))
+            .map_err(|attempt| self.fail(broker, attempt))
     }
 
-    fn fail(&self, broker: &Broker, failure: &QueryFailure) -> String {
-        let why = String::from_iter(failure.to_string().chars().take(REASON_CHARS_MAX));
+    fn fail(&self, broker: &Broker, attempt: Attempt) -> Reason {
+        let address = self.recipient(broker).map(|to| to.address.to_string());
+        let is_refusal = attempt.failure.is_refusal();
+        let why = attempt.into_reason(address.unwrap_or_default());
         if let Some(line) = lock(&self.lines).get_mut(&broker.id) {
-            line.pause = if failure.is_refusal() {
+            line.pause = if is_refusal {
                 REFUSED
             } else {
                 (2 * line.pause).clamp(PAUSE, PAUSE_MAX)
@@ -191,10 +193,17 @@ impl Pool {
         broker: &Broker,
         open: Identified,
         result: Option<Result<T, PeerError>>,
-    ) -> Result<T, String> {
-        let result =
-            result.map_or_else(|| Err(late()), |result| result.map_err(QueryFailure::from));
-        let value = result.map_err(|failure| self.fail(broker, &failure))?;
+    ) -> Result<T, Reason> {
+        let result = result.map_or_else(
+            || Err(late()),
+            |result| {
+                result.map_err(|error| Attempt {
+                    step: error.step,
+                    failure: error.into(),
+                })
+            },
+        );
+        let value = result.map_err(|attempt| self.fail(broker, attempt))?;
         let mut lines = lock(&self.lines);
         // A broker gets further connections only while each other broker can have one.
         let idle = lines.values().map(|line| line.idle.len());
@@ -212,6 +221,9 @@ impl Pool {
     }
 }
 
-fn late() -> QueryFailure {
-    QueryFailure::Failed("no response in time".to_owned())
+fn late() -> Attempt {
+    Attempt {
+        step: CallStep::Request,
+        failure: QueryFailure::Failed("no response in time".to_owned()),
+    }
 }

@@ -21,6 +21,7 @@ use crate::net::Stream;
 use crate::node::PeerAnswer;
 use crate::raft::{CallFault, PeerRequest, Request};
 use crate::types::CallId;
+use crate::types::reason::CallStep;
 use crate::wire::check::Shape;
 use crate::wire::frame::LENGTH_BYTES;
 use crate::wire::raft::client_requests::{self as apis, Api};
@@ -77,7 +78,8 @@ impl Connection {
         response_bytes_max: usize,
     ) -> Result<Self, PeerError> {
         let timeout = settings.request_timeout;
-        let addresses = resolver.addresses(to, timeout).await?;
+        let addresses = resolver.addresses(to, timeout).await;
+        let addresses = addresses.map_err(|error| error.at(CallStep::Name))?;
         let outgoing = &settings.security.outgoing;
         let opened = dial::open((to.0, &addresses), outgoing, Steps::of(timeout));
         let Ready { stream, renew_at } = opened.await?;

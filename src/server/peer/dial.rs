@@ -14,6 +14,7 @@ use super::steps::Steps;
 use crate::net::Stream;
 use crate::raft::CallFault;
 use crate::server::security::Outgoing;
+use crate::types::reason::CallStep;
 
 /// An idle connection fails after so many TCP keepalive probes without a response.
 const PROBES_MAX: u32 = 5;
@@ -61,7 +62,7 @@ pub(in crate::server) async fn connect(
             Vec::from_iter(each.map(|(address, reason)| format!("{address}: {reason}"))).join("; ")
         }
     };
-    Err(PeerError::new(fault, text))
+    Err(PeerError::new(fault, text).at(CallStep::Connect))
 }
 
 /// Followers send each other nothing until an election. The kernel's probes show earlier that a
@@ -95,13 +96,15 @@ pub(super) async fn open(
         Some(tls) => {
             let failed = |error| of_handshake(&error, error.to_string());
             let connected = async { tls.handshake(stream, host).await.map_err(failed) };
-            steps.run("TLS handshake", connected).await?
+            let result = steps.run("TLS handshake", connected).await;
+            result.map_err(|error| error.at(CallStep::Tls))?
         }
         None => Stream::Plain(stream),
     };
     let renew_at = match &outgoing.login {
         Some(login) => {
-            let lifetime = log_in(&mut stream, login, host, steps).await?;
+            let result = log_in(&mut stream, login, host, steps).await;
+            let lifetime = result.map_err(|error| error.at(CallStep::Login))?;
             lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime))
         }
         None => None,

@@ -4,6 +4,7 @@ use std::io;
 
 use crate::net::Tls;
 use crate::raft::CallFault;
+use crate::types::reason::{CallStep, FailedCall, Reason};
 use crate::wire::raft::client_responses::Garbage;
 
 /// Why there is no connection, or no response.
@@ -14,6 +15,7 @@ pub struct PeerError {
     pub text: String,
     /// One side has refused the certificate or the login of the other.
     pub is_rejection: bool,
+    pub step: CallStep,
 }
 
 impl PeerError {
@@ -22,7 +24,22 @@ impl PeerError {
             fault,
             text,
             is_rejection: false,
+            step: CallStep::Request,
         }
+    }
+
+    pub(super) fn at(self, step: CallStep) -> Self {
+        Self { step, ..self }
+    }
+
+    /// The error as the reason for missing facts of the node at `address`.
+    #[must_use]
+    pub fn into_reason(self, address: &impl ToString) -> Reason {
+        Reason::Failed(FailedCall {
+            step: self.step,
+            error: self.text,
+            address: address.to_string(),
+        })
     }
 }
 
@@ -38,6 +55,7 @@ impl From<io::Error> for PeerError {
             fault: fault_of(&error),
             text: text_of(&error),
             is_rejection: Tls::is_refusal(&error),
+            step: CallStep::Request,
         }
     }
 }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use super::findings;
 use super::members::Quorum;
 use super::view::View;
+use crate::advice::ClusterFacts;
 use crate::advice::checks::node;
 use crate::advice::checks::refusals;
 use crate::advice::facts::quorum::Member;
 use crate::advice::{Check, Finding, QuorumView, Severity};
 use crate::config::HostPort;
 use crate::raft::OwnView;
-use crate::records::readings::Readings;
 use crate::types::features::METADATA_VERSION;
 use crate::types::protection::Standing;
 use crate::types::report::Refusal;
@@ -32,7 +32,7 @@ pub(crate) struct Outline {
     /// Where each controller has responded.
     pub(crate) addresses: BTreeMap<NodeId, HostPort>,
     pub(crate) findings: Vec<Finding>,
-    pub(crate) facts: QuorumView,
+    pub(crate) facts: ClusterFacts,
 }
 
 /// What the kraftd controllers report of themselves and of their clients.
@@ -82,7 +82,7 @@ impl Outline {
         });
         let own = quorum.leader().and_then(|it| it.own.as_ref());
         let notes = own.map(|it| it.notes.clone()).unwrap_or_default();
-        let readings = own.map(|view| Readings::of_bytes(&view.readings).into());
+        let readings = own.map(|view| &view.readings[..]);
         let views = quorum.members.iter().filter_map(|it| it.view?.own.as_ref());
         let refusals = Vec::from_iter(views.clone().flat_map(|it| it.report.refusals.clone()));
         let reported = reported(views, &refusals)
@@ -121,15 +121,18 @@ impl Outline {
                 .chain(notes.iter().filter_map(node::of_note))
                 .chain(reported)
                 .collect(),
-            facts: QuorumView {
-                is_whole: quorum.leader().is_some(),
-                notes,
-                readings: readings.unwrap_or_default(),
-                refused: refusals.iter().filter_map(Refusal::excluded_node).collect(),
-                java_voters: quorum.java_voters(),
-                protections: protections(quorum),
-                ..QuorumView::new(id, voters.collect(), observers.copied())
-            },
+            facts: ClusterFacts::reported(
+                QuorumView {
+                    is_whole: quorum.leader().is_some(),
+                    notes,
+
+                    refused: refusals.iter().filter_map(Refusal::excluded_node).collect(),
+                    java_voters: quorum.java_voters(),
+                    protections: protections(quorum),
+                    ..QuorumView::new(id, voters.collect(), observers.copied())
+                },
+                readings.unwrap_or_default(),
+            ),
         }
     }
 }

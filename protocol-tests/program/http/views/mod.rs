@@ -156,7 +156,7 @@ fn thirty_two_full_disks() {
         },
         problems: &["disk-filling"],
         troubled_brokers: &[11, 14],
-        differing: &[View::Command],
+
         ..CALM
     };
     scene.play();
@@ -172,7 +172,7 @@ fn observer_without_access_to_the_brokers() {
         },
         problems: &["disk-filling"],
         troubled_brokers: &[14],
-        differing: &[View::Observer],
+
         ..CALM
     };
     scene.play();

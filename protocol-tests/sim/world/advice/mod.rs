@@ -9,7 +9,7 @@ mod undo;
 
 use kraftd::advice::checks::node;
 use kraftd::advice::remedies::{Action, MayLose};
-use kraftd::advice::{Counts, Defaults, Scope, Subject, Timeline};
+use kraftd::advice::{ClusterFacts, Counts, Defaults, Scope, Subject, Timeline};
 use kraftd::controller::Request;
 use kraftd::image::{ConfigResource, FoundPartition, Image, QuotaEntity};
 use kraftd::keys::TRUSTED_DISKS;
@@ -82,7 +82,7 @@ impl World {
                 .timeline
                 .as_ref()
                 .expect("the operator has begun"),
-            quorum: &node::quorum_view(&status),
+            facts: &ClusterFacts::reported(node::quorum_view(&status), &[]),
             now: status.at,
             as_of: Timestamp(status.at.0 + self.operator.delay_ms),
             scope: Scope::Cluster,

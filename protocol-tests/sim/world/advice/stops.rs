@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kraftd::advice::ClusterFacts;
 use kraftd::advice::checks::node::quorum_view;
 use kraftd::advice::remedies::Action;
 use kraftd::advice::stop::{Evidence, Nodes, Proof, Question, Reply};
@@ -95,7 +96,7 @@ impl World {
         let answer = question.answer(Evidence {
             image: self.laws.images.newest(),
             offset: Offset::ZERO,
-            quorum: &quorum,
+            facts: &ClusterFacts::reported(quorum, &[]),
             doubt: None,
         });
         answer.expect("the broker is registered").reply == Reply::Yes

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 
 use crate::advice::checks::table::Check;
 use crate::advice::facts::subject::Subject;
+use crate::advice::facts::survey::Scope;
 use crate::advice::finding::{Finding, Severity};
 use crate::image::{Broker, Image, Partition};
 use crate::records::readings::{Disk, TopicSize};
@@ -22,14 +23,18 @@ const FIND_FILES: &str = "Look for the other files, but delete none that Kafka h
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let level = subject.policy().disk_warn_percent();
-    let urgent = subject.quorum.readings.disks.iter().filter(move |disk| {
+    let urgent = subject.facts.disks().filter(move |disk| {
         disk.is_urgent(level)
             && subject
                 .image()
                 .broker(NodeId(disk.broker))
                 .is_some_and(Broker::is_active)
     });
+    let mut urgent = Vec::from_iter(urgent);
+    urgent.sort_by_key(|disk| Reverse(disk.percent()));
     urgent
+        .into_iter()
+        .filter(|disk| !matches!(subject.scope, Scope::Broker(id) if id != disk.broker))
         .take(subject.listed_max())
         .map(move |disk| finding(subject, disk, level))
 }
@@ -182,8 +187,7 @@ fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
 
 /// Tells a broker that is down or has lost a directory to make space first.
 pub(in crate::advice) fn blame_full_disk(subject: &Subject<'_>, id: i32, finding: &mut Finding) {
-    let mut filled = subject.quorum.readings.filled.iter();
-    if let Some(disk) = filled.find(|disk| disk.broker == id) {
+    if let Some(disk) = subject.facts.filled_disk(id) {
         let sentence = format!(
             "Its disk with {} was {} % full at the last look, so enlarge that volume first. ",
             list(&disk.paths),

@@ -13,8 +13,8 @@ use crate::types::format::{age_ms, list};
 use crate::types::{NodeId, NoteKind, quote};
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let all = subject.quorum.readings.slow.iter();
-    all.filter_map(|slow| finding(subject, slow))
+    let all = subject.facts.replications();
+    all.filter_map(|known| finding(subject, known.slowness.as_ref()?))
 }
 
 fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
@@ -25,7 +25,7 @@ fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
         .filter(|broker| broker.is_active())?;
     let started = subject.timeline.broker_state(id);
     if started.is_some_and(|(time, _)| age_ms(time, subject.as_of) < WARM_UP_MS)
-        || subject.quorum.has_note(broker.id, NoteKind::Sick)
+        || subject.quorum().has_note(broker.id, NoteKind::Sick)
     {
         return None;
     }
@@ -75,7 +75,7 @@ fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
 
 fn cure(subject: &Subject<'_>, id: i32) -> (String, Action) {
     let is_copying = [false, true].into_iter().any(|is_move| {
-        let progress = subject.quorum.progress(subject.image(), id, is_move);
+        let progress = subject.facts.progress(subject.image(), id, is_move);
         progress.is_some_and(|progress| progress.copied > 0)
     });
     let check = format!("`kraftd can-stop --node {id}`");

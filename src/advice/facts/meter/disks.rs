@@ -9,6 +9,7 @@ use super::trend::Trend;
 use crate::records::readings::{Disk, Spare, TopicSize};
 use crate::types::Instant;
 use crate::types::directory::Directory;
+use crate::types::reason::Reason;
 
 /// Below the level of the warning, lasting growth is urgent if it fills the volume in this time.
 const SOON_MS: u64 = 6 * 3_600_000;
@@ -196,8 +197,9 @@ fn volume(broker: i32, first: &Watched, directories: &[&Watched]) -> Disk {
     }
 }
 
-/// Tells each urgent volume of one broker which of the others have space.
+/// Sorts the volumes of one broker by urgency, and tells each urgent one which others have space.
 pub(super) fn with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
+    volumes.sort_by_key(|disk| (!disk.is_urgent(warn_percent), -disk.percent()));
     let calm = volumes.iter().filter(|disk| !disk.is_urgent(warn_percent));
     let mut spares = Vec::from_iter(calm.filter_map(|disk| {
         let bytes = disk.total / 100 * warn_percent - disk.used();
@@ -234,7 +236,9 @@ impl Watched {
 #[derive(Default)]
 pub(super) struct Disks {
     directories: BTreeMap<String, Watched>,
-    failure: Option<String>,
+    failure: Option<Reason>,
+    /// A failed query leaves the last answer valid until this time.
+    valid_until: Instant,
     next: Instant,
     sized_at: Option<Instant>,
     next_sizes: Instant,
@@ -293,25 +297,24 @@ impl Disks {
 
     pub(super) fn learn(
         &mut self,
-        result: Result<Option<Vec<Directory>>, String>,
+        result: Result<Vec<Directory>, Reason>,
         with_sizes: bool,
         period_ms: u64,
         now: Instant,
     ) {
-        self.next = now.plus_ms(if matches!(result, Ok(None)) {
+        self.next = now.plus_ms(if matches!(result, Err(Reason::Denied(_))) {
             REFUSED_MS
         } else {
             period_ms
         });
-        let result = result.and_then(|all| {
-            all.ok_or_else(|| "the login lacks DESCRIBE on the cluster".to_owned())
-        });
+
         self.failure = result.as_ref().err().cloned();
         let Ok(mut directories) = result else { return };
         let offline = Vec::from_iter(directories.extract_if(.., |known| known.is_offline));
         if !offline.is_empty() {
             self.next = now.plus_ms(period_ms.max(OFFLINE_PERIOD_MS));
         }
+        self.valid_until = self.next.plus_ms(OVERDUE_MS);
         let are_sizes_old = !with_sizes && now.since(self.next_sizes) > 2 * period_ms;
         let mut old = std::mem::take(&mut self.directories);
         for directory in directories {
@@ -343,12 +346,9 @@ impl Disks {
 
     /// # Errors
     /// Why they are unknown.
-    pub(super) fn volumes(&self, broker: i32, now: Instant) -> Result<Vec<Disk>, &str> {
-        if let Some(reason) = &self.failure {
-            return Err(reason);
-        }
-        if self.directories.is_empty() || now.since(self.next) > OVERDUE_MS {
-            return Err("no answer so far");
+    pub(super) fn volumes(&self, broker: i32, now: Instant) -> Result<Vec<Disk>, Reason> {
+        if self.directories.is_empty() || now > self.valid_until {
+            return Err(self.failure.clone().unwrap_or(Reason::Unanswered));
         }
         let (mut rest, mut volumes) = (Vec::from_iter(self.directories.values()), Vec::new());
         while let Some(&first) = rest.first() {

@@ -6,6 +6,7 @@ use crate::controller::safeguards::queried;
 use crate::image::{FoundPartition, PartitionKey};
 use crate::types::directory::Directory;
 use crate::types::log_end::QueriedPartition;
+use crate::types::reason::Reason;
 use crate::types::{BrokerEpoch, Uuid};
 
 /// The pause between two calls of [`super::Meter::due`].
@@ -83,8 +84,7 @@ impl Probe {
 }
 
 pub enum Outcome {
-    /// `Ok(None)` is a denial.
-    Disks(Result<Option<Vec<Directory>>, String>),
+    Disks(Result<Vec<Directory>, Reason>),
     /// `None` without an answer.
     Settings(Option<BrokerFile>),
     Ends(Ends),
@@ -102,7 +102,7 @@ pub struct Ends {
     pub offsets: BTreeMap<(PartitionKey, i32), i64>,
     pub denied: BTreeSet<Uuid>,
     /// Of the job's own broker.
-    pub failure: Option<String>,
+    pub failure: Option<Reason>,
     pub round_trip_ms: Option<u64>,
 }
 

@@ -19,8 +19,11 @@ use self::job::{Job, Outcome, Pace, Task};
 use self::lateness::Lateness;
 pub(crate) use self::visits::BROKERS_MIN;
 use self::visits::Visits;
+use super::broker::{BrokerFacts, Brokers, Replication};
+use super::fact::Fact;
 use crate::image::{BrokerPhase, Image};
-use crate::records::readings::{CutOff, Disk, Gap, Readings};
+use crate::records::readings::Disk;
+use crate::types::reason::{Reason, Right};
 use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
 /// Limits the sockets.
@@ -42,7 +45,9 @@ struct Known {
     next_call: Instant,
     line: Option<String>,
     has_authorizer: Option<bool>,
-    offsets_failure: Option<String>,
+    offsets_failure: Option<Reason>,
+    /// Whether the last query of log ends has had an answer.
+    has_answered: bool,
 }
 
 pub struct Meter {
@@ -187,7 +192,9 @@ impl Meter {
                 known.line = result.filter(|_| is_fenced).map(|file| file.controllers);
             }
             (task, Outcome::Ends(ends)) => {
-                known.offsets_failure.clone_from(&ends.failure);
+                // A broker closes idle connections, so one failure after an answer shows nothing.
+                known.offsets_failure = ends.failure.clone().filter(|_| !known.has_answered);
+                known.has_answered = ends.failure.is_none();
                 if !ends.denied.is_empty() {
                     self.denials.push(now);
                     self.hidden.extend(&ends.denied);
@@ -229,45 +236,33 @@ impl Meter {
             || !self.running.is_empty()
     }
 
-    pub fn readings(&self, image: &Image, now: Instant) -> Readings {
-        let mut all = Readings {
-            watched_ms: now.0.max(1).cast_signed(),
-            slow: self.lateness.slow(image, now),
-            progress: self.catch_up.progress(now),
-            open_controller: Vec::from_iter(self.open_controller.map(|id| id.0)),
-            ..Readings::default()
-        };
-        let denial = (!self.hidden.is_empty()).then_some("the login lacks DESCRIBE on some topics");
-        for (&broker, known) in &self.brokers {
-            let gap = |reason: &str| Gap {
-                broker,
-                reason: reason.to_owned(),
-                ..Gap::default()
-            };
-            all.cut_off.extend(known.line.clone().map(|line| CutOff {
-                broker,
-                line,
-                ..CutOff::default()
-            }));
+    pub fn facts(&self, image: &Image, now: Instant) -> Brokers {
+        let (slow, mut progress) = (self.lateness.slow(image, now), self.catch_up.progress(now));
+        let denial = (!self.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics));
+        Brokers::from_iter(self.brokers.iter().map(|(&broker, known)| {
             let filled = known.disks.filled.iter().cloned();
-            all.filled
-                .extend(filled.map(|disk| Disk { broker, ..disk }));
-            if known.phase != Some(BrokerPhase::Active) {
-                continue;
+            let mut facts = BrokerFacts {
+                has_authorizer: known.has_authorizer,
+                cut_off: known.line.clone(),
+                filled: filled.map(|disk| Disk { broker, ..disk }).collect(),
+                watched_ms: now.0.max(1),
+                ..BrokerFacts::default()
+            };
+            if known.phase == Some(BrokerPhase::Active) {
+                let volumes = known.disks.volumes(broker, now);
+                facts.disks = volumes
+                    .map(|all| disks::with_spares(all, self.warn_percent))
+                    .into();
+                let replication = Replication {
+                    slowness: slow.iter().find(|slow| slow.broker == broker).cloned(),
+                    progress: progress
+                        .extract_if(.., |own| own.broker == broker)
+                        .collect(),
+                };
+                let gap = known.offsets_failure.as_ref().or(denial.as_ref());
+                facts.replication = Fact::new(replication, gap.cloned());
             }
-            match known.disks.volumes(broker, now) {
-                Ok(volumes) => all
-                    .disks
-                    .extend(disks::with_spares(volumes, self.warn_percent)),
-                Err(reason) => all.without_disks.push(gap(reason)),
-            }
-            all.without_offsets
-                .extend(known.offsets_failure.as_deref().or(denial).map(gap));
-            all.authorizing
-                .extend((known.has_authorizer == Some(true)).then_some(broker));
-        }
-        all.disks
-            .sort_by_key(|disk| (!disk.is_urgent(self.warn_percent), -disk.percent()));
-        all
+            (broker, facts)
+        }))
     }
 }

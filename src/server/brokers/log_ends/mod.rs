@@ -16,10 +16,13 @@ use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
 use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use crate::types::quote;
+use crate::types::reason::{CallStep, FailedCall, Reason, Right};
 use crate::wire::log_ends::Edge;
 
 /// A broker handles a request on one thread, which its clients need too.
 const BATCH_MAX: usize = 2_000;
+/// A peer chooses parts of an error.
+const ERROR_CHARS_MAX: usize = 200;
 /// Enough for a batch of topics with the longest names.
 pub(super) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
@@ -36,22 +39,61 @@ pub async fn query(
     query_over(&mut None, settings, to, Wanted::Extents, partitions).await
 }
 
+/// A failed query, with the step at which it has failed.
+pub(super) struct Attempt {
+    pub(super) step: CallStep,
+    pub(super) failure: QueryFailure,
+}
+
+impl Attempt {
+    pub(super) fn into_reason(self, address: String) -> Reason {
+        match self.failure {
+            QueryFailure::Unidentified => Reason::Denied(Right::DescribeConfigs),
+            QueryFailure::Rejected(error) | QueryFailure::Failed(error) => {
+                Reason::Failed(FailedCall {
+                    step: self.step,
+                    error: error.chars().take(ERROR_CHARS_MAX).collect(),
+                    address,
+                })
+            }
+        }
+    }
+}
+
 pub(super) async fn open(
     settings: &PeerSettings,
     to: &Recipient,
     response_bytes_max: usize,
 ) -> Result<Identified, QueryFailure> {
+    let opened = attempt(settings, to, response_bytes_max).await;
+    opened.map_err(|attempt| attempt.failure)
+}
+
+pub(super) async fn attempt(
+    settings: &PeerSettings,
+    to: &Recipient,
+    response_bytes_max: usize,
+) -> Result<Identified, Attempt> {
     let (address, deadline) = (&to.address, Instant::now() + settings.request_timeout);
-    match Connection::open_limited(settings, address, response_bytes_max).await {
-        Ok(connection) => match Identified::check(connection, to).await {
-            Ok(checked) => checked,
-            Err(error) => Err(explain(settings, address, error).await),
-        },
-        Err(error) if error.is_rejection || Instant::now() >= deadline => Err(error.into()),
-        Err(error) => Err(tls_mismatch(settings, address)
-            .await
-            .unwrap_or_else(|| error.into())),
-    }
+    let (step, failure) =
+        match Connection::open_limited(settings, address, response_bytes_max).await {
+            Ok(connection) => match Identified::check(connection, to).await {
+                Ok(Ok(identified)) => return Ok(identified),
+                Ok(Err(failure)) => (CallStep::Identity, failure),
+                Err(error) => match explain(settings, address, error).await {
+                    failure if failure.is_refusal() => (CallStep::Login, failure),
+                    failure => (CallStep::Request, failure),
+                },
+            },
+            Err(error) if error.is_rejection || Instant::now() >= deadline => {
+                (error.step, error.into())
+            }
+            Err(error) => match tls_mismatch(settings, address).await {
+                Some(failure) => (CallStep::Tls, failure),
+                None => (error.step, error.into()),
+            },
+        };
+    Err(Attempt { step, failure })
 }
 
 async fn kept_or_new(

@@ -1,0 +1,80 @@
+//! What only a broker itself can tell. This process has measured it, or the leader has.
+
+use std::collections::BTreeMap;
+
+use super::fact::Fact;
+use crate::records::readings::{Disk, Progress, Slowness};
+
+/// After a watch of this length, the rules for slow and stuck followers have their evidence.
+pub const WATCH_MS: u64 = 14_000;
+
+/// By id.
+pub type Brokers = BTreeMap<i32, BrokerFacts>;
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct BrokerFacts {
+    /// The volumes, the most urgent first. A report leaves out calm ones, except the fullest.
+    pub disks: Fact<Vec<Disk>>,
+    pub replication: Fact<Replication>,
+    /// A denied query shows an authorizer, too.
+    pub has_authorizer: Option<bool>,
+    /// Set if the broker answers although it is fenced: the line of its file that names the
+    /// controllers, or an empty text.
+    pub cut_off: Option<String>,
+    /// The volumes that were about to be full in the broker's last answer.
+    pub filled: Vec<Disk>,
+    /// For how long the source of these facts has measured.
+    pub watched_ms: u64,
+}
+
+/// How a broker copies from its leaders.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Replication {
+    pub slowness: Option<Slowness>,
+    /// Of its lagging replicas, and of those that reassignments add.
+    pub progress: Vec<Progress>,
+}
+
+impl BrokerFacts {
+    /// Whether a further watch would not show more of the replication.
+    pub const fn is_replication_measured(&self) -> bool {
+        self.watched_ms >= WATCH_MS && self.replication.gap().is_none()
+    }
+
+    /// Adds the leader's report to the facts of this process. This process has the newer levels of
+    /// the disks, and the leader mostly has the longer history.
+    pub(super) fn add_reported(&mut self, reported: Self) {
+        if let (Fact::Known(own), Some(theirs)) = (&mut self.disks, reported.disks.value())
+            && self.watched_ms < reported.watched_ms
+        {
+            own.iter_mut().for_each(|disk| add_history(disk, theirs));
+        }
+        match reported.is_replication_measured() {
+            true => self.replication = reported.replication,
+            false => self.replication.improve(reported.replication),
+        }
+        self.disks.improve(reported.disks);
+        self.has_authorizer = self.has_authorizer.or(reported.has_authorizer);
+        self.cut_off = self.cut_off.take().or(reported.cut_off);
+        if self.filled.is_empty() {
+            self.filled = reported.filled;
+        }
+        self.watched_ms = self.watched_ms.max(reported.watched_ms);
+    }
+}
+
+fn add_history(disk: &mut Disk, reported: &[Disk]) {
+    let Some(known) = reported.iter().find(|known| known.paths == disk.paths) else {
+        return;
+    };
+    disk.lasting_rate = known.lasting_rate;
+    // The mean of a minute is better, unless the growth has just begun or ended.
+    if known.rate == 0 && !known.topics.is_empty()
+        || (known.rate / 2..known.rate.saturating_mul(3) / 2).contains(&disk.rate)
+    {
+        disk.rate = known.rate;
+    }
+    if disk.topics.is_empty() {
+        disk.topics.clone_from(&known.topics);
+    }
+}

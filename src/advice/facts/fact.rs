@@ -1,0 +1,61 @@
+//! A fact that can be missing. An empty list could not tell "nothing is wrong" from "not asked".
+
+use crate::types::reason::Reason;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Fact<T> {
+    Known(T),
+    /// The value is true, but lacks a part.
+    Partial(T, Reason),
+    Missing(Reason),
+}
+
+impl<T> Default for Fact<T> {
+    fn default() -> Self {
+        Self::Missing(Reason::NotAsked)
+    }
+}
+
+impl<T> From<Result<T, Reason>> for Fact<T> {
+    fn from(result: Result<T, Reason>) -> Self {
+        result.map_or_else(Self::Missing, Self::Known)
+    }
+}
+
+impl<T> Fact<T> {
+    /// Partial if there is a `gap`.
+    pub fn new(value: T, gap: Option<Reason>) -> Self {
+        match gap {
+            Some(reason) => Self::Partial(value, reason),
+            None => Self::Known(value),
+        }
+    }
+
+    pub const fn value(&self) -> Option<&T> {
+        match self {
+            Self::Known(value) | Self::Partial(value, _) => Some(value),
+            Self::Missing(_) => None,
+        }
+    }
+
+    /// Why the value or a part of it is missing.
+    pub const fn gap(&self) -> Option<&Reason> {
+        match self {
+            Self::Partial(_, reason) | Self::Missing(reason) => Some(reason),
+            Self::Known(_) => None,
+        }
+    }
+
+    /// Takes `other` if that fact says more.
+    pub fn improve(&mut self, other: Self) {
+        let worth = |fact: &Self| match fact {
+            Self::Missing(Reason::NotAsked) => 0,
+            Self::Missing(_) => 1,
+            Self::Partial(..) => 2,
+            Self::Known(_) => 3,
+        };
+        if worth(&other) > worth(self) {
+            *self = other;
+        }
+    }
+}

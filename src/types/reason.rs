@@ -1,0 +1,71 @@
+//! Why a fact about a node is missing.
+
+use std::fmt;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reason {
+    #[default]
+    NotAsked,
+    /// A query has no answer yet, or the last answer is too old.
+    Unanswered,
+    TurnedOff,
+    /// The node has answered with an authorization error.
+    Denied(Right),
+    Failed(FailedCall),
+    /// The node runs Java, or an older kraftd.
+    Unsupported,
+    /// The fact did not fit into the leader's report.
+    Cut,
+    /// A clause. Another node reports each of its reasons in this form.
+    Other(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Right {
+    DescribeCluster,
+    DescribeConfigs,
+    DescribeTopics,
+}
+
+/// A failed connection or request of this process.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FailedCall {
+    pub step: CallStep,
+    /// As the system or the peer has worded it, without the address.
+    pub error: String,
+    /// `host:port`
+    pub address: String,
+}
+
+/// The steps of a call, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CallStep {
+    Name,
+    Connect,
+    Tls,
+    Login,
+    /// Another node than the expected one answers.
+    Identity,
+    Request,
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotAsked => "not queried",
+            Self::Unanswered => "no answer so far",
+            Self::TurnedOff => {
+                "kraftd.sick.broker.action or kraftd.election.compare.ms turns the queries off"
+            }
+            Self::Denied(Right::DescribeCluster) => "the login lacks DESCRIBE on the cluster",
+            Self::Denied(Right::DescribeConfigs) => {
+                "the login lacks DESCRIBE_CONFIGS on the cluster"
+            }
+            Self::Denied(Right::DescribeTopics) => "the login lacks DESCRIBE on some topics",
+            Self::Failed(call) => &call.error,
+            Self::Unsupported => "Java and older releases of kraftd do not report these facts",
+            Self::Cut => "the leader's report has no space for all of them",
+            Self::Other(clause) => clause,
+        })
+    }
+}
