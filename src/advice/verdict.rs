@@ -53,17 +53,7 @@ impl Verdict {
             let others = others
                 .chain(cluster::findings(subject))
                 .chain(outages::findings(subject));
-            let mut brokers = subject.facts.brokers.values();
-            if brokers.any(|broker| broker.has_authorizer == Some(true))
-                && findings
-                    .iter()
-                    .all(|known| known.check != Check::AuthorizerMissing)
-            {
-                findings.extend(agreement::missing_authorizer(
-                    &[],
-                    &subject.facts.open_controller,
-                ));
-            }
+            findings.extend(agreement::findings(subject));
             findings.extend(others.filter(|it| match subject.scope {
                 Scope::Cluster => true,
                 Scope::Topic(name) => it.topics.iter().any(|topic| **topic == *name),

@@ -8,8 +8,9 @@ use clap::Args;
 use clap::error::ErrorKind;
 
 use super::remote::SourceArgs;
-use super::{files, quorum, report};
+use super::{quorum, report};
 use crate::advice::access::{self, Evidence, Intent, Operation, Question, Resource};
+use crate::advice::checks::agreement::with_authorizer;
 use crate::net::wall_clock;
 use crate::types::{Failure, Principal};
 
@@ -137,8 +138,8 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
     });
     let remote = &args.source.fetch.remote;
     if answer.allowed == Some(false) && remote.is_given() {
-        let (shared, _) = files::compare(remote, &quorum::outline(remote)?)?;
-        answer.doubt_denial(operation, &shared.without_authorizer());
+        let facts = quorum::outline(remote)?.facts;
+        answer.doubt_denial(operation, &with_authorizer(&facts, false));
     }
     let staleness = args.source.staleness(&past);
     (answer.notes).extend(staleness.map(|it| format!("Assumed: the ACLs are current. {it}")));

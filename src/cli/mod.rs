@@ -14,7 +14,7 @@ mod container;
 mod diff;
 mod dump;
 mod elect;
-mod files;
+
 pub mod fsck;
 mod health;
 mod help;

@@ -9,9 +9,8 @@ use serde_json::json;
 use super::past::Past;
 use super::remote::SourceArgs;
 use super::watch::{self, Extent, Watched};
-use super::{files, quorum, report, status_text};
+use super::{quorum, report, status_text};
 use crate::advice::checks::node;
-use crate::advice::checks::settings;
 use crate::advice::{self, Check, Counts, Finding, Scope, Severity, Subject, Verdict};
 use crate::advice::{Defaults, Timeline};
 use crate::net::wall_clock;
@@ -136,10 +135,7 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
     if let Some(sentence) = subject.why_invalid() {
         return Err(FailureKind::NotFound.with(sentence));
     }
-    let (shared, files) = files::compare(remote, &outline)?;
     let mut findings = outline.findings;
-    findings.extend(shared.findings(subject.image()));
-    findings.extend(settings::in_vain(&subject, &files, true));
     findings.extend(remote.broker_failure().map(|failure| {
         let text = "The brokers' files are unknown, and a sick broker may go unnoticed.";
         let advice = format!("{failure}. The option takes several brokers, separated by commas.");
@@ -223,6 +219,9 @@ fn of_brokers(
         .filter(|_| outline.leader_address.is_none());
     let direct = forwarded.map(|it| std::mem::replace(&mut outline, it));
     advice.extend(obstacle.or_else(|| Some(direct?.findings.pop()?.text)));
+    if let Some(brokers) = remote.brokers()? {
+        outline.facts.merge(brokers.facts());
+    }
     watch::watch(remote, &outline.facts, &view.image, Extent::Readings)?
         .add_to(&mut outline.facts, &view.image);
     let mut counts = Counts::default();
@@ -246,10 +245,7 @@ fn of_brokers(
             FailureKind::NotFound.with(format!("No such {what} is visible. {}", view.source()))
         );
     }
-    let (shared, files) = files::compare(remote, &outline)?;
     let mut findings = outline.findings;
-    findings.extend(shared.findings(subject.image()));
-    findings.extend(settings::in_vain(&subject, &files, false));
     findings.push(Finding::new(
         Check::PartialView,
         Severity::Unknown,

@@ -84,8 +84,7 @@ pub(super) fn watch(
         let hidden: BTreeSet<_> = brokers.hidden_topics(settings, image).await;
         let mut rounds = Rounds::new(settings.clone(), id.clone(), name.clone(), PARTITIONS);
         rounds.leave_out(&hidden);
-        let meter =
-            Meter::new(Pace::Quick, None, hidden).reading_disks(extent != Extent::Followers);
+        let meter = Meter::new(Pace::Quick, hidden).reading_disks(extent != Extent::Followers);
         let measurement = Measurement::new(meter, settings.clone(), id.clone(), name);
         let wait = Wait {
             start: Instant::now(),

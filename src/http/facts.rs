@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::reader::Metadata;
 use crate::advice::access::{Answer, Evidence, Question};
-use crate::advice::checks::agreement::Open;
+use crate::advice::checks::agreement::with_authorizer;
 use crate::advice::checks::node;
 use crate::advice::health::{self, Applied};
 use crate::advice::{ClusterFacts, Scope, Severity, Subject, Verdict, stop};
@@ -58,10 +58,7 @@ impl Facts {
             now: self.now,
             doubt: doubt.as_deref(),
         });
-        let open = Open {
-            controllers: self.cluster.open_controller.clone(),
-            ..Open::default()
-        };
+        let open = with_authorizer(&self.cluster, false);
         answer.doubt_denial(question.operation, &open);
         let note = "Assumed: the brokers have this node's super.users and \
                     allow.everyone.if.no.acl.found (super-users, allow-if-no-acl).";

@@ -13,6 +13,7 @@ use super::recent::Recent;
 use crate::advice::ClusterFacts;
 use crate::advice::checks::node::quorum_view;
 use crate::advice::facts::broker::Brokers;
+use crate::advice::facts::settings::ControllerSettings;
 use crate::controller::rehearsal::Counts;
 use crate::node::{Published, Status};
 use crate::types::protection::Standing;
@@ -42,6 +43,7 @@ pub struct Live {
     rehearsed: ArcSwapOption<Counts>,
     diagnoses: ArcSwap<Vec<Diagnosis>>,
     measured: ArcSwapOption<Measured>,
+    settings: ArcSwap<ControllerSettings>,
     protections: ArcSwapOption<Arc<[Standing]>>,
 }
 
@@ -58,6 +60,7 @@ impl Live {
             rehearsed: ArcSwapOption::empty(),
             diagnoses: ArcSwap::default(),
             measured: ArcSwapOption::empty(),
+            settings: ArcSwap::default(),
             protections: ArcSwapOption::empty(),
         }
     }
@@ -120,6 +123,15 @@ impl Live {
         })));
     }
 
+    pub fn set_settings(&self, own: ControllerSettings) {
+        self.settings.store(Arc::new(own));
+    }
+
+    /// Empty for an observer.
+    pub fn settings(&self) -> ControllerSettings {
+        ControllerSettings::clone(&self.settings.load())
+    }
+
     fn measured(&self) -> Option<Arc<Measured>> {
         let last = self.measured.load_full();
         last.filter(|measured| measured.at.elapsed() < MEASURED_FOR)
@@ -138,8 +150,13 @@ impl Live {
             .leader_answer
             .as_ref()
             .and_then(|answer| answer.own.as_ref());
-        let readings = leader.map_or_else(|| self.report(), |own| own.readings.clone());
-        let mut facts = ClusterFacts::reported(quorum_view(status), &readings);
+        let readings = leader.map(|own| &own.readings[..]).unwrap_or_default();
+        let mut facts = ClusterFacts::reported(quorum_view(status), readings);
+        let settings = leader.map(|own| (own.key.id.0, own.report.settings.clone()));
+        let settings = settings
+            .into_iter()
+            .chain([(status.node_id.0, self.settings())]);
+        facts.controller_settings = settings.filter(|(_, values)| !values.is_empty()).collect();
         facts.merge(
             self.measured()
                 .map(|own| own.brokers.clone())

@@ -23,9 +23,9 @@ message! {
         progress: Vec<Progress>, 0+;
         /// The fenced brokers that answer.
         cut_off: Vec<CutOff>, 0+;
-        /// The measuring controller, if it has no authorizer.
+        /// The measuring controller, if it has no authorizer. Only release 0.4.0 reads this.
         open_controller: Vec<i32>, 0+;
-        /// The brokers that have one, in that case.
+        /// The brokers that have one.
         authorizing: Vec<i32>, 0+;
         /// The brokers whose disks are unknown.
         without_disks: Vec<Gap>, 0+;
@@ -45,6 +45,42 @@ message! {
         disks_gap: String, 0+;
         /// Why some or all of their log ends are unknown.
         offsets_gap: String, 0+;
+        /// Why their settings are unknown.
+        settings_gap: String, 0+;
+        /// Their settings.
+        settings: Settings, 0+;
+    }
+
+    /// What checks read of the settings of a broker.
+    pub struct Settings {
+        /// The compared keys that the broker shows.
+        values: Vec<Setting>, 0+;
+        /// The lines of its file for which there is a dynamic value.
+        overridden: Vec<Overridden>, 0+;
+    }
+
+    /// The value of a key at one node.
+    pub struct Setting {
+        /// The key.
+        key: String, 0+;
+        /// The value in effect.
+        value: String, 0+;
+        /// Whether that value comes from the node's file.
+        is_in_file: bool, 0+;
+    }
+
+    /// A line of a broker's file, and the dynamic value that counts instead.
+    pub struct Overridden {
+        /// The key of the line.
+        key: String, 0+;
+        /// Its value.
+        value: String, 0+;
+        /// The dynamic key, which can be a synonym.
+        winning_key: String, 0+;
+        /// The dynamic value.
+        winning_value: String, 0+;
+        /// Whether that value is a default of all brokers.
+        is_of_cluster: bool, 0+;
     }
 
     /// One volume of a broker. All sizes are in bytes.

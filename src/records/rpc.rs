@@ -6,6 +6,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::fault::RecordFault;
+use super::readings::Setting;
 use super::schema::message;
 use super::wire::{Format, Reader, Wire};
 
@@ -189,6 +190,8 @@ message! {
         protections: Vec<ViewedProtection>, 0+, tag 14;
         /// The first offset of its log.
         log_start_offset: i64, 0+, tag 15;
+        /// Its values of the keys that checks compare between nodes.
+        settings: Vec<Setting>, 0+, tag 16;
     }
 
     /// A protection in [`OwnView`].

@@ -132,6 +132,7 @@ pub(super) fn report(live: &Live) -> NodeReport {
         time: last.time,
     };
     NodeReport {
+        settings: live.settings(),
         refusals: refusals().report(status.node_id, tokio::time::Instant::now(), now),
         protections: status
             .protections

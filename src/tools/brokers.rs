@@ -4,23 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::task::JoinSet;
 
-use crate::advice::checks::agreement::{SHARED, Values};
-use crate::advice::checks::settings::{FileValue, OF_CONTROLLER, Winner};
+use crate::advice::facts::broker::{self, BrokerFacts};
+use crate::advice::facts::settings;
 use crate::advice::plan::Space;
 use crate::config::HostPort;
-use crate::image::{Image, configs};
+use crate::image::Image;
+use crate::records::readings::Settings;
 use crate::server::PeerSettings;
-use crate::server::brokers::listing::{Layers, Place};
+use crate::server::brokers::log_ends::{Recipient, read_settings};
 use crate::server::peer::{Connection, PeerError, explain_broker};
 use crate::types::directory::Directory;
 use crate::types::format::{examples, form};
+use crate::types::layers::Layers;
+use crate::types::reason::Reason;
 use crate::types::{Failure, FailureKind, NodeId, Uuid};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
-const CONTROLLERS: [&str; 2] = [
-    "controller.quorum.bootstrap.servers",
-    "controller.quorum.voters",
-];
 /// Brokers that are queried at the same time.
 pub(super) const PARALLEL: usize = 32;
 
@@ -31,8 +30,7 @@ pub(crate) struct Brokers {
     pub(crate) addresses: BTreeMap<NodeId, HostPort>,
     /// The bootstrap address that has responded.
     pub(super) entrance: HostPort,
-    /// Of the brokers that show them.
-    pub(crate) settings: BTreeMap<NodeId, Layers>,
+    pub(crate) settings: BTreeMap<NodeId, Result<Layers, Reason>>,
     /// As for `--bootstrap-controller`; empty if the brokers do not tell.
     pub(crate) controllers: String,
     /// The highest value; `None` unless all active brokers have told theirs.
@@ -76,17 +74,14 @@ async fn query_at(
         Ok(cluster) => cluster,
         Err(code) => return Ok(Err(format!("does not list the brokers: {code}"))),
     };
-    let answers = read_all(settings, &cluster.controllers).await;
-    let silent = answers
+    let all = read_all(settings, &cluster.id, &cluster.controllers).await;
+    let silent = all
         .iter()
-        .filter_map(|it| Some((it.0, it.1.clone().err()?)))
-        .min();
-    let all = BTreeMap::from_iter(
-        answers
-            .into_iter()
-            .filter_map(|it| Some((it.0, it.1.ok()?))),
-    );
-    let values = all.values().map(|it| value(it, MIN_ISR)?.parse().ok());
+        .find_map(|(id, result)| Some((*id, result.as_ref().err()?.clone())));
+    let values = all
+        .values()
+        .flatten()
+        .map(|it| value(it, MIN_ISR)?.parse().ok());
     let values: BTreeSet<usize> = Option::from_iter(values).unwrap_or_default();
     let note = match (&silent, values.first().zip(values.last())) {
         (Some((id, why)), _) => Some(format!(
@@ -108,34 +103,25 @@ async fn query_at(
     }))
 }
 
-/// The settings of brokers or controllers.
-pub(crate) async fn read_all(
+async fn read_all(
     settings: &PeerSettings,
-    nodes: &BTreeMap<NodeId, HostPort>,
-) -> Vec<(NodeId, Result<Layers, String>)> {
-    let mut answers = Vec::new();
-    for some in Vec::from_iter(nodes.clone()).chunks(PARALLEL) {
-        let queries = some
-            .iter()
-            .cloned()
-            .map(|node| settings_of(settings.clone(), node));
+    cluster_id: &str,
+    brokers: &BTreeMap<NodeId, HostPort>,
+) -> BTreeMap<NodeId, Result<Layers, Reason>> {
+    let mut answers = BTreeMap::new();
+    for some in Vec::from_iter(brokers.clone()).chunks(PARALLEL) {
+        let queries = some.iter().cloned().map(|(broker, address)| {
+            let (settings, cluster_id) = (settings.clone(), cluster_id.to_owned());
+            let to = Recipient {
+                cluster_id,
+                broker,
+                address,
+            };
+            async move { (broker, Box::pin(read_settings(&settings, &to)).await) }
+        });
         answers.extend(JoinSet::from_iter(queries).join_all().await);
     }
     answers
-}
-
-pub(crate) fn shared_values(nodes: &BTreeMap<NodeId, Layers>) -> BTreeMap<i32, Values> {
-    let values = |layers: &Layers| {
-        SHARED.map(|(key, _)| {
-            layers
-                .contains_key(key)
-                .then(|| value(layers, key).unwrap_or_default().to_owned())
-        })
-    };
-    nodes
-        .iter()
-        .map(|(id, layers)| (id.0, values(layers)))
-        .collect()
 }
 
 async fn directories_of(
@@ -158,63 +144,18 @@ async fn directories_of(
     )
 }
 
-async fn settings_of(
-    settings: PeerSettings,
-    (id, address): (NodeId, HostPort),
-) -> (NodeId, Result<Layers, String>) {
-    (id, read_settings(&settings, id, &address).await)
-}
-
-async fn read_settings(
-    settings: &PeerSettings,
-    id: NodeId,
-    address: &HostPort,
-) -> Result<Layers, String> {
-    let found = async {
-        let mut connection = Connection::open(settings, address)
-            .await?
-            .allowing_slow_responses();
-        connection
-            .list_settings(configs::BROKER, &[id.to_string()], None)
-            .await
-    };
-    let found = found.await.map_err(|why| format!("{address}: {why}"))?;
-    let denied = "the user lacks DESCRIBE_CONFIGS on the cluster";
-    found.into_values().next().ok_or_else(|| denied.to_owned())
-}
-
 /// The value in effect.
 fn value<'a>(settings: &'a Layers, key: &str) -> Option<&'a str> {
     Some(&settings.get(key)?.first()?.value)
 }
 
 impl Brokers {
-    /// The lines of the files for which there is a dynamic value.
-    pub(crate) fn overridden(&self) -> impl Iterator<Item = FileValue> {
-        self.settings.iter().flat_map(|(id, settings)| {
-            settings.values().filter_map(|layers| {
-                let (first, file) = (
-                    layers.first()?,
-                    layers.iter().find(|it| it.place == Place::File)?,
-                );
-                // The line for the whole broker still counts beside a value for one listener.
-                let [is_narrow, is_line_narrow] =
-                    [first, file].map(|it| it.key.starts_with("listener.name."));
-                if is_narrow && !is_line_narrow {
-                    return None;
-                }
-                Some(FileValue {
-                    broker: id.0,
-                    winner: match first.place {
-                        Place::Own => Winner::Broker,
-                        Place::Cluster => Winner::Cluster,
-                        Place::File | Place::Default => return None,
-                    },
-                    written: (file.key.clone(), file.value.clone()),
-                    effective: (first.key.clone(), first.value.clone()),
-                })
-            })
-        })
+    pub(crate) fn facts(&self) -> broker::Brokers {
+        let all = self.settings.iter().map(|(id, result)| {
+            let settings = result.as_ref().map(Settings::of).map_err(Reason::clone);
+            (id.0, BrokerFacts::with_settings(settings.into()))
+        });
+        all.collect()
     }
 
     /// Also returns a warning if a broker does not tell.
@@ -275,37 +216,15 @@ impl Brokers {
             .map(|topic| topic.id())
             .collect()
     }
-
-    /// The lines of the files for which `theirs`, the file of the active controller, counts.
-    pub(crate) fn misplaced(&self, theirs: &Layers) -> Vec<FileValue> {
-        let lines = Vec::from_iter(self.settings.iter().flat_map(|(id, settings)| {
-            let first = OF_CONTROLLER
-                .iter()
-                .filter_map(|key| settings.get(*key)?.first());
-            first
-                .filter(|it| it.place == Place::File)
-                .map(|it| (id.0, it))
-        }));
-        let found = lines.into_iter().map(|(broker, it)| FileValue {
-            broker,
-            winner: Winner::Controller,
-            written: (it.key.clone(), it.value.clone()),
-            effective: (
-                it.key.clone(),
-                value(theirs, &it.key).unwrap_or_default().to_owned(),
-            ),
-        });
-        found.collect()
-    }
 }
 
 /// The brokers' settings come first, because DescribeQuorum needs a leader.
-async fn controllers(broker: &mut Connection, all: &BTreeMap<NodeId, Layers>) -> Option<String> {
-    let lists = all
-        .values()
-        .flat_map(|it| CONTROLLERS.map(|key| value(it, key)));
-    if let Some(list) = lists.flatten().find(|it| !it.is_empty()) {
-        return Some(list.to_owned());
+async fn controllers(
+    broker: &mut Connection,
+    all: &BTreeMap<NodeId, Result<Layers, Reason>>,
+) -> Option<String> {
+    if let Some(line) = all.values().flatten().find_map(settings::controllers) {
+        return Some(line.value.clone());
     }
     let nodes = broker.describe_quorum().await.ok()?.nodes.into_iter();
     let endpoints = nodes.filter_map(|node| node.endpoints.into_iter().next());

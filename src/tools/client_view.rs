@@ -15,10 +15,11 @@ use crate::records::{
     ConfigRecord, Endpoint, FeatureLevelRecord, Record, RegisterBrokerRecord, TopicRecord,
 };
 use crate::server::PeerSettings;
-use crate::server::brokers::listing::{Place, Reassignments};
+use crate::server::brokers::listing::Reassignments;
 use crate::server::peer::{Connection, PeerError};
 use crate::types::format::count;
 use crate::types::ids::DIR_UNASSIGNED;
+use crate::types::layers::Place;
 use crate::types::{ErrorCode, Failure, FailureKind, NodeId, Offset, SecurityProtocol};
 
 const CLEANUP: &str = "cleanup.policy";
@@ -161,6 +162,9 @@ impl ClientView {
             | Check::Reassigning
             | Check::ReassignmentStuck
             | Check::DiskHigh
+            | Check::SettingDiffers
+            | Check::SettingOverridden
+            | Check::SettingMisplaced
             | Check::RackDistant
             | Check::FewVoters => true,
             // These checks skip partitions that are being reassigned.
@@ -312,9 +316,9 @@ impl Reader {
                 .connection
                 .list_settings(configs::TOPIC, some, Some(&KEYS));
             let found = found.await.map_err(failed)?;
-            hidden += some.len().saturating_sub(found.len());
+            hidden += some.len().saturating_sub(found.values().flatten().count());
             for (topic, settings) in found {
-                for (name, layers) in settings {
+                for (name, layers) in settings.unwrap_or_default() {
                     // The file of a broker does not decide on elections.
                     let counts = |place| {
                         matches!(place, Place::Own | Place::Cluster)

@@ -10,6 +10,7 @@ pub mod format;
 pub mod ids;
 pub mod java_order;
 mod json;
+pub mod layers;
 pub mod log_end;
 pub mod one_line;
 mod plural;

@@ -1,5 +1,7 @@
 //! What only the process of a controller knows: whom it has refused, and what is wrong with itself.
 
+use std::collections::BTreeMap;
+
 use super::ids::NodeId;
 use super::protection::Standing;
 use super::time::Timestamp;
@@ -9,6 +11,8 @@ pub struct NodeReport {
     pub refusals: Vec<Refusal>,
     pub findings: Vec<OwnFinding>,
     pub protections: Vec<Standing>,
+    /// The values of the keys that checks compare; empty from release 0.4.0.
+    pub settings: BTreeMap<String, String>,
 }
 
 /// A finding of a node's page about that node. Check and severity have their names of JSON.

@@ -67,7 +67,7 @@ pub struct Answer {
 
 impl Answer {
     /// ACLs deny nothing at these brokers and controllers, which have no authorizer.
-    pub fn doubt_denial(&mut self, operation: Operation, open: &super::checks::agreement::Open) {
+    pub fn doubt_denial(&mut self, operation: Operation, open: &super::checks::agreement::Nodes) {
         use Operation::{Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete};
         // Brokers forward such requests without a check.
         let is_forwarded = matches!(

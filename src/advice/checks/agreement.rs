@@ -3,122 +3,100 @@
 use std::collections::BTreeMap;
 
 use super::table::Check;
+use crate::advice::facts::cluster::ClusterFacts;
 use crate::advice::facts::quorum::Member;
+use crate::advice::facts::settings::{AUTHORIZER, SHARED};
+use crate::advice::facts::subject::Subject;
 use crate::advice::facts::subject::brokers_have;
 use crate::advice::finding::{Finding, Severity};
-use crate::image::Image;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::types::format::{examples, form};
 use crate::types::ids::base64url;
 use crate::types::quote;
 
-pub const AUTHORIZER: &str = "authorizer.class.name";
-
-/// The keys that brokers and controllers both apply to one request, with the result of a mismatch.
-/// Kafka hides `super.users`, `allow.everyone.if.no.acl.found` and the secret of the tokens.
-pub const SHARED: [(&str, &str); 4] = [
-    (
-        AUTHORIZER,
-        "Brokers and controllers can then decide differently on one user.",
-    ),
-    (
-        "principal.builder.class",
-        "A controller can then fail to read the user of a forwarded request.",
-    ),
-    (
-        "remote.log.storage.system.enable",
-        "The controller then judges the tiered storage of topics by the wrong value.",
-    ),
-    (
-        "unstable.feature.versions.enable",
-        "The nodes then support different feature levels.",
-    ),
-];
-
 /// A running replica fetches at least every 500 ms.
 const FETCH_MS_MAX: u64 = 1_500;
 
-/// The values of [`SHARED`] at one node; empty if unset, and `None` if the node hides the key.
-pub type Values = [Option<String>; SHARED.len()];
-
-#[derive(Debug, Default)]
-pub struct Files {
-    pub brokers: BTreeMap<i32, Values>,
-    pub controllers: BTreeMap<i32, Values>,
-}
-
-/// The nodes that check no ACL.
+/// Nodes by their role.
 #[derive(Default)]
-pub struct Open {
+pub struct Nodes {
     pub brokers: Vec<i32>,
     pub controllers: Vec<i32>,
 }
 
-fn with_authorizer(nodes: &BTreeMap<i32, Values>, wanted: bool) -> Vec<i32> {
-    let found = nodes
+/// The nodes that are known to have an authorizer, or with `false` to have none.
+pub fn with_authorizer(facts: &ClusterFacts, wanted: bool) -> Nodes {
+    let brokers = facts
+        .brokers
         .iter()
-        .filter(|(_, [class, ..])| class.as_ref().is_some_and(|name| name.is_empty() != wanted));
-    found.map(|(id, _)| *id).collect()
+        .filter(|(_, broker)| broker.has_authorizer == Some(wanted));
+    let controllers = facts.controller_settings.iter().filter(|(_, settings)| {
+        settings
+            .get(AUTHORIZER)
+            .is_some_and(|class| !class.is_empty())
+            == wanted
+    });
+    Nodes {
+        brokers: brokers.map(|(id, _)| *id).collect(),
+        controllers: controllers.map(|(id, _)| *id).collect(),
+    }
 }
 
-impl Files {
-    pub fn without_authorizer(&self) -> Open {
-        Open {
-            brokers: with_authorizer(&self.brokers, false),
-            controllers: with_authorizer(&self.controllers, false),
-        }
-    }
+pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
+    let min_isr = (
+        MIN_ISR,
+        "The leader's value counts for a topic without its own; kraftd uses the highest.",
+    );
+    let keys = SHARED.into_iter().chain([min_isr]);
+    let differing = keys.filter_map(|(key, result)| difference(subject, key, result));
+    authorizer(subject).into_iter().chain(differing).collect()
+}
 
-    fn authorizer(&self, image: &Image) -> Option<Finding> {
-        let open = self.without_authorizer();
-        let has_one = |nodes| !with_authorizer(nodes, true).is_empty();
-        if has_one(&self.brokers) || has_one(&self.controllers) {
-            return missing_authorizer(&open.brokers, &open.controllers);
-        }
-        let is_doubtful = open.brokers.is_empty() && !image.acls().by_id().is_empty();
-        let text = format!(
-            "The cluster has ACLs, but controller {} has no authorizer.",
-            open.controllers.first().filter(|_| is_doubtful)?
-        );
-        let advice =
-            "With --bootstrap-server, `kraftd status` checks whether the brokers have one.";
-        Some(Finding::advice(Check::SettingDiffers, text, advice))
+fn authorizer(subject: &Subject<'_>) -> Option<Finding> {
+    let [open, guarded] = [false, true].map(|wanted| with_authorizer(subject.facts, wanted));
+    if !guarded.brokers.is_empty() || !guarded.controllers.is_empty() {
+        return missing_authorizer(&open.brokers, &open.controllers);
     }
+    let is_doubtful = open.brokers.is_empty() && !subject.image().acls().by_id().is_empty();
+    let text = format!(
+        "The cluster has ACLs, but controller {} has no authorizer.",
+        open.controllers.first().filter(|_| is_doubtful)?
+    );
+    let advice = "With --bootstrap-server, `kraftd status` checks whether the brokers have one.";
+    Some(Finding::advice(Check::SettingDiffers, text, advice))
+}
 
-    pub fn findings(&self, image: &Image) -> Vec<Finding> {
-        let mut found = Vec::from_iter(self.authorizer(image));
-        for (at, (key, result)) in SHARED.iter().enumerate() {
-            let mut groups = BTreeMap::<&str, Vec<String>>::new();
-            for (noun, nodes) in [("controller", &self.controllers), ("broker", &self.brokers)] {
-                for (id, values) in nodes {
-                    if let Some(value) = values[at].as_deref().filter(|value| !value.is_empty()) {
-                        groups
-                            .entry(value)
-                            .or_default()
-                            .push(format!("{noun} {id}"));
-                    }
-                }
-            }
-            if groups.len() > 1 {
-                let parts = groups.iter().map(|(value, nodes)| {
-                    format!("{} at {}", quote(value), examples(nodes, nodes.len()))
-                });
-                let text = format!(
-                    "The nodes differ in {key}: {}.",
-                    Vec::from_iter(parts).join("; ")
-                );
-                let advice = format!(
-                    "{result} Put the same line into all files, and restart the changed nodes one \
-                     at a time."
-                );
-                found.push(Finding::advice(Check::SettingDiffers, text, &advice));
-            }
+fn difference(subject: &Subject<'_>, key: &str, result: &str) -> Option<Finding> {
+    let mut groups = BTreeMap::<&str, Vec<String>>::new();
+    let controllers = subject.facts.controller_settings.iter();
+    let controllers = controllers
+        .map(|(id, settings)| ("controller", *id, settings.get(key).map(String::as_str)));
+    let brokers = subject.facts.broker_settings(subject.image());
+    for (noun, id, value) in
+        controllers.chain(brokers.map(|(id, settings)| ("broker", id, settings.get(key))))
+    {
+        if let Some(value) = value.filter(|value| !value.is_empty()) {
+            groups
+                .entry(value)
+                .or_default()
+                .push(format!("{noun} {id}"));
         }
-        found
     }
+    let parts = groups
+        .iter()
+        .map(|(value, nodes)| format!("{} at {}", quote(value), examples(nodes, nodes.len())));
+    let text = format!(
+        "The nodes differ in {key}: {}.",
+        Vec::from_iter(parts).join("; ")
+    );
+    let advice = format!(
+        "{result} Put the same line into all files, and restart the changed nodes one at a time."
+    );
+    (groups.len() > 1).then(|| Finding::advice(Check::SettingDiffers, text, &advice))
 }
 
 /// For nodes without an authorizer, in a cluster in which others have one.
-pub fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
+fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
     let text = match (controllers.len(), brokers) {
         (0, []) => return None,
         (0, _) => format!(

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::table::Check;
 use crate::advice::facts::condition::Condition;
+use crate::advice::facts::settings::{ControllerSettings, OF_CONTROLLER, OF_NEW_TOPICS};
 use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::facts::survey::Scope;
 use crate::advice::finding::Finding;
 use crate::advice::remedies::Action;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
@@ -14,43 +14,57 @@ use crate::controller::configs::releases::{has_kafka_3, why_unreadable};
 use crate::controller::partitions::election::UNCLEAN;
 use crate::image::{ConfigResource, Image};
 use crate::keys::{self, BROKER, Mode};
+use crate::records::readings::Settings;
 use crate::types::format::{examples, list};
 use crate::types::quote;
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let found = [invalid, not_dynamic, tool_blocked].map(|it| it(subject.image()));
-    found.into_iter().flatten()
+    found.into_iter().flatten().chain(in_vain(subject))
 }
-
-/// Keys that only the active controller reads, except for `OF_NEW_TOPICS`.
-pub const OF_CONTROLLER: [&str; 9] = [
-    OF_NEW_TOPICS[0],
-    OF_NEW_TOPICS[1],
-    "alter.config.policy.class.name",
-    "auto.leader.rebalance.enable",
-    "broker.session.timeout.ms",
-    "create.topic.policy.class.name",
-    "delete.topic.enable",
-    "leader.imbalance.check.interval.seconds",
-    UNCLEAN,
-];
-/// A broker reads these keys for the topics that it creates automatically.
-const OF_NEW_TOPICS: [&str; 2] = ["default.replication.factor", "num.partitions"];
 
 /// A key and its value.
 type Line = (String, String);
 
 /// A line in the file of a broker, and the line that counts instead. Both may say the same.
-pub struct FileValue {
-    pub broker: i32,
-    pub written: Line,
-    pub effective: Line,
-    pub winner: Winner,
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Replaced {
+    winner: Winner,
+    written: Line,
+    effective: Line,
+}
+
+/// `leader` has the settings of the active controller.
+fn replaced(settings: &Settings, leader: Option<&ControllerSettings>) -> Vec<Replaced> {
+    let dynamic = settings.overridden.iter().cloned().map(|line| Replaced {
+        winner: if line.is_of_cluster {
+            Winner::Cluster
+        } else {
+            Winner::Broker
+        },
+        written: (line.key, line.value),
+        effective: (line.winning_key, line.winning_value),
+    });
+    let misplaced = settings
+        .values
+        .iter()
+        .filter(|line| line.is_in_file && OF_CONTROLLER.contains(&&*line.key));
+    let misplaced = misplaced.filter_map(|line| {
+        Some(Replaced {
+            winner: Winner::Controller,
+            written: (line.key.clone(), line.value.clone()),
+            effective: (
+                line.key.clone(),
+                leader?.get(&line.key).cloned().unwrap_or_default(),
+            ),
+        })
+    });
+    dynamic.chain(misplaced).collect()
 }
 
 /// What counts instead of the file of a broker.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Winner {
+enum Winner {
     /// A dynamic value of that broker.
     Broker,
     /// A dynamic value of all brokers.
@@ -72,50 +86,55 @@ fn meaning((key, value): &Line) -> String {
     }
 }
 
-/// What the brokers' files say in vain. `is_whole` is false if topics may be missing in `subject`.
-pub fn in_vain(subject: &Subject<'_>, values: &[FileValue], is_whole: bool) -> Vec<Finding> {
-    let mut groups = BTreeMap::<_, BTreeSet<i32>>::new();
-    for it in values {
-        let applies = [Scope::Cluster, Scope::Broker(it.broker)].contains(&subject.scope);
-        if applies && meaning(&it.written) != meaning(&it.effective) {
-            let group = groups.entry((it.winner, &it.written, &it.effective));
-            group.or_default().insert(it.broker);
+/// What the brokers' files say in vain.
+fn in_vain(subject: &Subject<'_>) -> Vec<Finding> {
+    let (facts, mut groups) = (subject.facts, BTreeMap::<_, BTreeSet<i32>>::new());
+    let leader = facts
+        .quorum
+        .leader
+        .and_then(|id| facts.controller_settings.get(&id.0));
+    for (id, settings) in facts.broker_settings(subject.image()) {
+        for line in replaced(settings, leader) {
+            if meaning(&line.written) != meaning(&line.effective) {
+                groups.entry(line).or_default().insert(id);
+            }
         }
     }
-    let is_calm = is_whole
+    // Only the log shows all topics.
+    let is_calm = subject.timeline.start().is_some()
         && Condition::ALL
             .into_iter()
             .all(|it| subject.counts.of(it) == 0);
-    let found = groups
-        .into_iter()
-        .map(|((winner, written, effective), ids)| {
-            let brokers = Vec::from_iter(ids);
-            let line = |it: &Line| format!("{}={}", quote(&it.0), quote(&it.1));
-            let (check, owner) = match winner {
-                Winner::Broker => (Check::SettingOverridden, "a dynamic value of the broker"),
-                Winner::Cluster => (Check::SettingOverridden, "a dynamic default of the cluster"),
-                Winner::Controller => (
-                    Check::SettingMisplaced,
-                    "the value of the active controller",
-                ),
-            };
-            let text = format!(
-                "{} {} in the file, but {owner} counts instead: {}.",
-                brokers_have(&brokers),
-                line(written),
-                if effective.1.is_empty() {
-                    "none".to_owned()
-                } else {
-                    line(effective)
-                }
-            );
-            let (advice, action) = cure(winner, written, effective, is_calm);
-            Finding {
-                brokers,
-                remedies: Vec::from_iter(action.map(Into::into)),
-                ..Finding::advice(check, text, advice)
+    let found = groups.into_iter().map(|(replaced, ids)| {
+        let (winner, written, effective) =
+            (replaced.winner, &replaced.written, &replaced.effective);
+        let brokers = Vec::from_iter(ids);
+        let line = |it: &Line| format!("{}={}", quote(&it.0), quote(&it.1));
+        let (check, owner) = match winner {
+            Winner::Broker => (Check::SettingOverridden, "a dynamic value of the broker"),
+            Winner::Cluster => (Check::SettingOverridden, "a dynamic default of the cluster"),
+            Winner::Controller => (
+                Check::SettingMisplaced,
+                "the value of the active controller",
+            ),
+        };
+        let text = format!(
+            "{} {} in the file, but {owner} counts instead: {}.",
+            brokers_have(&brokers),
+            line(written),
+            if effective.1.is_empty() {
+                "none".to_owned()
+            } else {
+                line(effective)
             }
-        });
+        );
+        let (advice, action) = cure(winner, written, effective, is_calm);
+        Finding {
+            brokers,
+            remedies: Vec::from_iter(action.map(Into::into)),
+            ..Finding::advice(check, text, advice)
+        }
+    });
     found.collect()
 }
 

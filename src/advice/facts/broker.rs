@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::fact::Fact;
-use crate::records::readings::{Disk, Progress, Slowness};
+use super::settings::AUTHORIZER;
+use crate::records::readings::{Disk, Progress, Settings, Slowness};
+use crate::types::reason::Reason;
 
 /// After a watch of this length, the rules for slow and stuck followers have their evidence.
 pub const WATCH_MS: u64 = 14_000;
@@ -16,6 +18,7 @@ pub struct BrokerFacts {
     /// The volumes, the most urgent first. A report leaves out calm ones, except the fullest.
     pub disks: Fact<Vec<Disk>>,
     pub replication: Fact<Replication>,
+    pub settings: Fact<Settings>,
     /// A denied query shows an authorizer, too.
     pub has_authorizer: Option<bool>,
     /// Set if the broker answers although it is fenced: the line of its file that names the
@@ -36,6 +39,18 @@ pub struct Replication {
 }
 
 impl BrokerFacts {
+    pub fn with_settings(settings: Fact<Settings>) -> Self {
+        let is_denied = matches!(settings, Fact::Missing(Reason::Denied(_)));
+        let class = settings.value().and_then(|known| known.get(AUTHORIZER));
+        Self {
+            has_authorizer: is_denied
+                .then_some(true)
+                .or_else(|| class.map(|name| !name.is_empty())),
+            settings,
+            ..Self::default()
+        }
+    }
+
     /// Whether a further watch would not show more of the replication.
     pub const fn is_replication_measured(&self) -> bool {
         self.watched_ms >= WATCH_MS && self.replication.gap().is_none()
@@ -53,6 +68,7 @@ impl BrokerFacts {
             true => self.replication = reported.replication,
             false => self.replication.improve(reported.replication),
         }
+        self.settings.improve(reported.settings);
         self.disks.improve(reported.disks);
         self.has_authorizer = self.has_authorizer.or(reported.has_authorizer);
         self.cut_off = self.cut_off.take().or(reported.cut_off);

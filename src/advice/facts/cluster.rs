@@ -1,18 +1,23 @@
 //! All that is known of a cluster beside its metadata. Commands and nodes fill the same type.
 
+use std::collections::BTreeMap;
+
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::quorum::QuorumView;
 use super::report;
+use super::settings::ControllerSettings;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::image::Image;
 use crate::records::readings::Disk;
+use crate::records::readings::Settings;
 
 #[derive(Clone, Debug, Default)]
 pub struct ClusterFacts {
     pub quorum: QuorumView,
     /// A broker without an entry was not asked.
     pub brokers: Brokers,
-    /// The measuring controller, if it has no authorizer.
-    pub open_controller: Vec<i32>,
+    /// Of the controllers that have told them.
+    pub controller_settings: BTreeMap<i32, ControllerSettings>,
 }
 
 impl ClusterFacts {
@@ -21,8 +26,8 @@ impl ClusterFacts {
         let replicas = quorum.voter_ids().chain(quorum.log_ends.keys().copied());
         Self {
             brokers: report::decode(readings, replicas.map(|id| id.0)),
-            open_controller: crate::records::readings::Readings::of_bytes(readings).open_controller,
             quorum,
+            ..Self::default()
         }
     }
 
@@ -38,6 +43,29 @@ impl ClusterFacts {
     pub fn all_active(&self, image: &Image, test: fn(&BrokerFacts) -> bool) -> bool {
         let mut active = image.brokers().values().filter(|broker| broker.is_active());
         active.all(|broker| self.brokers.get(&broker.id.0).is_some_and(test))
+    }
+
+    /// Of the active brokers that have told them.
+    pub fn broker_settings<'a>(
+        &'a self,
+        image: &'a Image,
+    ) -> impl Iterator<Item = (i32, &'a Settings)> {
+        let active = image.brokers().values().filter(|broker| broker.is_active());
+        active.filter_map(|broker| {
+            Some((
+                broker.id.0,
+                self.brokers.get(&broker.id.0)?.settings.value()?,
+            ))
+        })
+    }
+
+    /// The highest `min.insync.replicas` of the active brokers, if all have told theirs.
+    pub fn min_isr(&self, image: &Image) -> Option<usize> {
+        let values = self
+            .broker_settings(image)
+            .map(|(_, known)| known.get(MIN_ISR)?.parse().ok());
+        let highest = Option::<Vec<usize>>::from_iter(values)?.into_iter().max();
+        highest.filter(|_| self.all_active(image, |broker| broker.settings.gap().is_none()))
     }
 
     pub fn disks(&self) -> impl Iterator<Item = &Disk> {

@@ -14,6 +14,7 @@ pub(super) mod progress;
 pub mod quorum;
 pub mod report;
 pub mod series;
+pub mod settings;
 pub(super) mod subject;
 pub(super) mod survey;
 pub mod timeline;

@@ -44,6 +44,7 @@ fn limited(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
     };
     let cut = BrokerFacts {
         replication: Fact::Missing(Reason::Cut),
+        settings: Fact::Missing(Reason::Cut),
         ..BrokerFacts::default()
     };
     for (position, (&id, whole)) in brokers.iter().enumerate() {
@@ -52,6 +53,8 @@ fn limited(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
         let coverage = Coverage {
             disks_gap: clause(has_dropped.then_some(&Reason::Cut).or(whole.disks.gap())),
             offsets_gap: clause(broker.replication.gap()),
+            settings_gap: clause(broker.settings.gap()),
+            settings: broker.settings.value().cloned().unwrap_or_default(),
             ..Coverage::default()
         };
         add(&mut all, id, broker);
@@ -131,6 +134,7 @@ fn old_coverage(all: &Readings, id: i32) -> Coverage {
         brokers: vec![id],
         disks_gap: gap(&all.without_disks, all.disks.len() >= OLD_DISKS_MAX),
         offsets_gap: gap(&all.without_offsets, false),
+        settings_gap: Reason::Unsupported.to_string(),
         ..Coverage::default()
     }
 }
@@ -148,16 +152,24 @@ fn of_broker(all: &Readings, coverage: &Coverage, id: i32) -> BrokerFacts {
         progress: progress.cloned().collect(),
     };
     let cut_off = all.cut_off.iter().find(|known| known.broker == id);
+    let settings = reason(&coverage.settings_gap)
+        .map_or_else(|| Fact::Known(coverage.settings.clone()), Fact::Missing);
+    let known = BrokerFacts::with_settings(settings);
     BrokerFacts {
         disks: match (own(&all.disks), reason(&coverage.disks_gap)) {
             (disks, gap) if disks.is_empty() => Fact::Missing(gap.unwrap_or(Reason::Unanswered)),
             (disks, gap) => Fact::new(disks, gap),
         },
         replication: Fact::new(replication, reason(&coverage.offsets_gap)),
-        has_authorizer: all.authorizing.contains(&id).then_some(true),
+        has_authorizer: all
+            .authorizing
+            .contains(&id)
+            .then_some(true)
+            .or(known.has_authorizer),
         cut_off: cut_off.map(|known| known.line.clone()),
         filled: own(&all.filled),
         watched_ms: all.watched_ms.max(0).unsigned_abs(),
+        ..known
     }
 }
 

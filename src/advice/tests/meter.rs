@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::advice::facts::meter::Meter;
-use crate::advice::facts::meter::job::{BrokerFile, Ends, Job, Outcome, Pace, TICK_MS, Task};
+use crate::advice::facts::meter::job::{Ends, Job, Outcome, Pace, TICK_MS, Task};
 use crate::types::directory::Directory;
 use crate::types::reason::{Reason, Right};
 use crate::types::{Instant, SplitMix};
@@ -68,7 +68,7 @@ impl Watch {
         cluster.wait(60);
         Self {
             cluster,
-            meter: Meter::new(Pace::Steady, None, BTreeSet::new()),
+            meter: Meter::new(Pace::Steady, BTreeSet::new()),
             now: Instant(0),
             chance: SplitMix::new(1),
             size_queries: 0,
@@ -85,10 +85,12 @@ impl Watch {
                 return Outcome::Disks((model.disks)(moment(job.broker)));
             }
             Task::Settings => {
-                return Outcome::Settings(model.is_listening.then(|| BrokerFile {
-                    has_authorizer: true,
-                    controllers: String::new(),
-                }));
+                return Outcome::Settings(
+                    model
+                        .is_listening
+                        .then(Default::default)
+                        .ok_or(Reason::Unanswered),
+                );
             }
             Task::Visit(probes) if model.denies_topics => {
                 self.denials += probes.len();

@@ -62,9 +62,13 @@ pub(super) fn outline(remote: &RemoteArgs) -> Result<Outline, Failure> {
         return Ok(Outline::default());
     }
     let client = remote.client_with(ClientOptions::default())?;
-    with_client(client, None, async |client| {
+    let mut outline = with_client(client, None, async |client| {
         Outline::of(&Quorum::new(&query(client, &[]).await))
-    })
+    })?;
+    if let Some(brokers) = remote.brokers()? {
+        outline.facts.merge(brokers.facts());
+    }
+    Ok(outline)
 }
 
 /// Whether there is a leader that has committed nothing since its election.

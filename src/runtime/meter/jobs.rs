@@ -7,20 +7,13 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::advice::checks::agreement::AUTHORIZER;
-use crate::advice::facts::meter::job::{BrokerFile, Ends, Job, LATE_MS, Outcome, Probe, Task};
+use crate::advice::facts::meter::job::{Ends, Job, LATE_MS, Outcome, Probe, Task};
 use crate::image::{Broker, Image};
 use crate::server::brokers::Pool;
 use crate::types::NodeId;
 use crate::types::log_end::{LogEnd, NoLogEnd};
 use crate::types::reason::Reason;
 
-const KEYS: [&str; 3] = [
-    AUTHORIZER,
-    "controller.quorum.bootstrap.servers",
-    "controller.quorum.voters",
-];
-const LINE_CHARS_MAX: usize = 500;
 /// A visit reads the followers of so many delayed partitions.
 const DELAYED_MAX: usize = 4;
 
@@ -52,11 +45,11 @@ impl Runner {
 
     pub(super) async fn run(self, job: Job) -> (Job, Outcome) {
         let outcome = match (self.brokers.get(&job.broker), &job.task) {
-            (None, _) => Outcome::Settings(None),
+            (None, _) => Outcome::Settings(Err(Reason::Unanswered)),
             (Some(broker), Task::Disks { with_sizes }) => {
                 Outcome::Disks(self.pool.directories(broker, *with_sizes).await)
             }
-            (Some(broker), Task::Settings) => Outcome::Settings(self.file(broker).await),
+            (Some(broker), Task::Settings) => Outcome::Settings(self.pool.settings(broker).await),
             (Some(broker), Task::Visit(probes)) => Outcome::Ends(self.visit(broker, probes).await),
             (Some(broker), Task::CatchUp(probes)) => {
                 let mut ends = self.own_ends(broker, probes, false).await;
@@ -70,22 +63,6 @@ impl Runner {
             }
         };
         (job, outcome)
-    }
-
-    async fn file(&self, broker: &Broker) -> Option<BrokerFile> {
-        let layers = self.pool.settings(broker, &KEYS).await.ok()?;
-        let [authorizer, servers, voters] = KEYS.map(|key| {
-            let value = &layers.as_ref()?.get(key)?.first()?.value;
-            (!value.is_empty()).then(|| format!("{key}={value}"))
-        });
-        Some(BrokerFile {
-            // Only an authorizer denies a request.
-            has_authorizer: authorizer.is_some() || layers.is_none(),
-            controllers: servers
-                .or(voters)
-                .filter(|line| line.len() <= LINE_CHARS_MAX)
-                .unwrap_or_default(),
-        })
     }
 
     async fn own_ends(&self, broker: &Broker, probes: &[Probe], are_committed: bool) -> Ends {

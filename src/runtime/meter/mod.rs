@@ -15,10 +15,10 @@ use crate::advice::checks::node::quorum_view;
 use crate::advice::facts::broker::Brokers;
 use crate::advice::facts::meter::Meter;
 use crate::advice::facts::meter::job::{Job, Outcome, Pace, TICK_MS};
-use crate::advice::facts::report;
+use crate::advice::facts::{report, settings};
 use crate::config::keys::BROKER_CLIENT_LISTENER;
 use crate::controller::Settings;
-use crate::controller::safeguards::{Action, Policy};
+use crate::controller::safeguards::{Action, FileValues as _, Policy};
 use crate::image::Image;
 use crate::observe::live::Live;
 use crate::server::PeerSettings;
@@ -113,6 +113,9 @@ impl Duty {
 
     /// A search of all partitions must not delay the sockets, so the meter has its own thread.
     pub(super) fn spawn(self, live: &Arc<Live>) {
+        if let Some(own) = &self.controller {
+            live.set_settings(settings::of_controller(|key| own.value(key)));
+        }
         let live = Arc::downgrade(live);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -157,7 +160,7 @@ impl Duty {
             let running = running.get_or_insert_with(|| {
                 let status = live.status();
 
-                let meter = Meter::new(Pace::Steady, open, BTreeSet::new());
+                let meter = Meter::new(Pace::Steady, BTreeSet::new());
                 let (settings, listener) = (self.settings.clone(), self.listener.clone());
                 Measurement::new(meter, settings, status.cluster_id.clone(), listener)
             });

@@ -9,12 +9,14 @@ use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicR
 use kafka_protocol::messages::describe_topic_partitions_response as described;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
+use crate::image::configs;
 use crate::records::PartitionRecord;
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
 use crate::types::directory::Directory;
 use crate::types::ids::{DIR_LOST, DIR_UNASSIGNED};
-use crate::types::{ErrorCode, Uuid};
+use crate::types::layers::{Layer, Layers, Place};
+use crate::types::{ErrorCode, NodeId, Uuid};
 use crate::wire::check::Shape;
 use crate::wire::raft::client_requests::{self as apis, Api};
 use crate::wire::raft::client_responses::Garbage;
@@ -31,27 +33,6 @@ const NAME_BYTES_MAX: usize = 249;
 pub type Position = (String, i32);
 /// The replicas that each reassignment adds, and those that it removes.
 pub type Reassignments = BTreeMap<Position, [Vec<i32>; 2]>;
-/// The values of each key, the one in effect first.
-pub type Layers = BTreeMap<String, Vec<Layer>>;
-
-/// A value of a key, or of a synonym such as `log.retention.hours`. Secrets have none.
-#[derive(Clone, Debug)]
-pub struct Layer {
-    pub key: String,
-    pub value: String,
-    pub place: Place,
-}
-
-/// Where a value is set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
-    /// A dynamic value of one topic or broker.
-    Own,
-    /// A dynamic value of all brokers.
-    Cluster,
-    File,
-    Default,
-}
 
 /// Some partitions, each with the name of its topic.
 pub struct Page {
@@ -176,14 +157,29 @@ impl Connection {
         Ok(Ok(all.collect()))
     }
 
-    /// The settings of those resources on which the user has DESCRIBE_CONFIGS, by name. Without
-    /// `keys`, all settings.
+    /// All settings of the broker `id`; `None` without DESCRIBE_CONFIGS on the cluster.
+    pub async fn list_own_settings(&mut self, id: NodeId) -> Result<Option<Layers>, PeerError> {
+        let found = self
+            .list_settings(configs::BROKER, &[id.to_string()], None)
+            .await?;
+        match found
+            .into_values()
+            .next()
+            .unwrap_or(Err(ErrorCode::InvalidRequest))
+        {
+            Ok(layers) => Ok(Some(layers)),
+            Err(ErrorCode::ClusterAuthorizationFailed) => Ok(None),
+            Err(code) => Err(Garbage(format!("DescribeConfigs failed with {code}")).into()),
+        }
+    }
+
+    /// The settings of resources, by name. Without `keys`, all settings.
     pub async fn list_settings(
         &mut self,
         kind: i8,
         names: &[String],
         keys: Option<&[&'static str]>,
-    ) -> Result<BTreeMap<String, Layers>, PeerError> {
+    ) -> Result<BTreeMap<String, Result<Layers, ErrorCode>>, PeerError> {
         let keys = keys.map(|it| Vec::from_iter(it.iter().copied().map(StrBytes::from_static_str)));
         let resources = names.iter().map(|name| {
             DescribeConfigsResource::default()
@@ -198,8 +194,7 @@ impl Connection {
         let response: m::DescribeConfigsResponse = self
             .call_large(apis::DESCRIBE_CONFIGS, &request, shape)
             .await?;
-        let allowed = response.results.iter().filter(|it| it.error_code == 0);
-        let all = allowed.map(|resource| {
+        let all = response.results.iter().map(|resource| {
             let configs = resource.configs.iter().map(|it| {
                 let own = (&it.name, &it.value, it.config_source);
                 let synonyms = it
@@ -209,7 +204,11 @@ impl Connection {
                 let all = synonyms.chain(it.synonyms.is_empty().then_some(own));
                 (it.name.to_string(), all.filter_map(layer).collect())
             });
-            (resource.resource_name.to_string(), configs.collect())
+            let result = match resource.error_code {
+                0 => Ok(configs.collect()),
+                code => Err(ErrorCode::of(code)),
+            };
+            (resource.resource_name.to_string(), result)
         });
         Ok(all.collect())
     }

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-use super::listing::Layers;
 use super::log_ends::{self, Attempt, Identified, Recipient};
-use crate::image::{Broker, configs};
+use crate::image::Broker;
 use crate::server::limits::open_files::OpenFiles;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::{PeerSettings, lock};
 use crate::types::directory::Directory;
+use crate::types::layers::Layers;
 use crate::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
 use crate::types::reason::{CallStep, Reason, Right};
 use crate::types::{BrokerEpoch, NodeId};
@@ -73,28 +73,26 @@ impl Pool {
             .ok_or(Reason::Denied(Right::DescribeCluster))
     }
 
-    /// `None` without DESCRIBE_CONFIGS on the cluster.
-    pub async fn settings(
-        &self,
-        broker: &Broker,
-        keys: &[&'static str],
-    ) -> Result<Option<Layers>, Reason> {
-        let (mut open, names) = (self.take(broker).await?, [broker.id.to_string()]);
+    /// After a denial, the next calls only check that the broker still answers.
+    pub async fn settings(&self, broker: &Broker) -> Result<Layers, Reason> {
+        let denied = Reason::Denied(Right::DescribeConfigs);
+        let mut open = self.take(broker).await.map_err(|why| match why {
+            // A process that has not proven its id is no sign of life.
+            Reason::Denied(_) if broker.fenced => Reason::Other(why.to_string()),
+            _ => why,
+        })?;
         if lock(&self.lines)[&broker.id].hides_settings {
             let sign_of_life = log_ends::sample(&mut open.connection, &[], Edge::End);
             let result = timeout(TIMEOUT, sign_of_life).await;
-            return self.finish(broker, open, result.ok()).map(|_| None);
+            return self.finish(broker, open, result.ok()).and(Err(denied));
         }
-        let listed = open
-            .connection
-            .list_settings(configs::BROKER, &names, Some(keys));
-        let result = timeout(TIMEOUT, listed).await;
-        let layers = self.finish(broker, open, result.ok())?.into_values().next();
+        let result = timeout(TIMEOUT, open.connection.list_own_settings(broker.id)).await;
+        let layers = self.finish(broker, open, result.ok())?;
         lock(&self.lines)
             .entry(broker.id)
             .or_default()
             .hides_settings = layers.is_none();
-        Ok(layers)
+        layers.ok_or(denied)
     }
 
     /// The log ends, or the high watermarks.

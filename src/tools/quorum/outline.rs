@@ -29,8 +29,7 @@ pub(crate) struct Outline {
     pub(crate) leader: String,
     /// Where the leader has responded.
     pub(crate) leader_address: Option<HostPort>,
-    /// Where each controller has responded.
-    pub(crate) addresses: BTreeMap<NodeId, HostPort>,
+
     pub(crate) findings: Vec<Finding>,
     pub(crate) facts: ClusterFacts,
 }
@@ -45,13 +44,6 @@ fn reported<'a>(views: impl Iterator<Item = &'a OwnView> + Clone, all: &[Refusal
             .map(|it| node::of_reported(view.key.id, it))
     });
     own.chain(refusals::findings(all, now)).collect()
-}
-
-fn addresses(quorum: &Quorum<'_>) -> BTreeMap<NodeId, HostPort> {
-    let views = quorum.views.iter();
-    views
-        .filter_map(|&(address, view)| Some((view.id?, address.clone())))
-        .collect()
 }
 
 fn protections(quorum: &Quorum<'_>) -> BTreeMap<NodeId, Arc<[Standing]>> {
@@ -116,23 +108,30 @@ impl Outline {
             }),
             leader: leader.unwrap_or_default(),
             leader_address: quorum.leader().map(|_| quorum.views[0].0.clone()),
-            addresses: addresses(quorum),
+
             findings: findings
                 .chain(notes.iter().filter_map(node::of_note))
                 .chain(reported)
                 .collect(),
-            facts: ClusterFacts::reported(
-                QuorumView {
-                    is_whole: quorum.leader().is_some(),
-                    notes,
+            facts: ClusterFacts {
+                controller_settings: quorum
+                    .members
+                    .iter()
+                    .filter_map(|member| Some((member.id.0, member.view?.settings.clone()?)))
+                    .collect(),
+                ..ClusterFacts::reported(
+                    QuorumView {
+                        is_whole: quorum.leader().is_some(),
+                        notes,
 
-                    refused: refusals.iter().filter_map(Refusal::excluded_node).collect(),
-                    java_voters: quorum.java_voters(),
-                    protections: protections(quorum),
-                    ..QuorumView::new(id, voters.collect(), observers.copied())
-                },
-                readings.unwrap_or_default(),
-            ),
+                        refused: refusals.iter().filter_map(Refusal::excluded_node).collect(),
+                        java_voters: quorum.java_voters(),
+                        protections: protections(quorum),
+                        ..QuorumView::new(id, voters.collect(), observers.copied())
+                    },
+                    readings.unwrap_or_default(),
+                )
+            },
         }
     }
 }

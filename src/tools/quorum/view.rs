@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::advice::facts::settings::{ControllerSettings, compared_keys};
 use crate::config::{HostPort, voters};
 use crate::raft::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, VoterView};
 use crate::server::PeerSettings;
@@ -32,6 +33,7 @@ pub(crate) struct View {
     pub(crate) registered: BTreeMap<NodeId, HostPort>,
     /// Its bootstrap servers.
     pub(crate) servers: Vec<HostPort>,
+    pub(crate) settings: Option<ControllerSettings>,
     /// Only of a leader.
     pub(crate) replication: Option<DescribeQuorumResponse>,
     /// Only of kraftd.
@@ -87,7 +89,7 @@ impl View {
         } else {
             self.read_leader(connection).await?;
         }
-        if self.voters.is_empty() {
+        if self.voters.is_empty() || self.settings.is_none() {
             self.read_settings(connection).await?;
         }
         if quorum.error == RaftError::None {
@@ -101,6 +103,9 @@ impl View {
         self.cluster_id = Some(own.cluster_id.clone());
         self.hint = Some(own.hint.clone());
         self.voters.clone_from(&own.voters);
+        if !own.report.settings.is_empty() {
+            self.settings = Some(own.report.settings.clone());
+        }
         self.own = Some(own);
     }
 
@@ -132,7 +137,8 @@ impl View {
     }
 
     async fn read_settings(&mut self, connection: &mut Connection) -> Result<(), PeerError> {
-        let (id, keys) = (self.id.unwrap_or(NodeId(0)), [VOTERS, SERVERS, LISTENERS]);
+        let id = self.id.unwrap_or(NodeId(0));
+        let keys = Vec::from_iter(compared_keys().chain([VOTERS, SERVERS, LISTENERS]));
         let settings = match connection.describe_settings(id, &keys).await? {
             Ok(settings) => settings,
             Err(code) => {
@@ -141,6 +147,7 @@ impl View {
             }
         };
         self.id = Some(settings.node);
+        self.settings = Some(settings.values.clone());
         let list = |key: &str| -> Vec<String> {
             let entries = settings.values.get(key).map_or("", |it| it).split(',');
             entries.map(|it| it.trim().to_owned()).collect()
@@ -150,7 +157,7 @@ impl View {
         if are_usable {
             self.servers = voters::parse_servers(&list(SERVERS)).unwrap_or_default();
         }
-        if self.level(KRAFT_VERSION) == 0 {
+        if self.level(KRAFT_VERSION) == 0 && self.voters.is_empty() {
             let configured = voters::parse(&list(VOTERS)).unwrap_or_default();
             let configured = configured.into_iter().map(|(id, address)| VoterView {
                 key: without_directory(id),

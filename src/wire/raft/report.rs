@@ -1,5 +1,6 @@
 //! The refusals, findings and protections in a node's own view.
 
+use crate::records::readings::Setting;
 use crate::records::rpc;
 use crate::types::protection::{Force, Protection, Standing};
 use crate::types::report::{Attempt, NodeReport, OwnFinding, Refusal, Stage};
@@ -38,7 +39,13 @@ pub(super) fn encode(report: NodeReport) -> rpc::OwnView {
             remedy: standing.remedy,
             ..Default::default()
         });
+    let settings = report.settings.into_iter().map(|(key, value)| Setting {
+        key,
+        value,
+        ..Setting::default()
+    });
     rpc::OwnView {
+        settings: settings.collect(),
         protections: protections.collect(),
         refusals: refusals.collect(),
         findings: findings.collect(),
@@ -85,7 +92,9 @@ pub(super) fn decode(view: &rpc::OwnView) -> NodeReport {
             remedy: viewed.remedy,
         })
     });
+    let settings = view.settings.iter().cloned();
     NodeReport {
+        settings: settings.map(|known| (known.key, known.value)).collect(),
         protections: protections.collect(),
         refusals: refusals.collect(),
         findings: findings.collect(),

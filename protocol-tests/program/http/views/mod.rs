@@ -131,13 +131,7 @@ fn broker_without_an_authorizer() {
         },
         problems: &["authorizer-missing"],
         troubled_brokers: &[14],
-        differing: &[
-            View::Command,
-            View::Leader,
-            View::Follower,
-            View::LastFollower,
-            View::Observer,
-        ],
+
         ..CALM
     };
     scene.play();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::controller::safeguards::queried;
 use crate::image::{FoundPartition, PartitionKey};
 use crate::types::directory::Directory;
+use crate::types::layers::Layers;
 use crate::types::log_end::QueriedPartition;
 use crate::types::reason::Reason;
 use crate::types::{BrokerEpoch, Uuid};
@@ -85,15 +86,8 @@ impl Probe {
 
 pub enum Outcome {
     Disks(Result<Vec<Directory>, Reason>),
-    /// `None` without an answer.
-    Settings(Option<BrokerFile>),
+    Settings(Result<Layers, Reason>),
     Ends(Ends),
-}
-
-pub struct BrokerFile {
-    pub has_authorizer: bool,
-    /// The line that names the controllers; empty if unknown.
-    pub controllers: String,
 }
 
 #[derive(Debug, Default)]

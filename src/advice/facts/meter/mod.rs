@@ -5,6 +5,7 @@
 
 mod catch_up;
 mod disks;
+mod file;
 pub mod job;
 mod lateness;
 mod trend;
@@ -15,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::catch_up::CatchUp;
 pub(crate) use self::catch_up::STUCK_MS;
 use self::disks::Disks;
+use self::file::File;
 use self::job::{Job, Outcome, Pace, Task};
 use self::lateness::Lateness;
 pub(crate) use self::visits::BROKERS_MIN;
@@ -28,8 +30,7 @@ use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
 /// Limits the sockets.
 const RUNNING_MAX: usize = 48;
-/// The pause between two questions to a fenced broker.
-const FENCED_MS: u64 = 2_000;
+
 /// A JVM is slow after its start.
 pub(crate) const WARM_UP_MS: u64 = 30_000;
 /// A broker logs each denial. After so many, a watch reads no offsets for a while.
@@ -42,9 +43,7 @@ struct Known {
     phase: Option<BrokerPhase>,
     warm_from: Instant,
     disks: Disks,
-    next_call: Instant,
-    line: Option<String>,
-    has_authorizer: Option<bool>,
+    file: File,
     offsets_failure: Option<Reason>,
     /// Whether the last query of log ends has had an answer.
     has_answered: bool,
@@ -55,8 +54,7 @@ pub struct Meter {
     reads_disks: bool,
     /// As in the last call of [`Self::due`].
     warn_percent: i64,
-    /// The measuring controller, if it has no authorizer.
-    open_controller: Option<NodeId>,
+
     brokers: BTreeMap<i32, Known>,
     running: BTreeSet<(i32, BrokerEpoch, u8)>,
     visits: Visits,
@@ -69,12 +67,12 @@ pub struct Meter {
 
 impl Meter {
     /// Its clock starts at 0.
-    pub fn new(pace: Pace, open_controller: Option<NodeId>, hidden: BTreeSet<Uuid>) -> Self {
+    pub fn new(pace: Pace, hidden: BTreeSet<Uuid>) -> Self {
         Self {
             pace,
             reads_disks: true,
             warn_percent: 100,
-            open_controller,
+
             brokers: BTreeMap::new(),
             running: BTreeSet::new(),
             visits: Visits::default(),
@@ -96,9 +94,10 @@ impl Meter {
     pub fn forget_denials(&mut self, now: Instant) {
         (self.denials, self.hidden) = Default::default();
         let soon = now.plus_ms(self.pace.disk_period_ms(self.brokers.len()));
-        self.brokers
-            .values_mut()
-            .for_each(|known| known.disks.retry_by(soon));
+        self.brokers.values_mut().for_each(|known| {
+            known.disks.retry_by(soon);
+            known.file.retry_by(soon);
+        });
     }
 
     fn follow_brokers(&mut self, image: &Image, now: Instant) {
@@ -115,13 +114,13 @@ impl Meter {
                     epoch,
                     phase,
                     warm_from: now.plus_ms(if is_first { 0 } else { WARM_UP_MS }),
-                    // A broker that shuts down still answers for a moment.
-                    next_call: now.plus_ms(if is_first { 0 } else { FENCED_MS }),
+                    file: File::new(image, broker.id, is_first, now),
                     disks: known.disks.reset(),
                     ..Known::default()
                 };
                 self.lateness.forget(broker.id.0);
             }
+            known.file.follow(image, broker.id, now);
         }
     }
 
@@ -145,13 +144,12 @@ impl Meter {
         let mut overdue = Vec::new();
         for (id, known) in &self.brokers {
             let is_active = known.phase == Some(BrokerPhase::Active);
-            let is_doubted = self.open_controller.is_some() && known.has_authorizer.is_none();
+            // A command has read the settings of the active brokers before.
+            let is_read = is_active && self.pace == Pace::Steady;
             if is_active && self.reads_disks {
                 overdue.extend(known.disks.due_since(now).map(|since| (since, *id)));
             }
-            if known.next_call <= now
-                && (known.phase == Some(BrokerPhase::Fenced) || is_active && is_doubted)
-            {
+            if known.file.is_due(now) && (known.phase == Some(BrokerPhase::Fenced) || is_read) {
                 tasks.push((*id, Task::Settings));
             }
         }
@@ -187,9 +185,7 @@ impl Meter {
             }
             (_, Outcome::Settings(result)) => {
                 let is_fenced = known.phase == Some(BrokerPhase::Fenced);
-                known.next_call = now.plus_ms(if is_fenced { FENCED_MS } else { period_ms });
-                known.has_authorizer = result.as_ref().map(|file| file.has_authorizer);
-                known.line = result.filter(|_| is_fenced).map(|file| file.controllers);
+                known.file.learn(result, is_fenced, period_ms, now);
             }
             (task, Outcome::Ends(ends)) => {
                 // A broker closes idle connections, so one failure after an answer shows nothing.
@@ -242,11 +238,10 @@ impl Meter {
         Brokers::from_iter(self.brokers.iter().map(|(&broker, known)| {
             let filled = known.disks.filled.iter().cloned();
             let mut facts = BrokerFacts {
-                has_authorizer: known.has_authorizer,
-                cut_off: known.line.clone(),
+                cut_off: known.file.cut_off.clone(),
                 filled: filled.map(|disk| Disk { broker, ..disk }).collect(),
                 watched_ms: now.0.max(1),
-                ..BrokerFacts::default()
+                ..BrokerFacts::with_settings(known.file.settings.clone())
             };
             if known.phase == Some(BrokerPhase::Active) {
                 let volumes = known.disks.volumes(broker, now);

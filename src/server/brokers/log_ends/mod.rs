@@ -14,6 +14,7 @@ use crate::server::peer::Port;
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
+use crate::types::layers::Layers;
 use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use crate::types::quote;
 use crate::types::reason::{CallStep, FailedCall, Reason, Right};
@@ -37,6 +38,23 @@ pub async fn query(
     partitions: &[QueriedPartition],
 ) -> LogEnds {
     query_over(&mut None, settings, to, Wanted::Extents, partitions).await
+}
+
+/// Reads the settings of a broker over a new connection, as its clients would open one.
+///
+/// # Errors
+/// The step that has failed, or the missing right.
+pub async fn read_settings(settings: &PeerSettings, to: &Recipient) -> Result<Layers, Reason> {
+    let opened = attempt(settings, to, RESPONSE_BYTES_MAX).await;
+    let broker = opened.map_err(|attempt| attempt.into_reason(to.address.to_string()))?;
+    let found = broker
+        .connection
+        .allowing_slow_responses()
+        .list_own_settings(to.broker)
+        .await;
+    found
+        .map_err(|error| error.into_reason(&to.address))?
+        .ok_or(Reason::Denied(Right::DescribeConfigs))
 }
 
 /// A failed query, with the step at which it has failed.

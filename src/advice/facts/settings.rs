@@ -1,0 +1,127 @@
+//! The settings of a node that checks compare. The metadata has only the dynamic ones.
+
+use std::collections::BTreeMap;
+
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
+use crate::controller::partitions::election::UNCLEAN;
+use crate::keys;
+use crate::records::readings::{Overridden, Setting, Settings};
+use crate::types::layers::{Layer, Layers, Place};
+
+pub const AUTHORIZER: &str = "authorizer.class.name";
+/// The keys with which a broker finds the controllers.
+pub const CONTROLLERS: [&str; 2] = [
+    "controller.quorum.bootstrap.servers",
+    "controller.quorum.voters",
+];
+/// A node chooses its values, and they appear in reports.
+const VALUE_CHARS_MAX: usize = 500;
+const OVERRIDDEN_MAX: usize = 50;
+
+/// The keys that brokers and controllers both apply to one request, with the result of a mismatch.
+/// Kafka hides `super.users`, `allow.everyone.if.no.acl.found` and the secret of the tokens.
+pub const SHARED: [(&str, &str); 4] = [
+    (
+        AUTHORIZER,
+        "Brokers and controllers can then decide differently on one user.",
+    ),
+    (
+        "principal.builder.class",
+        "A controller can then fail to read the user of a forwarded request.",
+    ),
+    (
+        "remote.log.storage.system.enable",
+        "The controller then judges the tiered storage of topics by the wrong value.",
+    ),
+    (
+        "unstable.feature.versions.enable",
+        "The nodes then support different feature levels.",
+    ),
+];
+
+/// Keys that only the active controller reads, except for `OF_NEW_TOPICS`.
+pub const OF_CONTROLLER: [&str; 9] = [
+    OF_NEW_TOPICS[0],
+    OF_NEW_TOPICS[1],
+    "alter.config.policy.class.name",
+    "auto.leader.rebalance.enable",
+    "broker.session.timeout.ms",
+    "create.topic.policy.class.name",
+    "delete.topic.enable",
+    "leader.imbalance.check.interval.seconds",
+    UNCLEAN,
+];
+
+/// A broker reads these keys for the topics that it creates automatically.
+pub const OF_NEW_TOPICS: [&str; 2] = ["default.replication.factor", "num.partitions"];
+
+/// The values of [`compared_keys`] at a controller.
+pub type ControllerSettings = BTreeMap<String, String>;
+
+/// The keys that checks read at brokers and at controllers.
+pub fn compared_keys() -> impl Iterator<Item = &'static str> {
+    SHARED.map(|(key, _)| key).into_iter().chain(OF_CONTROLLER)
+}
+
+/// What DescribeConfigs would show for a controller whose file has the lines of `file`.
+pub fn of_controller<'a>(file: impl Fn(&str) -> Option<&'a str>) -> ControllerSettings {
+    let default = |key| keys::find(key).filter(|known| !known.internal)?.default;
+    let value = |key| file(key).or_else(|| default(key));
+    let known = compared_keys().filter_map(|key| Some((key.to_owned(), cut(value(key)?))));
+    known.collect()
+}
+
+fn cut(value: &str) -> String {
+    value.trim().chars().take(VALUE_CHARS_MAX).collect()
+}
+
+impl Settings {
+    /// Keeps the part of a broker's description that checks read.
+    pub fn of(described: &Layers) -> Self {
+        let values = compared_keys().chain([MIN_ISR]).filter_map(|key| {
+            let first = described.get(key)?.first();
+            Some(Setting {
+                key: key.to_owned(),
+                value: first.map(|layer| cut(&layer.value)).unwrap_or_default(),
+                is_in_file: first.is_some_and(|layer| layer.place == Place::File),
+                ..Setting::default()
+            })
+        });
+        let lines = described.values().filter_map(|layers| overridden(layers));
+        Self {
+            values: values.collect(),
+            overridden: lines.take(OVERRIDDEN_MAX).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// The value in effect: empty if the key is not set, and `None` if the broker hides the key.
+    pub fn get(&self, key: &str) -> Option<&str> {
+        Some(&self.values.iter().find(|setting| setting.key == key)?.value)
+    }
+}
+
+/// The key and the value with which a broker finds the controllers.
+pub fn controllers(described: &Layers) -> Option<&Layer> {
+    let mut lines = CONTROLLERS
+        .iter()
+        .filter_map(|key| described.get(*key)?.first());
+    lines.find(|line| !line.value.is_empty())
+}
+
+fn overridden(layers: &[Layer]) -> Option<Overridden> {
+    let winner = layers
+        .first()
+        .filter(|first| matches!(first.place, Place::Own | Place::Cluster))?;
+    let line = layers.iter().find(|layer| layer.place == Place::File)?;
+    // The line for the whole broker still counts beside a value for one listener.
+    let is_of_listener = |layer: &Layer| layer.key.starts_with("listener.name.");
+    (is_of_listener(line) || !is_of_listener(winner)).then(|| Overridden {
+        key: cut(&line.key),
+        value: cut(&line.value),
+        winning_key: cut(&winner.key),
+        winning_value: cut(&winner.value),
+        is_of_cluster: winner.place == Place::Cluster,
+        ..Overridden::default()
+    })
+}
