@@ -43,10 +43,11 @@ pub(crate) enum Exception {
     FailureAfterRescue,
     OutdatedChoice,
     MissedPurge,
+    LastLeaderReturns,
 }
 
 impl Exception {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::HeldDisk,
         Self::EarlierFencing,
         Self::WritesAfterFencing,
@@ -55,6 +56,7 @@ impl Exception {
         Self::FailureAfterRescue,
         Self::OutdatedChoice,
         Self::MissedPurge,
+        Self::LastLeaderReturns,
     ];
 
     pub(crate) const fn row(self) -> &'static str {
@@ -70,6 +72,7 @@ impl Exception {
             }
             Self::FailureAfterRescue => "| the leader of a rescue fails",
             Self::OutdatedChoice => "| in an unclean election, Kafka's choice is outdated",
+            Self::LastLeaderReturns => "| the last leader returns during one of these waits",
             Self::MissedPurge => "| DeleteRecords has reached neither Kafka's choice nor",
         }
     }
@@ -166,6 +169,14 @@ impl Fate {
         }
     }
 
+    /// The time of a comparison and that of a needed hold have their own exceptions.
+    fn is_as_good_as(&self, sooner: &Self) -> bool {
+        match self.without_waits().harm(sooner) {
+            Some(Harm::LaterLeader) => self.on_hold.is_some() && !self.is_held_in_vain,
+            harm => harm.is_none(),
+        }
+    }
+
     /// The listed situation in which the comparison has done the harm.
     fn situation(&self, java: &Self) -> Option<Exception> {
         let lost = self.lost(java);
@@ -178,6 +189,12 @@ impl Fate {
             Some(Exception::MissedPurge)
         } else if self.is_interrupted {
             Some(Exception::FailureDuringWait)
+        } else if self.compared > 0
+            && self.rescuer.is_none()
+            && lost != 0
+            && lost & !self.trimmed_by_last_leader == 0
+        {
+            Some(Exception::LastLeaderReturns)
         } else {
             self.has_rescuer_failed
                 .then_some(Exception::FailureAfterRescue)
@@ -297,7 +314,7 @@ impl Judge {
     }
 
     /// Whether Java does no better if it fences in the same order as before, but without waiting:
-    /// at some of the crashes, or of the failovers. The time of a comparison has its own exception.
+    /// at some of the crashes, or of the failovers.
     fn is_due_to_timing(
         &self,
         Case {
@@ -312,7 +329,48 @@ impl Judge {
             .filter(|it| has_crash && it & !chances == 0)
             .any(|noticed| {
                 let sooner = stage.play_sooner(&self.java, steps, noticed).partitions[*at];
-                ours.without_waits().harm(&sooner).is_none()
+                ours.is_as_good_as(&sooner)
             })
     }
+}
+
+/// Each excused fate gets one planted loss, which its exception must not hide.
+#[test]
+fn exceptions_hide_no_further_loss() {
+    let java = Fate {
+        acknowledged: 0b11,
+        kept: 0b11,
+        has_leader: true,
+        ..Fate::default()
+    };
+    let held = Fate {
+        outage: 9,
+        on_hold: Some(0),
+        ..java
+    };
+    assert!(held.is_as_good_as(&java));
+    assert!(!Fate { kept: 0b10, ..held }.is_as_good_as(&java));
+    assert!(
+        !Fate {
+            acknowledged: 0b111,
+            ..held
+        }
+        .is_as_good_as(&java)
+    );
+    assert!(
+        !Fate {
+            is_held_in_vain: true,
+            ..held
+        }
+        .is_as_good_as(&java)
+    );
+    let trimmed = Fate {
+        kept: 0b10,
+        trimmed_by_last_leader: 0b01,
+        compared: 1,
+        outage: 1,
+        ..java
+    };
+    assert_eq!(trimmed.situation(&java), Some(Exception::LastLeaderReturns));
+    assert_eq!(Fate { kept: 0, ..trimmed }.situation(&java), None);
 }

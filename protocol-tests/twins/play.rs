@@ -52,6 +52,8 @@ pub(crate) struct Fate {
     pub has_rescuer_failed: bool,
     /// The messages that the leader of an unclean rescue had deleted.
     pub trimmed: Messages,
+    /// What the retention of the last leader had deleted when that broker led again.
+    pub trimmed_by_last_leader: Messages,
     /// Elections of another replica than Kafka's choice without a proof.
     pub unproven: usize,
     /// Each term of a leader that has run, the last one in the lowest digit.
@@ -396,6 +398,9 @@ impl Play<'_> {
             .map(|it| it.id as u64)
             .filter(|id| *id != fate.leaders % 10 || self.unled[at] > 0)
         {
+            if new == fate.leaders % 10 {
+                fate.trimmed_by_last_leader |= self.brokers[new as usize - 1].replicas[at].deleted;
+            }
             fate.leaders = 10 * fate.leaders + new;
         }
         fate.kept = leader.map_or_else(

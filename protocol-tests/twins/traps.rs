@@ -317,3 +317,37 @@ fn loss_of_the_writes_after_an_early_fencing_is_a_listed_exception() {
         assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
     }
 }
+
+/// Java elects broker 2, whose heartbeat comes first. Only broker 3 has the newest message.
+#[test]
+fn last_leader_that_returns_during_the_wait_is_a_listed_exception() {
+    let power_cut = [(Crash, 1), LATER, (Crash, 2), (Crash, 3)];
+    let starts = [
+        (Start, 1),
+        (Crash, 1),
+        (StartTrimmed, 3),
+        (StartWithoutTail, 2),
+    ];
+    let [_, (ours, java, verdict)] = fates(3, true, &[power_cut, starts].concat());
+    assert_eq!((ours.leaders % 100, java.leaders % 10), (33, 2));
+    assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
+}
+
+/// With an early fencing, Java loses these messages too, but it holds no new disk back.
+#[test]
+fn early_fencing_and_a_hold_are_two_listed_exceptions() {
+    let scene = [
+        (Crash, 1),
+        LATER,
+        (Crash, 2),
+        (Crash, 3),
+        (StartOnEmptyDisk, 3),
+        LATER,
+        (StartOnCopiedDisk, 2),
+        (Silence, 2),
+        LATER,
+        (StartOnCopiedDisk, 1),
+    ];
+    let [_, (.., verdict)] = fates(3, false, &scene);
+    assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
+}
