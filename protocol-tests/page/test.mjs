@@ -81,7 +81,7 @@ test('three voters', async (t) => {
       leader = await leaderOf([own, other]);
       await sees('#verdict', `Controller ${leader.id} leads`);
     });
-    await sees('#verdict', `Voter ${old.id} (${old.address}) is not fetching`);
+    await sees('#verdict', `Voter ${old.id} does not respond at ${old.address}`);
     old.start();
     await leader.createTopic('checkout.refunds', 6);
     await leader.addReadAcl('User:billing', 'checkout.', true);

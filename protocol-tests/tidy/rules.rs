@@ -18,7 +18,7 @@ controller: image keys records types
 disk: raft records types
 storage: config disk raft records types
 node: controller disk image raft records types
-advice: controller image keys node records types
+advice: controller image keys node raft records types
 config: keys types
 auth: config image types
 net: auth config types
@@ -27,7 +27,7 @@ server: auth config controller image keys net node raft records types wire
 observe: advice config controller disk image keys node raft records storage types
 http: advice auth config controller image net node observe raft server types
 runtime: advice auth config controller disk http image net node observe raft records server \
-         storage types
+         storage tools types
 tools: advice config image node observe raft records server storage types
 cli: advice auth config disk http image keys net node observe raft records runtime server storage \
      tools types
@@ -79,7 +79,7 @@ const WALL_CLOCK_READERS: &str = "
 types/time.rs runtime/clock.rs net/clock.rs net/mod.rs | the clocks themselves
 node/leader/ node/snapshots/ raft/leader/mod.rs storage/formats/ | timestamps in records and files
 node/status/ runtime/status.rs runtime/observer/source.rs | the time of a report
-raft/getters.rs tools/quorum/outline.rs | the time of a report
+raft/getters.rs | the time of a report
 raft/recovery/ image/gap.rs cli/recover/ | the gaps after a loss
 runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore

@@ -138,7 +138,7 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
     });
     let remote = &args.source.fetch.remote;
     if answer.allowed == Some(false) && remote.is_given() {
-        let facts = quorum::outline(remote)?.facts;
+        let facts = quorum::facts(remote)?;
         answer.doubt_denial(operation, &with_authorizer(&facts, false));
     }
     let staleness = args.source.staleness(&past);

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::past::Past;
 use super::remote::SourceArgs;
 use super::{progress, quorum, report, status, watch};
+use crate::advice::checks::quorum::lacks_leader;
 use crate::advice::facts::broker::BrokerFacts;
 use crate::advice::stop::{Answer, Evidence, Nodes, Proof, Question, Reply, waves};
 use crate::advice::{Check, ClusterFacts, Finding, Severity};
@@ -106,18 +107,18 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
     let elapsed_ms = || u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     let mut query = || {
         let requested_ms = elapsed_ms();
-        let mut outline = quorum::outline(&source.fetch.remote)?;
-        let has_ended = proof.judge(&mut outline.facts.quorum, requested_ms..=elapsed_ms());
-        Ok::<_, Failure>((outline, has_ended || requested_ms > PROOF_MS_MAX))
+        let mut facts = quorum::facts(&source.fetch.remote)?;
+        let has_ended = proof.judge(&mut facts.quorum, requested_ms..=elapsed_ms());
+        Ok::<_, Failure>((facts, has_ended || requested_ms > PROOF_MS_MAX))
     };
-    let outline = loop {
+    let facts = loop {
         match query()? {
-            (outline, true) => break outline,
+            (facts, true) => break facts,
             _ => sleep(POLL),
         }
     };
-    if outline.lacks_leader {
-        let texts = outline.findings.into_iter().map(|it| it.text);
+    if lacks_leader(&facts) {
+        let texts = quorum::findings(&facts).into_iter().map(|it| it.text);
         let last = "Only a leader serves the metadata.".to_owned();
         return Ok(Err(Answer::unknown(texts.chain([last]).collect()).into()));
     }
@@ -129,33 +130,31 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
             let kind = failure.kind;
             let (_, cause, advice) = status::without_metadata(failure)?;
             let mut answer = Answer::unknown(vec![format!("{cause}."), advice]);
-            answer.lines.extend(denial(&outline.findings));
+            answer.lines.extend(denial(&quorum::findings(&facts)));
             answer.is_final = matches!(kind, FailureKind::TooNew | FailureKind::Denied)
-                || (kind == FailureKind::Rejected && outline.hides_id);
+                || (kind == FailureKind::Rejected && facts.controllers().hides_cluster_id());
             return Ok(Err(Box::new(answer)));
         }
     };
-    if let Some(sentences) = denial(&outline.findings) {
+    if let Some(sentences) = denial(&quorum::findings(&facts)) {
         return Ok(Err(Box::new(never_known(sentences))));
     }
     // A node may have died during the copy.
-    let (outline, _) = query()?;
-    let unknown = outline
-        .findings
-        .iter()
-        .find(|it| it.severity == Severity::Unknown);
+    let (facts, _) = query()?;
+    let findings = quorum::findings(&facts);
+    let unknown = findings.iter().find(|it| it.severity == Severity::Unknown);
     let doubt = if !is_live {
         Some("Files show neither the quorum nor later changes; use --bootstrap-controller.")
     } else if past.lacks_records {
         Some("Records are missing or unknown to this release.")
-    } else if outline.facts.quorum.leader.is_none() {
+    } else if facts.quorum.leader.is_none() {
         Some(unknown.map_or("The leader did not list its replicas.", |it| &it.text))
     } else {
         None
     };
     Ok(Ok(Look {
         doubt: doubt.map(str::to_owned),
-        facts: outline.facts,
+        facts,
         past,
     }))
 }

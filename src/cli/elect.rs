@@ -97,14 +97,14 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
     let path = std::path::absolute(&args.file).map_err(|error| format!("{file}: {error}"))?;
     let _lock = args.execute.then(|| saved::lock(&path)).transpose()?;
     let mut past = load(&args.fetch, true)?;
-    let outline = quorum::outline(&args.fetch.remote)?;
+    let facts = quorum::facts(&args.fetch.remote)?;
     let cluster_id = past
         .cluster
         .clone()
         .ok_or("the id of the cluster is unknown")?;
     let mut cluster = Cluster {
         fetch: &args.fetch,
-        leader: outline.leader_address,
+        leader: facts.controllers().leader_address().cloned(),
         saved: Saved::new(path, cluster_id.clone()),
     };
     let (earlier, mut restored) = (cluster.saved.read()?, Restored::default());
@@ -121,7 +121,7 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
     } else {
         restored.pending = earlier;
     }
-    let mut cases = compare(args, &past, &cluster_id, &outline.facts)?;
+    let mut cases = compare(args, &past, &cluster_id, &facts)?;
     if args.execute {
         elect::execute(&mut cluster, &past.image, &mut cases, &mut restored).map_err(unfinished)?;
     }

@@ -83,7 +83,7 @@ fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
                 warnings: Vec::from_iter(args.source.staleness(&past)),
                 hides_reassignments: false,
                 image: past.image,
-                quorum: quorum::outline(remote)?.facts.quorum,
+                quorum: quorum::facts(remote)?.quorum,
                 min_isr: args.source.min_isr(args.min_isr),
             });
         }
@@ -105,7 +105,7 @@ fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
     Ok(Basis {
         hides_reassignments: view.hides_reassignments(),
         image: view.image,
-        quorum: view.outline.unwrap_or_default().facts.quorum,
+        quorum: quorum::facts_of(remote, Vec::from_iter(view.leader)).quorum,
         min_isr: args.min_isr.map(usize::from),
         warnings,
     })

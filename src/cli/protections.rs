@@ -58,16 +58,15 @@ pub(super) fn run(args: &ProtectionsArgs) -> Result<ExitCode, Failure> {
 }
 
 fn of_cluster(fetch: &FetchArgs) -> Result<Table, Failure> {
-    let outline = quorum::outline(&fetch.remote)?;
-    if outline.facts.quorum.voters.is_empty() {
-        let why = outline
-            .findings
-            .iter()
+    let facts = quorum::facts(&fetch.remote)?;
+    if facts.quorum.voters.is_empty() {
+        let why = quorum::findings(&facts)
+            .into_iter()
             .map(|found| format!(" {} {}", found.text, found.advice));
         let text = format!("the voters are unknown.{}", String::from_iter(why));
         return Err(FailureKind::Unreachable.with(text));
     }
-    Ok(Table::of(&outline.facts.quorum))
+    Ok(Table::of(&facts.quorum))
 }
 
 fn of_file(file: &Path, fetch: &FetchArgs) -> Result<Table, Failure> {

@@ -10,14 +10,15 @@ use super::past::Past;
 use super::remote::SourceArgs;
 use super::watch::{self, Extent, Watched};
 use super::{quorum, report, status_text};
+use crate::advice::ClusterFacts;
 use crate::advice::checks::node;
+use crate::advice::checks::quorum::lacks_leader;
 use crate::advice::{self, Check, Counts, Finding, Scope, Severity, Subject, Verdict};
 use crate::advice::{Defaults, Timeline};
 use crate::net::wall_clock;
 use crate::observe::Leaf;
 use crate::storage::strays;
 use crate::tools::client_view::ClientView;
-use crate::tools::quorum::outline::Outline;
 use crate::types::{Failure, FailureKind, Timestamp};
 
 /// The keys of `--json`, for `kraftd help json`.
@@ -99,18 +100,18 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
 fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failure> {
     let remote = &args.source.fetch.remote;
     let is_live = remote.is_given();
-    let mut outline = match quorum::outline(remote) {
-        Ok(outline) if outline.lacks_leader => return without_log(args, outline, None),
-        Ok(outline) => outline,
-        Err(failure) => return without_log(args, Outline::default(), Some(failure)),
+    let mut facts = match quorum::facts(remote) {
+        Ok(facts) if lacks_leader(&facts) => return without_log(args, facts, None),
+        Ok(facts) => facts,
+        Err(failure) => return without_log(args, ClusterFacts::default(), Some(failure)),
     };
     let past = match args.source.load(true) {
         Ok(past) => past,
-        Err(failure) => return without_log(args, outline, Some(failure)),
+        Err(failure) => return without_log(args, facts, Some(failure)),
     };
     let is_first = watched.is_none();
     let watched = watched.map_or_else(
-        || watch::watch(remote, &outline.facts, &past.image, Extent::Everything),
+        || watch::watch(remote, &facts, &past.image, Extent::Everything),
         Ok,
     )?;
     if is_first && watched.took_long {
@@ -118,7 +119,7 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
         super::progress::restart();
         return check(args, Some(watched));
     }
-    watched.add_to(&mut outline.facts, &past.image);
+    watched.add_to(&mut facts, &past.image);
     let mut counts = Counts::default();
     let stated = args.source.min_isr(args.min_isr);
     counts.update(&past.image, Defaults::new(&past.image, stated));
@@ -126,7 +127,7 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
     let subject = Subject {
         counts: &counts,
         timeline: &past.timeline,
-        facts: &outline.facts,
+        facts: &facts,
         now,
         as_of: if is_live { now } else { past.provenance.time },
         scope: args.scope(),
@@ -135,7 +136,7 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
     if let Some(sentence) = subject.why_invalid() {
         return Err(FailureKind::NotFound.with(sentence));
     }
-    let mut findings = outline.findings;
+    let mut findings = quorum::findings(&facts);
     findings.extend(remote.broker_failure().map(|failure| {
         let text = "The brokers' files are unknown, and a sick broker may go unnoticed.";
         let advice = format!("{failure}. The option takes several brokers, separated by commas.");
@@ -143,11 +144,15 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
     }));
     findings.extend(of_source(&past, is_live, now));
     findings.extend(of_strays(args, &past, &subject)?);
-    let overview = format!("{}{}.", outline.leader, node::online(&past.image));
+    let overview = format!("{}{}.", leader(&facts), node::online(&past.image));
     let mut verdict = Verdict::new(Some(&subject), findings, overview);
     // A finding already says that files show nothing of the present.
     verdict.unchecked.retain(|_| is_live);
-    let cluster_id = outline.cluster_id.or_else(|| past.cluster.clone());
+    let cluster_id = facts
+        .controllers()
+        .cluster_id
+        .map(str::to_owned)
+        .or_else(|| past.cluster.clone());
     Ok(print(
         args,
         verdict,
@@ -160,49 +165,58 @@ fn check(args: &StatusArgs, watched: Option<Watched>) -> Result<ExitCode, Failur
 /// Answers with the quorum and with what the brokers tell. Without `failure`, no leader responds.
 fn without_log(
     args: &StatusArgs,
-    mut outline: Outline,
+    facts: ClusterFacts,
     failure: Option<Failure>,
 ) -> Result<ExitCode, Failure> {
     let remote = &args.source.fetch.remote;
+    let mut findings = quorum::findings(&facts);
     let is_late = failure
         .as_ref()
         .is_some_and(|it| it.kind == FailureKind::Unreachable);
     let obstacle = failure.map(without_metadata).transpose()?;
-    if is_late && outline.leader_address.is_some() && quorum::commits_nothing(remote)? {
+    if is_late
+        && facts.controllers().leader_address().cloned().is_some()
+        && quorum::commits_nothing(remote)?
+    {
         let text = "The leader has committed nothing since its election.";
         let advice = "A majority of the voters must fetch its log. Start any missing voter, and \
                       check the logs and the connections of those that lag.";
         let finding = Finding::new(Check::CommitsStalled, Severity::Critical, text, advice);
-        outline.findings.push(finding);
+        findings.push(finding);
     }
     if let Some(view) = remote.client_view() {
-        return of_brokers(args, view, outline, obstacle.map(|it| it.2));
+        return of_brokers(args, view, facts, findings, obstacle.map(|it| it.2));
     }
     let mut overview = "Brokers and partitions are unknown: only a leader serves the metadata. \
                         `kraftd status DIR` shows the last state in the directory of a node."
         .to_owned();
     if let Some((check, cause, advice)) = obstacle {
         let text = format!("{cause}, so brokers and partitions are unknown.");
-        overview = match outline.leader.strip_suffix(", ") {
+        overview = match leader(&facts).strip_suffix(", ") {
             Some(quorum) => format!("{quorum}."),
             None => "The quorum is unknown, too.".to_owned(),
         };
-        outline
-            .findings
-            .push(Finding::new(check, Severity::Unknown, text, advice));
+        findings.push(Finding::new(check, Severity::Unknown, text, advice));
     }
     if remote.is_given() && remote.brokers().is_ok_and(|it| it.is_none()) {
         overview += " With --bootstrap-server, a running broker tells what it knows.";
     }
-    let verdict = Verdict::new(None, outline.findings, overview);
-    Ok(print(args, verdict, None, None, outline.cluster_id))
+    let verdict = Verdict::new(None, findings, overview);
+    Ok(print(
+        args,
+        verdict,
+        None,
+        None,
+        facts.controllers().cluster_id.map(str::to_owned),
+    ))
 }
 
 /// The verdict is never "healthy": a broker does not say whether it hides topics.
 fn of_brokers(
     args: &StatusArgs,
     mut view: ClientView,
-    mut outline: Outline,
+    mut facts: ClusterFacts,
+    mut findings: Vec<Finding>,
     obstacle: Option<String>,
 ) -> Result<ExitCode, Failure> {
     let (remote, mut advice) = (&args.source.fetch.remote, view.gaps());
@@ -211,19 +225,18 @@ fn of_brokers(
          clients do not see counts as fenced."
             .to_owned(),
     );
-    let isolation = view.isolation(outline.leader_address.is_some());
-    outline.findings.splice(..0, isolation);
+    let isolation = view.isolation(facts.controllers().leader_address().cloned().is_some());
+    findings.splice(..0, isolation);
     let forwarded = view
-        .outline
+        .leader
         .take()
-        .filter(|_| outline.leader_address.is_none());
-    let direct = forwarded.map(|it| std::mem::replace(&mut outline, it));
-    advice.extend(obstacle.or_else(|| Some(direct?.findings.pop()?.text)));
-    if let Some(brokers) = remote.brokers()? {
-        outline.facts.merge(brokers.facts());
-    }
-    watch::watch(remote, &outline.facts, &view.image, Extent::Readings)?
-        .add_to(&mut outline.facts, &view.image);
+        .filter(|_| facts.controllers().leader_address().cloned().is_none());
+    let direct = forwarded.map(|answer| {
+        facts = quorum::facts_of(remote, vec![answer]);
+        std::mem::replace(&mut findings, quorum::findings(&facts))
+    });
+    advice.extend(obstacle.or_else(|| Some(direct?.pop()?.text)));
+    watch::watch(remote, &facts, &view.image, Extent::Readings)?.add_to(&mut facts, &view.image);
     let mut counts = Counts::default();
     counts.update(
         &view.image,
@@ -233,7 +246,7 @@ fn of_brokers(
     let subject = Subject {
         counts: &counts,
         timeline: &Timeline::default(),
-        facts: &outline.facts,
+        facts: &facts,
         now,
         as_of: now,
         scope: args.scope(),
@@ -245,14 +258,13 @@ fn of_brokers(
             FailureKind::NotFound.with(format!("No such {what} is visible. {}", view.source()))
         );
     }
-    let mut findings = outline.findings;
     findings.push(Finding::new(
         Check::PartialView,
         Severity::Unknown,
         view.source(),
         advice.join(" "),
     ));
-    let overview = format!("{}{}.", outline.leader, node::online(&view.image));
+    let overview = format!("{}{}.", leader(&facts), node::online(&view.image));
     let known = Vec::from_iter(findings.iter().map(|it| it.check));
     let mut verdict = Verdict::new(Some(&subject), findings, overview);
     verdict
@@ -358,4 +370,13 @@ fn print(
         Severity::Advice | Severity::Healthy => 0,
     };
     report::print_found(ExitCode::from(code), &text)
+}
+
+fn leader(facts: &ClusterFacts) -> String {
+    let voters = crate::types::counted(facts.quorum.voters.len(), "voter");
+    facts
+        .quorum
+        .leader
+        .map(|id| format!("Controller {id} leads. {voters}, "))
+        .unwrap_or_default()
 }

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use super::provided::Provided;
 use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
+pub use crate::types::HostPort;
 use crate::types::NodeId;
 pub use crate::types::SecurityProtocol;
 
@@ -115,26 +116,6 @@ pub struct Listener {
     pub connections_max: u32,
     /// `listener.name.<name>.max.connection.creation.rate`, connections a second.
     pub connection_rate_max: u32,
-}
-
-/// A host and a port.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HostPort {
-    /// A name or an address; IPv6 without brackets.
-    pub host: String,
-    /// The port.
-    pub port: u16,
-}
-
-/// `host:port`, with brackets around an IPv6 address.
-impl fmt::Display for HostPort {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
-        }
-    }
 }
 
 /// The keys `controller.quorum.*`.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::document;
 use super::facts::Facts;
@@ -11,7 +11,8 @@ use super::query::Query;
 use super::response::{Error, Response};
 use super::workers::Workers;
 use crate::advice::QuorumView;
-use crate::advice::checks::node::quorum_view;
+use crate::advice::facts::node::quorum_view;
+use crate::advice::facts::voter::Way;
 use crate::advice::stop::{Answer, Nodes, Proof, Question, Reply};
 use crate::observe::live::Live;
 use crate::server::brokers::closed_brokers;
@@ -51,8 +52,9 @@ pub(super) fn answer(facts: &Facts, query: &Query) -> Result<Answer, Error> {
     Ok(facts.can_stop(question)?)
 }
 
-/// Waits for the leader's reports after `start`, and returns the last one.
-pub(super) async fn prove(live: &Live, start: Instant) -> QuorumView {
+/// Waits for the leader's reports after `start`, and returns the last one. Before a voter stops,
+/// the other voters must answer again: only they know whether they reach each other.
+pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> QuorumView {
     let mut proof = Proof::default();
     let closed = closed_brokers(&live.published().image);
     let reports = async {
@@ -70,7 +72,27 @@ pub(super) async fn prove(live: &Live, start: Instant) -> QuorumView {
             sleep(POLL).await;
         }
     };
-    let (closed, mut report) = tokio::join!(closed, reports);
+    let views = async {
+        let renewal = timeout(
+            Duration::from_millis(PROOF_MS_MAX),
+            live.voters().renew_after(start),
+        );
+        !stops_voter || renewal.await.is_ok()
+    };
+    let (closed, mut report, are_fresh) = tokio::join!(closed, reports, views);
+    let facts = live.quorum_facts(&live.status());
+    // Behind a port-forward, only the leader answers. Its report then counts, as for the command.
+    let is_outside = live.status().only_observes && facts.controllers().views.len() == 1;
+    for voter in &mut report.voters {
+        let has_answered = facts
+            .answers
+            .iter()
+            .any(|answer| answer.way == Way::Watched(voter.key.id) && answer.view.is_ok());
+        voter.is_doubted = !facts.quorum.is_ready(voter.key.id);
+        if stops_voter && !(are_fresh && (has_answered || is_outside)) {
+            report.unproven.insert(voter.key.id);
+        }
+    }
     report.unproven.extend(closed);
     report
 }

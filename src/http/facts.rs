@@ -6,6 +6,7 @@ use super::reader::Metadata;
 use crate::advice::access::{Answer, Evidence, Question};
 use crate::advice::checks::agreement::with_authorizer;
 use crate::advice::checks::node;
+use crate::advice::checks::quorum;
 use crate::advice::health::{self, Applied};
 use crate::advice::{ClusterFacts, Scope, Severity, Subject, Verdict, stop};
 use crate::controller::Settings;
@@ -114,12 +115,7 @@ impl Facts {
 
     pub(super) fn verdict(&self, subject: &Subject<'_>) -> Verdict {
         let (status, now) = (&self.status, self.now);
-        let mut findings = node::findings(status, applied(self.metadata.provenance), now);
-        let overdue = self.certificates.iter().filter(|it| it.1.is_overdue(now));
-        findings.extend(node::of_certificates(
-            overdue.map(|it| (it.0.clone(), it.1.end)),
-            now,
-        ));
+        let findings = quorum::findings(&self.cluster, now);
         let overview = node::overview(status, &self.metadata.image, now);
         let mut verdict = Verdict::new(Some(subject), findings, overview);
         let lacks_voters = status.source.is_some() && matches!(subject.scope, Scope::Cluster);

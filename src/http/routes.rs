@@ -190,12 +190,22 @@ impl Service {
         let own = self.access.settings.tls().map(|tls| (LISTENER, tls));
         let listeners = self.access.security.tls().chain(own);
         let ends = listeners.filter_map(|(name, tls)| Some((name.to_owned(), tls.expiry()?)));
-        let (certificates, live) = (ends.collect(), Arc::clone(&reader.live));
+        let (certificates, live) = (Vec::from_iter(ends), Arc::clone(&reader.live));
         move |metadata| {
             let (status, now) = live.status_now();
+            let mut cluster = live.facts(&status);
+            if let Some(node) = &mut cluster.node {
+                // The status lacks the certificate of HTTP.
+                let overdue = certificates
+                    .iter()
+                    .filter(|(_, expiry)| expiry.is_overdue(now));
+                node.expiring = overdue
+                    .map(|(name, expiry)| (name.clone(), expiry.end))
+                    .collect();
+            }
             Facts {
                 now,
-                cluster: live.facts(&status),
+                cluster,
                 status,
                 metadata,
                 certificates,
@@ -214,7 +224,7 @@ impl Service {
                 facts.cluster.quorum = proven.unwrap_or(facts.cluster.quorum);
                 let answer = can_stop::answer(&facts, &query)?;
                 match answer.reply == Reply::Yes && !is_proven {
-                    true => Ok(Continue(())),
+                    true => Ok(Continue(answer.stops_voter(&facts.cluster.quorum))),
                     false => can_stop::respond(answer, &downloads).map(Break),
                 }
             })
@@ -222,7 +232,7 @@ impl Service {
         let start = tokio::time::Instant::now();
         let proven = match respond(None).await?? {
             Break(response) => return Ok(response),
-            Continue(()) => can_stop::prove(&reader.live, start).await,
+            Continue(stops_voter) => can_stop::prove(&reader.live, start, stops_voter).await,
         };
         Ok((respond(Some(proven)).await??.break_value()).expect("a proven answer is a response"))
     }

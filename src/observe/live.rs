@@ -1,5 +1,6 @@
 //! What a running node shares with readers on other threads. Reading never blocks the core.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +11,18 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::recent::Recent;
+use super::refreshed::Refreshed;
 use crate::advice::ClusterFacts;
-use crate::advice::checks::node::quorum_view;
+use crate::advice::checks::quorum::doubt_voters;
 use crate::advice::facts::broker::Brokers;
+use crate::advice::facts::node::{Heard, OwnNode, answers};
 use crate::advice::facts::settings::ControllerSettings;
+use crate::advice::health::Applied;
 use crate::controller::rehearsal::Counts;
 use crate::node::{Published, Status};
 use crate::types::protection::Standing;
-use crate::types::{Diagnosis, Offset, Timestamp};
+use crate::types::report::NodeReport;
+use crate::types::{Diagnosis, NodeId, Offset, Timestamp};
 
 /// The meter reports each second. If its thread is blocked, its facts become missing.
 const MEASURED_FOR: Duration = Duration::from_secs(30);
@@ -44,6 +49,7 @@ pub struct Live {
     diagnoses: ArcSwap<Vec<Diagnosis>>,
     measured: ArcSwapOption<Measured>,
     settings: ArcSwap<ControllerSettings>,
+    voters: Refreshed<BTreeMap<NodeId, Heard>>,
     protections: ArcSwapOption<Arc<[Standing]>>,
 }
 
@@ -61,6 +67,7 @@ impl Live {
             diagnoses: ArcSwap::default(),
             measured: ArcSwapOption::empty(),
             settings: ArcSwap::default(),
+            voters: Refreshed::default(),
             protections: ArcSwapOption::empty(),
         }
     }
@@ -127,9 +134,24 @@ impl Live {
         self.settings.store(Arc::new(own));
     }
 
-    /// Empty for an observer.
-    pub fn settings(&self) -> ControllerSettings {
-        ControllerSettings::clone(&self.settings.load())
+    /// What this controller tells others of itself, without its findings.
+    pub fn report(&self, status: &Status) -> NodeReport {
+        let refusals = status
+            .refusals
+            .iter()
+            .filter(|refusal| refusal.controller == status.node_id);
+        let protections = status.protections.get(&status.node_id);
+        NodeReport {
+            refusals: refusals.cloned().collect(),
+            findings: Vec::new(),
+            protections: protections.map(|own| own.to_vec()).unwrap_or_default(),
+            settings: ControllerSettings::clone(&self.settings.load()),
+        }
+    }
+
+    /// The last answers of the other voters. Filled only while HTTP is on.
+    pub const fn voters(&self) -> &Refreshed<BTreeMap<NodeId, Heard>> {
+        &self.voters
     }
 
     fn measured(&self) -> Option<Arc<Measured>> {
@@ -138,25 +160,37 @@ impl Live {
     }
 
     /// The measurements for the node's own view; empty if the node does not measure.
-    pub fn report(&self) -> Bytes {
+    pub fn readings(&self) -> Bytes {
         self.measured()
             .map(|own| own.report.clone())
             .unwrap_or_default()
     }
 
-    /// What this node knows at the time of `status`, itself or from the leader.
-    pub fn facts(&self, status: &Status) -> ClusterFacts {
-        let leader = status
-            .leader_answer
-            .as_ref()
-            .and_then(|answer| answer.own.as_ref());
-        let readings = leader.map(|own| &own.readings[..]).unwrap_or_default();
-        let mut facts = ClusterFacts::reported(quorum_view(status), readings);
-        let settings = leader.map(|own| (own.key.id.0, own.report.settings.clone()));
-        let settings = settings
-            .into_iter()
-            .chain([(status.node_id.0, self.settings())]);
-        facts.controller_settings = settings.filter(|(_, values)| !values.is_empty()).collect();
+    /// What this node knows of the controllers at the time of `status`.
+    pub fn quorum_facts(&self, status: &Arc<Status>) -> ClusterFacts {
+        let published = self.published();
+        let answers = answers(
+            status,
+            &published.image,
+            self.report(status),
+            &self.voters.get(),
+        );
+        let node = OwnNode {
+            status: Arc::clone(status),
+            applied: Applied {
+                offset: published.end.prev(),
+                time: published.last_timestamp,
+            },
+            expiring: status.expiring.clone(),
+        };
+        let mut facts = ClusterFacts::new(answers, Some(node));
+        doubt_voters(&mut facts);
+        facts
+    }
+
+    /// The same with the node's own measurements.
+    pub fn facts(&self, status: &Arc<Status>) -> ClusterFacts {
+        let mut facts = self.quorum_facts(status);
         facts.merge(
             self.measured()
                 .map(|own| own.brokers.clone())

@@ -22,6 +22,7 @@ pub(crate) mod names;
 pub mod origin;
 pub mod past;
 pub mod recent;
+pub mod refreshed;
 pub mod rehearsal;
 pub mod secrets;
 pub mod series;

@@ -7,7 +7,7 @@ use super::messages::{
 };
 use super::recovery::loss::Loss;
 use super::step::Step;
-use crate::types::ErrorCode;
+use crate::types::{ErrorCode, Now};
 
 impl Raft {
     /// KIP-595, KIP-836, KIP-853.
@@ -30,6 +30,12 @@ impl Raft {
             nodes,
             own: None,
         }
+    }
+
+    /// What another voter would get for its request of this node's view.
+    #[must_use]
+    pub fn describe(&self, now: Now) -> DescribeQuorumResponse {
+        self.describe_own_view(self.config.peer_listener(), &Step::new(now))
     }
 
     pub(super) fn describe_own_view(&self, listener: &str, step: &Step) -> DescribeQuorumResponse {

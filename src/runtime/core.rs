@@ -259,7 +259,7 @@ impl Core {
                     {
                         self.report();
                         own.report = status::report(&self.live);
-                        own.readings = self.live.report();
+                        own.readings = self.live.readings();
                     }
                     if let Some(reply) = self.pending.remove(&ticket) {
                         // The client may have disconnected.

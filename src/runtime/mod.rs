@@ -11,7 +11,6 @@ mod core;
 mod core_client;
 mod credentials;
 mod feed;
-mod implementations;
 mod leaderless;
 mod logins;
 mod message;
@@ -34,6 +33,7 @@ pub mod stderr;
 mod systemd;
 mod thread;
 mod variables;
+mod voters;
 
 use std::collections::HashMap;
 use std::path::Path;

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use super::core::Core;
 use super::prober::Prober;
 use super::security::Secured;
-use super::{feed, implementations, progress, systemd};
+use super::{feed, progress, systemd, voters};
 use crate::config::Config;
 use crate::controller::Settings;
 use crate::http;
@@ -46,7 +46,7 @@ impl Monitor {
             return Ok(running);
         }
         let mut stop = running.subscribe();
-        let found = implementations::find(Arc::clone(&live), peers.clone(), Arc::clone(&probed));
+        let found = voters::keep_asking(Arc::clone(&live), peers.clone(), Arc::clone(&probed));
         let prober = Prober::new(config, live, peers, probed);
         tokio::spawn(async move {
             tokio::select! {

@@ -132,14 +132,10 @@ pub(super) fn report(live: &Live) -> NodeReport {
         time: last.time,
     };
     NodeReport {
-        settings: live.settings(),
         refusals: refusals().report(status.node_id, tokio::time::Instant::now(), now),
-        protections: status
-            .protections
-            .get(&status.node_id)
-            .map(|own| own.to_vec())
-            .unwrap_or_default(),
+
         findings: advice::checks::node::for_commands(&status, applied, now),
+        ..live.report(&status)
     }
 }
 

@@ -3,10 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::brokers::{Brokers, MIN_ISR};
-use super::quorum::members::Quorum;
-use super::quorum::outline::Outline;
-use super::quorum::survey::Answer;
-use super::quorum::view::View;
+use crate::advice::facts::voter::{Answer, VoterFacts};
 use crate::advice::{Check, Finding, Severity};
 use crate::config::HostPort;
 use crate::image::replayer::{OnFault, Replayer};
@@ -38,7 +35,7 @@ pub(crate) struct ClientView {
     /// A broker that has replicas, but is not listed, is fenced in this image.
     pub(crate) image: Image,
     /// The leader's report, if the broker got one.
-    pub(crate) outline: Option<Outline>,
+    pub(crate) leader: Option<Answer>,
     address: HostPort,
     /// Why reassignments are unknown.
     refusal: Option<ErrorCode>,
@@ -80,10 +77,12 @@ impl ClientView {
             .partitions(names.as_deref(), moves.unwrap_or_default())
             .await?;
         let topics_without_settings = reader.settings().await?;
-        let leader = quorum.ok().and_then(|it| View::forwarded(it, address));
+        let leader = quorum
+            .ok()
+            .and_then(|it| VoterFacts::forwarded(it, address));
         Ok(Self {
             image: reader.replayer.image().clone(),
-            outline: leader.map(outline),
+            leader,
             address: address.clone(),
             refusal,
             topics_without_settings,
@@ -106,7 +105,7 @@ impl ClientView {
 
     /// What a client can know, but this one does not: sentences with the cause.
     pub(crate) fn gaps(&self) -> Vec<String> {
-        let what = match self.outline {
+        let what = match self.leader {
             Some(_) => "Running reassignments",
             None => "The quorum and running reassignments",
         };
@@ -119,7 +118,7 @@ impl ClientView {
                  broker may show dead brokers as running."
             ),
         });
-        let quorum = (self.outline.is_none() && moves.is_none())
+        let quorum = (self.leader.is_none() && moves.is_none())
             .then(|| "The quorum is unknown: the broker got no report from a leader.".to_owned());
         let settings = (self.topics_without_settings > 0).then(|| {
             format!(
@@ -150,7 +149,7 @@ impl ClientView {
             true => Severity::Degraded,
             false => Severity::Critical,
         };
-        (self.outline.is_none() && self.refusal.is_some_and(is_silence))
+        (self.leader.is_none() && self.refusal.is_some_and(is_silence))
             .then(|| Finding::new(Check::Unreachable, severity, text, advice))
     }
 
@@ -178,20 +177,6 @@ impl ClientView {
             Check::NotCompacted => self.topics_without_settings == 0,
             _ => finding.is_problem(),
         }
-    }
-}
-
-fn outline((address, view): (HostPort, View)) -> Outline {
-    let answers = [Answer {
-        address,
-        is_bootstrap: false,
-        view: Ok(view),
-    }];
-    let mut quorum = Quorum::new(&answers);
-    quorum.is_outside = true;
-    Outline {
-        leader_address: None,
-        ..Outline::of(&quorum)
     }
 }
 

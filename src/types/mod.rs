@@ -1,5 +1,6 @@
 //! Types that every module uses: ids, times, error codes, feature levels.
 
+mod address;
 mod broker;
 pub mod cleanup;
 pub mod directory;
@@ -30,6 +31,7 @@ pub mod ticket;
 pub mod time;
 pub mod topic_name;
 
+pub use self::address::HostPort;
 pub use broker::{BrokerNote, Diagnosis, Illness, Note, NoteKind, PortState};
 pub use error_code::{ApiError, ErrorCode};
 pub use failure::{Failure, FailureKind};

@@ -447,18 +447,21 @@ fn last_of_three_voters_names_the_missing_ones() {
         let other = metrics.metric(&format!("kafka_server_raft_channel_metrics_{name}"));
         assert!(total > 0.0 && other == total, "{name}");
     }
-    let missing = |id: usize, state| format!("Voter {id} ({HOST}:{}) is {state} since ", ports[id]);
+
     two.server.signal(Signal::KILL);
     client
-        .await_text("/", &missing(2, "not fetching"))
+        .await_text("/", "Voter 2 does not respond at ")
         .assert(200, "Degraded");
     // A frozen process still accepts connections.
     one.server.signal(Signal::STOP);
-    for text in [1, 2].map(|id| missing(id, "unreachable")) {
+    for id in [1, 2] {
+        let text = format!("Voter {id} ({HOST}:{}) is unreachable since ", ports[id]);
         client
             .await_text("/readyz", &text)
             .assert(503, "needs 2 of 3 voters");
-        client.await_text("/", &text).assert(200, "No leader");
+        client
+            .await_text("/", &format!("Voter {id} does not respond at "))
+            .assert(200, "No leader");
     }
     let quorum = client.get("/api/v1/quorum").json();
     assert!(quorum["leaderId"].is_null());

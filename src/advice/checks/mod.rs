@@ -10,6 +10,7 @@ pub mod histories;
 pub(super) mod moves;
 pub mod node;
 pub(super) mod outages;
+pub mod quorum;
 pub mod refusals;
 pub(super) mod rules;
 pub(super) mod second_process;

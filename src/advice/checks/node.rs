@@ -1,8 +1,9 @@
-//! What a running node finds in its own status: about the quorum, and about its view.
+//! What only a running node can find out about itself. Its own view passes that on to the others.
 
 use super::agreement::shared_id;
 use super::histories::{self, Side};
 use super::table::Check;
+use crate::advice::facts::node::OwnNode;
 use crate::advice::facts::quorum::{Contact, Member, QuorumView};
 use crate::advice::facts::timeline::Since;
 use crate::advice::finding::{Finding, Severity};
@@ -14,42 +15,6 @@ use crate::types::format::{age_ms, clock, count, duration, list, number};
 use crate::types::report::{OwnFinding, Refusal};
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{BrokerNote, NodeId, NoteKind, Timestamp};
-
-const REPAIR: &str = "Start it, or repair the network, its host name or the login.";
-
-/// What the leader reported last.
-pub fn quorum_view(status: &Status) -> QuorumView {
-    let voters = status.voters.iter().map(|voter| {
-        // A voter that accepts no connections fetches, but gives no candidate its vote.
-        let failing_since = voter.connection.as_ref().and_then(|it| it.failing_since);
-        let is_hidden = failing_since.is_some_and(|it| age_ms(it, status.at) > STOP_EVIDENCE_MS);
-        Member {
-            is_doubted: is_hidden && status.is_voter(),
-            ..health::member(status, voter)
-        }
-    });
-    let observers = status.observers.iter().filter(|_| status.leader.is_some());
-    let leader = health::leader_progress(status).map(|it| it.id);
-    let observers = observers.map(|it| health::member(status, it));
-    let is_java = |id: &NodeId| status.is_kraftd.get(id) == Some(&false);
-    QuorumView {
-        notes: status.notes.clone(),
-
-        protections: status.protections.clone(),
-        refused: status
-            .refusals
-            .iter()
-            .filter_map(Refusal::excluded_node)
-            .collect(),
-        java_voters: status
-            .voters
-            .iter()
-            .map(|it| it.id)
-            .filter(is_java)
-            .collect(),
-        ..QuorumView::new(leader, voters.collect(), observers)
-    }
-}
 
 /// `2 of 3 brokers, 30 partitions online`
 pub fn online(image: &Image) -> String {
@@ -90,7 +55,7 @@ pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
     format!("Controller {leader} leads{since}. {voters}, {online}.")
 }
 
-fn no_leader(status: &Status, now: Timestamp) -> String {
+pub(super) fn no_leader(status: &Status, now: Timestamp) -> String {
     let missing = Vec::from_iter(health::missing_voters(status).map(|(it, _)| it.id));
     let missing = match &missing[..] {
         [] => String::new(),
@@ -101,66 +66,16 @@ fn no_leader(status: &Status, now: Timestamp) -> String {
     format!("This node has had no leader since {since}. {missing}{majority}")
 }
 
-/// The worst first.
-pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
-    if let Some(split) = status.split {
-        let own = Side {
-            log_end: status.log_end,
-            topics: status.topics,
-        };
-        let of_quorum = || histories::finding(split, |id| (id == status.node_id).then_some(own));
-        let has_java = !quorum_view(status).java_voters.is_empty();
-        let stopped = histories::stopped_voter(split, status.node_id, status.topics, has_java);
-        return vec![stopped.unwrap_or_else(of_quorum)];
-    }
-    let mut found = Vec::new();
-    if let Some(ms) = status
-        .disk_overdue_ms
-        .filter(|_| status.leader != Some(status.node_id))
-    {
-        let began = Timestamp(now.0.saturating_sub_unsigned(ms));
-        let text = health::slow_disk("this node", ms);
-        found.push(Finding {
-            since: Some(Since::exactly(began)),
-            ..Finding::new(
-                Check::SlowDisk,
-                Severity::Degraded,
-                text,
-                health::CHECK_DISK,
-            )
-        });
-        // It cannot fetch, so it does not know whether the others have a leader.
-        if status.leader.is_none() {
-            found[0].severity = Severity::Unknown;
-            found[0].text += " Its view is stale: use that of another node.";
-            return found;
-        }
-    }
-    if status.leader.is_none() && status.source.is_none() {
-        let advice = "Start the missing voters on their own directories; do not format them.";
-        let text = no_leader(status, now);
-        found.push(Finding {
-            since: Some(Since::exactly(status.leader_since)),
-            ..Finding::new(Check::NoLeader, Severity::Critical, text, advice)
-        });
-    }
-    found.extend(of_voters(status));
-    let member = |replica| health::member(status, replica);
-    let observers = Vec::from_iter(status.observers.iter().map(member));
-    found.extend(
-        status
-            .voters
-            .iter()
-            .filter_map(|voter| shared_id(&member(voter), &observers)),
-    );
-    found.extend(status.notes.iter().filter_map(of_note));
-    found.extend(of_node(status, applied, now));
-    found.extend(super::refusals::findings(&status.refusals, now));
+pub fn findings(node: &OwnNode, now: Timestamp) -> Vec<Finding> {
+    let mut found = of_node(&node.status, node.applied, now);
+    // The finding of two histories explains the state of this node.
+    found.retain(|_| node.status.split.is_none());
+    found.extend(of_certificates(node.expiring.iter().cloned(), now));
     found
 }
 
 /// `expiring` has the listeners whose certificate is overdue for a renewal, each with its end.
-pub fn of_certificates(
+fn of_certificates(
     expiring: impl Iterator<Item = (String, Timestamp)>,
     now: Timestamp,
 ) -> impl Iterator<Item = Finding> {
@@ -232,45 +147,6 @@ pub fn of_note(note: &BrokerNote) -> Option<Finding> {
     })
 }
 
-fn of_voters(status: &Status) -> Vec<Finding> {
-    let severity = status
-        .leader
-        .map_or(Severity::Critical, |_| Severity::Degraded);
-    let voters = health::missing_voters(status).map(|(voter, text)| {
-        let fault = health::fault(status, voter);
-        let (check, advice) = match fault.as_ref().map(|it| it.state) {
-            Some(Contact::Lagging) => (
-                Check::Lag,
-                "Stop no other voter now. Check its log, its disk and its network.",
-            ),
-            Some(Contact::WaitingForDisk) => (Check::SlowDisk, health::CHECK_DISK),
-            Some(Contact::NotFetching) => (
-                Check::Unreachable,
-                "Start it. If it runs, check its disk, the network, its host name and the login.",
-            ),
-            _ => (Check::Unreachable, REPAIR),
-        };
-        Finding {
-            since: fault.map(|it| Since::exactly(it.since)),
-            controller: Some(voter.id.0),
-            ..Finding::new(check, severity, text, advice)
-        }
-    });
-    let servers = health::missing_servers(status);
-    let servers = servers.map(|text| Finding::new(Check::Unreachable, severity, text, REPAIR));
-    let mut found: Vec<_> = voters.chain(servers).collect();
-    let voters = status.voters.iter();
-    let mut working = voters.filter(|it| health::fault(status, it).is_none());
-    if let Some(first) = found.first_mut()
-        && let Some(address) = working.find_map(|it| it.address.as_deref())
-    {
-        first
-            .remedies
-            .push(Action::CompareControllers(address.to_owned()).into());
-    }
-    found
-}
-
 fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut add = |check, severity, text: String, advice: &str| {
@@ -285,8 +161,10 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
     } else if status.leader.is_some() {
         let stalled = health::why_stalled(status);
         let not_ready = health::why_not_ready(status, applied, now);
-        let not_ready =
-            not_ready.filter(|it| Some(it) != stalled.as_ref() && status.disk_overdue_ms.is_none());
+        let not_ready = not_ready.filter(|it| {
+            Some(it) != stalled.as_ref()
+                && (status.disk_overdue_ms.is_none() || status.only_observes)
+        });
         if let Some(text) = stalled {
             let advice = "Check the disks of the voters; `kraftd quorum` shows which ones lag.";
             add(Check::CommitsStalled, Severity::Critical, text, advice);
@@ -295,19 +173,19 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
             let advice = "If this lasts, read the log of this node, and use another node's view.";
             add(Check::NotReady, Severity::Degraded, text, advice);
         }
-    } else {
-        if let Some(loss) = status.loss.filter(|it| *it != Loss::Empty) {
-            let text = format!("This node is recovering: {loss}. Its log says what it waits for.");
-            let advice = "Keep all other voters running.";
-            add(Check::Recovering, Severity::Critical, text, advice);
-        }
-        if applied.time.0 > 0 {
-            let time = clock(applied.time, now);
-            let text =
-                format!("Brokers and partitions are shown as of {time}, the last known commit.");
-            let advice = "Repair the quorum first: until then, no failed broker is fenced.";
-            add(Check::Stale, Severity::Degraded, text, advice);
-        }
+    } else if status.disk_overdue_ms.is_some() {
+        let text = "This node waits for its disk, so its view is stale.".to_owned();
+        add(
+            Check::Stale,
+            Severity::Unknown,
+            text,
+            "Use the view of another node.",
+        );
+    } else if applied.time.0 > 0 {
+        let time = clock(applied.time, now);
+        let text = format!("Brokers and partitions are shown as of {time}, the last known commit.");
+        let advice = "Repair the quorum first: until then, no failed broker is fenced.";
+        add(Check::Stale, Severity::Degraded, text, advice);
     }
     if let Some(loss) = status.proven_loss {
         let advice = "Follow \"After a loss\" in the manual's page on recovery.";

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::broker::{BrokerFacts, Brokers, Replication};
+use super::members::Quorum;
+use super::node::{OwnNode, quorum_view};
 use super::quorum::QuorumView;
 use super::report;
 use super::settings::ControllerSettings;
+use super::voter::Answer;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::image::Image;
 use crate::records::readings::Disk;
@@ -16,19 +19,42 @@ pub struct ClusterFacts {
     pub quorum: QuorumView,
     /// A broker without an entry was not asked.
     pub brokers: Brokers,
+    /// What each controller has answered.
+    pub answers: Vec<Answer>,
+    /// `None` for a command.
+    pub node: Option<OwnNode>,
     /// Of the controllers that have told them.
     pub controller_settings: BTreeMap<i32, ControllerSettings>,
 }
 
 impl ClusterFacts {
-    /// What the leader knows. `readings` are the encoded measurements in its own view.
-    pub fn reported(quorum: QuorumView, readings: &[u8]) -> Self {
+    /// What the controllers know, with the leader's report on the brokers.
+    pub fn new(answers: Vec<Answer>, node: Option<OwnNode>) -> Self {
+        let all = Quorum::new(&answers);
+        // A node also has diagnoses of its own.
+        let quorum = node
+            .as_ref()
+            .map_or_else(|| all.report(), |node| quorum_view(&node.status));
+        let readings = all
+            .leader()
+            .and_then(|view| Some(&view.own.as_ref()?.readings[..]));
         let replicas = quorum.voter_ids().chain(quorum.log_ends.keys().copied());
+        let settings = all
+            .members
+            .iter()
+            .filter_map(|member| Some((member.id.0, member.view?.settings.clone()?)));
         Self {
-            brokers: report::decode(readings, replicas.map(|id| id.0)),
+            brokers: report::decode(readings.unwrap_or_default(), replicas.map(|id| id.0)),
+            controller_settings: settings.collect(),
             quorum,
-            ..Self::default()
+            answers,
+            node,
         }
+    }
+
+    /// The answers of the controllers, combined.
+    pub fn controllers(&self) -> Quorum<'_> {
+        Quorum::new(&self.answers)
     }
 
     /// Adds what this process has measured to what the leader has reported.

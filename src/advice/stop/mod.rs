@@ -241,6 +241,10 @@ impl Answer {
         }
     }
 
+    pub fn stops_voter(&self, quorum: &QuorumView) -> bool {
+        quorum.voter_ids().any(|id| self.nodes.contains(&id.0))
+    }
+
     /// Whether the answer depends on brokers that must return or catch up.
     pub fn waits_for_nodes(&self) -> bool {
         !self.forecast.wait_for.is_empty()

@@ -12,14 +12,17 @@ use super::network::with_client;
 use super::remote::RemoteArgs;
 use super::report;
 use crate::advice::Check;
+use crate::advice::ClusterFacts;
 use crate::advice::Finding;
+use crate::advice::checks;
+use crate::advice::checks::quorum::{contradictions, doubt_voters};
+use crate::advice::facts::members::Quorum;
+use crate::advice::facts::voter::{Answer, Target};
 use crate::advice::remedies::Bootstrap;
 use crate::runtime::{Client, ClientOptions};
-use crate::tools::quorum::members::Quorum;
-use crate::tools::quorum::outline::Outline;
-use crate::tools::quorum::view::Target;
-use crate::tools::quorum::{findings, survey};
+use crate::tools::quorum::survey;
 use crate::types::Failure;
+use crate::types::reason::Reason;
 
 /// The pause between two reports of `--watch`.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
@@ -57,18 +60,27 @@ pub(super) fn run(args: &QuorumArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Queries all controllers once; empty if no cluster is named.
-pub(super) fn outline(remote: &RemoteArgs) -> Result<Outline, Failure> {
+pub(super) fn facts(remote: &RemoteArgs) -> Result<ClusterFacts, Failure> {
     if !remote.is_given() {
-        return Ok(Outline::default());
+        return Ok(ClusterFacts::default());
     }
     let client = remote.client_with(ClientOptions::default())?;
-    let mut outline = with_client(client, None, async |client| {
-        Outline::of(&Quorum::new(&query(client, &[]).await))
-    })?;
-    if let Some(brokers) = remote.brokers()? {
-        outline.facts.merge(brokers.facts());
+    let answers = with_client(client, None, async |client| query(client, &[]).await)?;
+    Ok(facts_of(remote, answers))
+}
+
+/// Also has the settings that the brokers have told this command.
+pub(super) fn facts_of(remote: &RemoteArgs, answers: Vec<Answer>) -> ClusterFacts {
+    let mut facts = ClusterFacts::new(answers, None);
+    doubt_voters(&mut facts);
+    if let Ok(Some(brokers)) = remote.brokers() {
+        facts.merge(brokers.facts());
     }
-    Ok(outline)
+    facts
+}
+
+pub(super) fn findings(facts: &ClusterFacts) -> Vec<Finding> {
+    checks::quorum::findings(facts, crate::net::wall_clock())
 }
 
 /// Whether there is a leader that has committed nothing since its election.
@@ -83,10 +95,12 @@ pub(super) fn commits_nothing(remote: &RemoteArgs) -> Result<bool, Failure> {
     })
 }
 
-async fn query(client: &Client, known: &[Target]) -> Vec<survey::Answer> {
+async fn query(client: &Client, known: &[Target]) -> Vec<Answer> {
     let mut answers = survey::survey(&client.settings, &client.servers, known).await;
-    for error in answers.iter_mut().filter_map(|it| it.view.as_mut().err()) {
-        error.text = client.reword(&error.text);
+    for answer in &mut answers {
+        if let Err(Reason::Failed(call)) = &mut answer.view {
+            call.error = client.reword(&call.error);
+        }
     }
     answers
 }
@@ -99,7 +113,7 @@ async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
     loop {
         let answers = query(client, &known).await;
         let quorum = Quorum::new(&answers);
-        let findings = findings::find(&quorum);
+        let findings = contradictions(&quorum, None);
         let now = jiff::Timestamp::now().as_millisecond();
         let text = match args.json {
             true => format!("{}\n", print::json(&quorum, &findings, at, now)),

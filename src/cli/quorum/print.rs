@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::advice::Finding;
+use crate::advice::facts::members::{Controller, Quorum};
 use crate::advice::facts::quorum::Member;
+use crate::advice::facts::voter::VoterFacts;
 use crate::advice::remedies::Bootstrap;
 use crate::observe::iso_time;
 use crate::observe::text::one_line;
 use crate::raft::RoleName;
 use crate::runtime::observer::Observer;
-use crate::tools::quorum::members::{Controller, Quorum};
-use crate::tools::quorum::view::View;
 use crate::types::Timestamp;
 use crate::types::format::span;
 use crate::types::ids::base64url;
@@ -62,9 +62,9 @@ pub(super) fn json(
     json!({
         "timestamp": now,
         "clusterId": quorum.cluster_id,
-        "leaderId": quorum.leader().and_then(View::leader).map(|id| id.0),
-        "epoch": quorum.newest().and_then(View::epoch),
-        "highWatermark": quorum.newest().and_then(View::high_watermark),
+        "leaderId": quorum.leader().and_then(VoterFacts::leader).map(|id| id.0),
+        "epoch": quorum.newest().and_then(VoterFacts::epoch),
+        "highWatermark": quorum.newest().and_then(VoterFacts::high_watermark),
         "controllers": Value::from_iter(controllers),
         "observers": Value::from_iter(quorum.observers.iter().map(|it| observer(quorum, it))),
         "findings": Value::from_iter(findings),
@@ -85,10 +85,10 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
         "isVoter": (!quorum.voters.is_empty()).then_some(member.voter.is_some()),
         "error": member.error,
         "role": view.map_or(unreachable, |_| role.as_ref().map(RoleName::as_str)),
-        "implementation": view.and_then(View::implementation),
-        "epoch": view.and_then(View::epoch),
-        "leaderId": view.and_then(View::leader).map(|id| id.0),
-        "highWatermark": view.and_then(View::high_watermark),
+        "implementation": view.and_then(VoterFacts::implementation),
+        "epoch": view.and_then(VoterFacts::epoch),
+        "leaderId": view.and_then(VoterFacts::leader).map(|id| id.0),
+        "highWatermark": view.and_then(VoterFacts::high_watermark),
         "voters": voters.map(|all| Value::from_iter(all.iter().map(|it| it.key.id.0))),
         "logEndOffset": member.log_end(),
         "lag": progress.and_then(|it| it.lag),

@@ -86,6 +86,8 @@ pub struct Status {
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
     /// Those of the leader, if it is kraftd.
     pub notes: Vec<BrokerNote>,
+    /// What this node would respond to DescribeQuorum.
+    pub own_answer: Option<DescribeQuorumResponse>,
     /// The last response of another node, the leader, to DescribeQuorum, while it is recent.
     pub leader_answer: Option<DescribeQuorumResponse>,
     /// Those of this controller, and of the kraftd voters that have answered.

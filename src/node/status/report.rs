@@ -31,6 +31,7 @@ impl Status {
             disk_overdue_ms: raft.disk_overdue_ms(now.instant),
             session_timeout_ms: settings.session_timeout_ms,
             loss: raft.loss(),
+            own_answer: Some(raft.describe(now)),
             proven_loss: raft.proven_loss(),
             split: raft.split().filter(|_| raft.is_frozen()),
             ..Self::default()

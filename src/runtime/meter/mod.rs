@@ -11,10 +11,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use self::jobs::Runner;
 use super::protections::{keep_trying, rights_of};
-use crate::advice::checks::node::quorum_view;
 use crate::advice::facts::broker::Brokers;
 use crate::advice::facts::meter::Meter;
 use crate::advice::facts::meter::job::{Job, Outcome, Pace, TICK_MS};
+use crate::advice::facts::node::quorum_view;
 use crate::advice::facts::{report, settings};
 use crate::config::keys::BROKER_CLIENT_LISTENER;
 use crate::controller::Settings;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::advice::checks::node::quorum_view;
+use crate::advice::facts::node::quorum_view;
 use crate::config::HostPort;
 use crate::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
 use crate::controller::safeguards::{Action, Watch};

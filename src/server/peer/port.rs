@@ -13,6 +13,7 @@ use super::{dial, resolver};
 use crate::config::{HostPort, SecurityProtocol};
 use crate::net::{Stream, Tls};
 use crate::server::security::Outgoing;
+use crate::types::reason::CallStep;
 use crate::types::{OneLine, quote};
 
 /// How many listeners of controllers a message names.
@@ -44,6 +45,7 @@ pub struct Unusable {
     pub text: String,
     /// The port does not fit the settings, so another attempt is useless.
     pub is_wrong_port: bool,
+    pub step: CallStep,
 }
 
 /// Connects to the controller at `to` and runs `work`.
@@ -63,6 +65,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
             return Err(Unusable {
                 text: name_controllers(broker, limit / 4).await,
                 is_wrong_port: true,
+                step: CallStep::Identity,
             });
         }
         Err(error) => Err(error),
@@ -79,6 +82,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
     let mismatch = port.and_then(|port| port.mismatch(outgoing));
     Err(Unusable {
         is_wrong_port: mismatch.is_some(),
+        step: mismatch.as_ref().map_or(error.step, |_| CallStep::Login),
         text: mismatch.unwrap_or_else(|| with_remedy(error, outgoing)),
     })
 }

@@ -4,22 +4,14 @@ use std::collections::BTreeSet;
 
 use tokio::task::JoinSet;
 
-use super::view::{Target, View};
+use super::view;
+use crate::advice::facts::voter::{Answer, Target, Way};
 use crate::config::HostPort;
 use crate::server::PeerSettings;
-use crate::types::Failure;
+use crate::types::reason::Reason;
 
 /// More addresses than a quorum with all its former members has.
 const ADDRESSES_MAX: usize = 128;
-
-/// The result for one address.
-#[derive(Debug)]
-pub(crate) struct Answer {
-    pub(crate) address: HostPort,
-    /// The address is on the command line.
-    pub(crate) is_bootstrap: bool,
-    pub(crate) view: Result<View, Failure>,
-}
 
 /// Reads `bootstrap`, `known` and all controllers that they name. The answers are in this order.
 pub(crate) async fn survey(
@@ -41,11 +33,15 @@ pub(crate) async fn survey(
             }
             answers.push(Answer {
                 address: address.clone(),
-                is_bootstrap: bootstrap.contains(&address),
-                view: Err("the request failed (bug)".into()),
+                way: if bootstrap.contains(&address) {
+                    Way::Given
+                } else {
+                    Way::Advertised
+                },
+                view: Err(Reason::Unanswered),
             });
             let settings = settings.clone();
-            tasks.spawn(async move { (at, View::read(&settings, &address, id).await) });
+            tasks.spawn(async move { (at, view::read(&settings, &address, id).await) });
         }
         let (at, view) = match tasks.join_next().await {
             Some(Ok(read)) => read,
@@ -53,7 +49,7 @@ pub(crate) async fn survey(
             None => return answers,
         };
         if let Ok(view) = &view {
-            if answers[at].is_bootstrap || clusters.is_empty() {
+            if answers[at].way == Way::Given || clusters.is_empty() {
                 clusters.extend(view.cluster_id.clone());
             }
             // An outdated address must not lead to all nodes of another cluster.

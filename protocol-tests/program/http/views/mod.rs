@@ -30,13 +30,6 @@ const CALM: Scene = Scene {
     differing: &[],
 };
 
-const PAGES: &[View] = &[
-    View::Leader,
-    View::Follower,
-    View::LastFollower,
-    View::Observer,
-];
-
 fn problems(status: &Value) -> BTreeSet<&str> {
     let findings = status["findings"].as_array().into_iter().flatten();
     let problems = findings.filter(|finding| finding["severity"] != "advice");
@@ -101,7 +94,6 @@ fn broken_link_between_the_followers() {
         },
         problems: &["broken-link"],
         can_leader_stop: false,
-        differing: PAGES,
         ..CALM
     };
     scene.play();
@@ -116,7 +108,6 @@ fn stale_voter_set() {
         },
         problems: &["stale-voter-set"],
         can_leader_stop: false,
-        differing: PAGES,
         ..CALM
     };
     scene.play();

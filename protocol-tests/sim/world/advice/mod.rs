@@ -7,7 +7,7 @@ mod stops;
 mod troubles;
 mod undo;
 
-use kraftd::advice::checks::node;
+use kraftd::advice::facts::node;
 use kraftd::advice::remedies::{Action, MayLose};
 use kraftd::advice::{ClusterFacts, Counts, Defaults, Scope, Subject, Timeline};
 use kraftd::controller::Request;
@@ -82,7 +82,10 @@ impl World {
                 .timeline
                 .as_ref()
                 .expect("the operator has begun"),
-            facts: &ClusterFacts::reported(node::quorum_view(&status), &[]),
+            facts: &ClusterFacts {
+                quorum: node::quorum_view(&status),
+                ..ClusterFacts::default()
+            },
             now: status.at,
             as_of: Timestamp(status.at.0 + self.operator.delay_ms),
             scope: Scope::Cluster,

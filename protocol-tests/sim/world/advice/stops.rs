@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kraftd::advice::ClusterFacts;
-use kraftd::advice::checks::node::quorum_view;
+use kraftd::advice::facts::node::quorum_view;
 use kraftd::advice::remedies::Action;
 use kraftd::advice::stop::{Evidence, Nodes, Proof, Question, Reply};
 use kraftd::image::ConfigResource;
@@ -96,7 +96,10 @@ impl World {
         let answer = question.answer(Evidence {
             image: self.laws.images.newest(),
             offset: Offset::ZERO,
-            facts: &ClusterFacts::reported(quorum, &[]),
+            facts: &ClusterFacts {
+                quorum,
+                ..ClusterFacts::default()
+            },
             doubt: None,
         });
         answer.expect("the broker is registered").reply == Reply::Yes

@@ -2,11 +2,13 @@
 //! quorums.
 
 use super::*;
+use crate::advice::facts::voter::Answer;
+use crate::advice::facts::voter::Way;
+use crate::advice::facts::voter::{VoterFacts, address_of};
 use crate::raft::{
     DescribeQuorumResponse, LeaderHint, OwnView, RaftError, ReplicaState, RoleName, VoterView,
 };
-use crate::tools::quorum::survey::Answer;
-use crate::tools::quorum::view::{View, address_of};
+use crate::types::reason::{CallStep, FailedCall};
 use crate::types::split::{Reach, Split};
 use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
 
@@ -15,6 +17,14 @@ const NOW: i64 = 1_000_000;
 fn key(id: i32, directory: u128) -> ReplicaKey {
     let (id, directory) = (NodeId(id), Uuid::from_u128(directory));
     ReplicaKey { id, directory }
+}
+
+fn refused() -> Reason {
+    Reason::Failed(FailedCall {
+        step: CallStep::Connect,
+        error: "refused".to_owned(),
+        address: String::new(),
+    })
 }
 
 fn endpoint(id: i32) -> (String, u16) {
@@ -54,20 +64,20 @@ impl Survey {
         };
         let answer = |id| Answer {
             address: address_of(&endpoint(id)),
-            is_bootstrap: true,
-            view: Ok(View {
+            way: Way::Given,
+            view: Ok(VoterFacts {
                 id: Some(NodeId(id)),
                 cluster_id: Some("c".to_owned()),
                 hint: Some(hint.clone()),
                 voters: [0, 1, 2].map(voter).into(),
                 replication: (id == 0).then(|| replication.clone()),
-                ..View::default()
+                ..VoterFacts::default()
             }),
         };
         Self([0, 1, 2].map(answer).into())
     }
 
-    fn view(&mut self, id: usize) -> &mut View {
+    fn view(&mut self, id: usize) -> &mut VoterFacts {
         self.0[id].view.as_mut().unwrap()
     }
 
@@ -76,14 +86,14 @@ impl Survey {
     }
 
     fn stop(&mut self, id: usize) {
-        self.0[id].view = Err("refused".into());
+        self.0[id].view = Err(refused());
     }
 
     /// Asserts the findings, and a part of the text.
     #[track_caller]
     fn shows(&self, checks: &[&str], part: &str) {
         let quorum = Quorum::new(&self.0);
-        let found = findings::find(&quorum);
+        let found = contradictions(&quorum, None);
         let text = print::text(&quorum, &found, Bootstrap::Variable, NOW);
         let found: Vec<_> = found.iter().map(|it| it.check.name()).collect();
         assert!(found == checks && text.contains(part), "{text}");
@@ -131,8 +141,8 @@ fn wrong_advertised_address_of_a_running_voter_is_named() {
     survey.view(0).registered = [(NodeId(1), address.clone())].into();
     survey.0.push(Answer {
         address,
-        is_bootstrap: false,
-        view: Err("refused".into()),
+        way: Way::Advertised,
+        view: Err(refused()),
     });
     survey.shows(&["unreachable-endpoint"], "advertised address host9:9093");
 }
@@ -163,10 +173,10 @@ fn behind_a_port_forward_only_the_reports_of_nodes_count() {
         let mut survey = Survey::healthy();
         let view = Ok(survey.view(id).clone());
         (0..3).for_each(|id| survey.stop(id));
-        survey.0.iter_mut().for_each(|it| it.is_bootstrap = false);
+        survey.0.iter_mut().for_each(|it| it.way = Way::Advertised);
         survey.0.push(Answer {
             address: address_of(&endpoint(9)),
-            is_bootstrap: true,
+            way: Way::Given,
             view,
         });
         survey
@@ -342,7 +352,7 @@ fn ghost_gets_the_remedy_of_its_metadata_version() {
     let mut survey = Survey::healthy();
     survey.view(0).registered = [(NodeId(4), address_of(&endpoint(4)))].into();
     survey.shows(&["ghost-registration"], "cannot be removed");
-    survey.view(0).features.levels = [("metadata.version".to_owned(), 33)].into();
+    survey.view(0).levels = [("metadata.version".to_owned(), 33)].into();
     survey.shows(
         &["ghost-registration"],
         "kafka-cluster.sh unregister-controller",
@@ -366,7 +376,12 @@ fn json_keys_are_documented() {
     let mut survey = Survey::healthy();
     survey.stop(2);
     let quorum = Quorum::new(&survey.0);
-    let report = print::json(&quorum, &findings::find(&quorum), Bootstrap::Variable, NOW);
+    let report = print::json(
+        &quorum,
+        &contradictions(&quorum, None),
+        Bootstrap::Variable,
+        NOW,
+    );
     let rows = ["controllers", "observers", "findings"].map(|key| &report[key][0]);
     let page = include_str!("../../../../docs/quorum.md");
     for object in rows.into_iter().chain([&report]) {

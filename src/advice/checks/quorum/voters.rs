@@ -1,9 +1,9 @@
-//! Problems and contradictions in a quorum, each with its remedy.
+//! What is wrong with single controllers, each with its remedy.
 
-use super::members::{Controller, Quorum};
-use super::view::View;
 use crate::advice::checks::agreement;
 use crate::advice::checks::histories::{self, Side};
+use crate::advice::facts::members::{Controller, Quorum};
+use crate::advice::facts::voter::{VoterFacts, Way};
 use crate::advice::remedies::Action;
 use crate::advice::{Check, Finding, Severity, health};
 use crate::raft::VoterView;
@@ -16,14 +16,14 @@ use crate::types::{NodeId, Offset, ReplicaKey, counted, majority};
 /// A running replica fetches at least every 500 ms.
 const FETCH_MS_MAX: u64 = 1_500;
 /// Shorter lags and outages occur in a healthy quorum under load.
-const DELAY_MS_MAX: u64 = 5_000;
+pub(super) const DELAY_MS_MAX: u64 = 5_000;
 /// UnregisterController needs metadata.version 4.4-IV2.
 const UNREGISTER_SINCE: i16 = 33;
 
 const AFTER_FATAL_FAULT: &str = " If it ran Java and has ended with a fatal fault, its start can \
     drop committed metadata: first read \"Java voters\" in docs/recovery.md.";
 
-fn finding(check: Check, text: String, advice: &str) -> Finding {
+pub(super) fn finding(check: Check, text: String, advice: &str) -> Finding {
     let severity = match check.is_advice() {
         true => Severity::Advice,
         false => Severity::Degraded,
@@ -31,71 +31,31 @@ fn finding(check: Check, text: String, advice: &str) -> Finding {
     Finding::new(check, severity, text, advice)
 }
 
-pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
-    let has_java = !quorum.java_voters().is_empty();
-    let split = two_histories(quorum).filter(|_| !has_java);
-    // The usual advice for a quorum without a leader would mislead.
-    if split.is_some() && quorum.leader().is_none() {
-        let members = quorum.members.iter().filter(|_| !quorum.is_outside);
-        return split
-            .into_iter()
-            .chain(members.filter_map(|it| unreachable(quorum, it)))
-            .collect();
-    }
-    let mut all = Vec::from_iter(no_leader(quorum).or_else(|| waits_for_leaders_disk(quorum)));
-    all.extend(split);
-    for member in &quorum.members {
-        // Report only the first reason why a voter does not replicate.
-        let replication = other_history(member, has_java)
-            .or_else(|| other_directory(quorum, member))
-            .or_else(|| slow_disk(member))
-            .or_else(|| recovering(member))
-            .or_else(|| other_leader(quorum, member))
-            .or_else(|| lag(quorum, member));
-        let contact = match quorum.is_outside {
-            true => reported_silent(quorum, member),
-            false => unreachable(quorum, member).or_else(|| wrong_registration(quorum, member)),
-        };
-        let found = [
-            contact,
-            replication,
-            stale_voters(quorum, member),
-            broken_link(quorum, member),
-            shared_id(quorum, member),
-        ];
-        all.extend(found.into_iter().flatten().map(|it| Finding {
-            controller: it.controller.or(Some(member.id.0)),
-            ..it
-        }));
-    }
-    all.extend(other_addresses(quorum));
-    all
-}
-
-fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
-    let views = || quorum.views.iter().filter_map(|(_, it)| it.own.as_ref());
-    let frozen = views()
-        .find(|view| view.split.is_some_and(Split::awaits_choice))?
-        .key
-        .id;
-    let split = views().filter_map(|it| it.split).max()?;
-    let epoch = quorum.leader().and_then(View::epoch);
-    let found = if epoch >= Some(split.epoch.least_jump().0) {
-        let what = format!("Node {frozen} still waits for the choice of a history.");
-        let advice = "The quorum has continued without it. Restart it with the --keep-history of \
-                      the other voters, or stop it and move its __cluster_metadata-0 away.";
-        finding(Check::TwoHistories, what, advice)
-    } else {
-        histories::finding(split, |id| {
-            let own = views().find(|it| it.key.id == id)?;
-            Some(Side {
-                log_end: Offset(own.log_end),
-                topics: own.topics,
-            })
-        })
+pub(super) fn of_member(
+    quorum: &Quorum<'_>,
+    member: &Controller<'_>,
+) -> impl Iterator<Item = Finding> + use<> {
+    // Report only the first reason why a voter does not replicate.
+    let replication = other_history(member, !quorum.java_voters().is_empty())
+        .or_else(|| other_directory(quorum, member))
+        .or_else(|| slow_disk(member))
+        .or_else(|| recovering(member))
+        .or_else(|| other_leader(quorum, member))
+        .or_else(|| lag(quorum, member));
+    let contact = match quorum.is_outside || (quorum.is_watched() && member.voter.is_none()) {
+        true => reported_silent(quorum, member),
+        false => unreachable(quorum, member).or_else(|| wrong_registration(quorum, member)),
     };
-    Some(Finding {
-        controller: Some(frozen.0),
+    let found = [
+        contact,
+        replication,
+        stale_voters(quorum, member),
+        broken_link(quorum, member),
+        shared_id(quorum, member),
+    ];
+    let id = member.id.0;
+    found.into_iter().flatten().map(move |found| Finding {
+        controller: found.controller.or(Some(id)),
         ..found
     })
 }
@@ -106,89 +66,17 @@ fn other_history(member: &Controller<'_>, has_java: bool) -> Option<Finding> {
 }
 
 /// The address for Kafka's tools: the leader's, if there is one.
-fn tool_address(quorum: &Quorum<'_>) -> String {
+pub(super) fn tool_address(quorum: &Quorum<'_>) -> String {
     let first = quorum.views.first();
     first.map(|it| it.0.to_string()).unwrap_or_default()
 }
 
-fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
-    let newest = quorum.newest().filter(|it| it.replication.is_none())?;
-    if newest.denied.contains(&"DESCRIBE") {
-        let what = "The controllers deny DescribeQuorum.".to_owned();
-        let advice = "Use --command-config with a user that has DESCRIBE on the cluster.";
-        return Some(finding(Check::Denied, what, advice));
-    }
-    if quorum.is_outside {
-        return Some(leader_from_outside(quorum, newest));
-    }
-    let members = quorum.members.iter();
-    let responding = members.filter(|it| it.voter.is_some() && it.view.is_some());
-    let recovering = responding.clone().filter_map(recovering).count();
-    let has_stopped = |member: &&Controller<'_>| {
-        let split = member.view.and_then(|view| view.own.as_ref()?.split);
-        split.is_some_and(|split| split.kept.is_none())
-    };
-    let stopped = responding.clone().filter(has_stopped).count();
-    let is_replaced = |it: &&Controller<'_>| other_directory(quorum, it).is_some();
-    let replaced = responding.clone().filter(is_replaced).count();
-    let (responding, voters) = (responding.count(), quorum.voters.len());
-    let needed = majority(voters);
-    let what = match voters {
-        0 => "No leader responds, and no controller reports the voter set.".to_owned(),
-        _ => format!(
-            "No leader responds. Responding voters: {responding} of {voters}; an election needs \
-             {needed}."
-        ),
-    };
-    let advice = match responding < needed {
-        true => "Start the missing voters on their own directories; do not format them.",
-        false if responding - replaced < needed => {
-            "Too few voters have their own directories. Start them on these, or use `kraftd \
-             recover` with the directory of an intact voter."
-        }
-        false if responding - stopped < needed => {
-            "A voter with another history does not vote. Start any missing voter, and keep all \
-             logs."
-        }
-        false if responding - recovering < needed => {
-            "Too few voters are intact to elect a leader alone. Start any missing voter, \
-             or follow the advice in the log of a recovering voter."
-        }
-        false => "An election may be under way. If this lasts, the logs of the voters say why.",
-    };
-    Some(finding(Check::NoLeader, what, advice))
-}
-
-/// The leader did not respond, so only the view of another node can tell whether there is one.
-fn leader_from_outside(quorum: &Quorum<'_>, newest: &View) -> Finding {
-    let advice = "Run this command where the advertised addresses work, or add a port-forward to \
-                  each controller to --bootstrap-controller.";
-    let leader = quorum
-        .members
-        .iter()
-        .find(|it| Some(it.id) == newest.leader());
-    let failure = leader.and_then(|it| Some((it.address.as_ref()?, it.error.as_ref()?)));
-    let (check, what) = match (newest.leader(), failure) {
-        (Some(id), Some((at, error))) => (
-            Check::OutOfReach,
-            format!("Node {id} is named as the leader, but cannot be reached at {at}: {error}."),
-        ),
-        (None, _) if newest.hint.is_some() => (
-            Check::NoLeader,
-            "The controllers that can be reached from here have no leader.".to_owned(),
-        ),
-        _ => (
-            Check::OutOfReach,
-            "The leader cannot be reached from here.".to_owned(),
-        ),
-    };
-    finding(check, what, advice)
-}
-
-/// Whether a member runs. From outside, its fetches at the leader show that, too.
+/// Whether a member runs. If it cannot be asked, its fetches at the leader show that, too.
 fn runs(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
     let fetch_ms = member.progress.and_then(|it| it.fetch_age_ms);
-    member.view.is_some() || (quorum.is_outside && fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX))
+    member.view.is_some()
+        || ((quorum.is_outside || member.error.is_none())
+            && fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX))
 }
 
 /// What the controllers report of a member that cannot be queried from outside.
@@ -210,7 +98,7 @@ fn reported_silent(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
     Some(finding(Check::Unreachable, what, advice))
 }
 
-fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let (id, error) = (member.id, member.error.as_ref()?);
     let at = member.address.as_ref().map(|it| format!(" at {it}"));
     let failure = format!("does not respond{}: {error}", at.unwrap_or_default());
@@ -240,9 +128,7 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
     let silence = silence.map(|it| format!(" A controller has had no contact with it for {it}."));
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
     let mut advice = "Start it, or repair the network, its host name or the login.".to_owned();
-    let mut answers = quorum.answers.iter();
-    let answer = answers.find(|answer| Some(&answer.address) == member.address.as_ref());
-    if answer.is_some_and(|answer| {
+    if member.answer.is_some_and(|answer| {
         answer
             .view
             .iter()
@@ -264,7 +150,7 @@ fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
 fn wrong_registration(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let address = quorum.leader()?.registered.get(&member.id)?;
     let answer = quorum.answers.iter().find(|it| it.address == *address)?;
-    let (id, error) = (member.id, answer.view.as_ref().err()?);
+    let (id, error) = (member.id, &answer.failure()?.error);
     let what = format!("Node {id} runs, but not at its advertised address {address}: {error}.");
     let advice = "Others use that address when it leads. Correct its advertised.listeners and \
                   restart it.";
@@ -306,7 +192,7 @@ fn shared_id(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
         .filter(|_| own.is_none_or(|own| voter.names(own.key)))
 }
 
-fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+pub(super) fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let voter = member
         .voter
         .filter(|_| shared_id(quorum, member).is_none())?
@@ -346,26 +232,13 @@ fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
     })
 }
 
-/// The leader's write is overdue, and the other voters that fetch are no majority.
-fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
-    let own = quorum.leader()?.own.as_ref()?;
-    let ms = own.disk_overdue_ms?;
-    let others = quorum.members.iter().filter(|it| it.id != own.key.id);
-    let fetches = others.filter_map(|it| it.voter.and(it.progress)?.fetch_age_ms);
-    let fetching = fetches.filter(|ms| *ms < DELAY_MS_MAX).count();
-    let disk = health::slow_disk(format_args!("node {}", own.key.id), ms);
-    let what = format!("The quorum cannot commit without its leader. {disk}");
-    let advice = "Check that disk, and start any missing voter.";
-    (fetching < majority(quorum.voters.len())).then(|| finding(Check::CommitsStalled, what, advice))
-}
-
 fn slow_disk(member: &Controller<'_>) -> Option<Finding> {
     let ms = member.view?.own.as_ref()?.disk_overdue_ms?;
     let what = health::slow_disk(format_args!("node {}", member.id), ms);
     Some(finding(Check::SlowDisk, what, health::CHECK_DISK))
 }
 
-fn recovering(member: &Controller<'_>) -> Option<Finding> {
+pub(super) fn recovering(member: &Controller<'_>) -> Option<Finding> {
     let own = member.view?.own.as_ref()?;
     let what = format!("Node {} recovers after a loss, restore or move.", member.id);
     let advice = "Keep all other voters running. Its log shows what it waits for.";
@@ -374,7 +247,7 @@ fn recovering(member: &Controller<'_>) -> Option<Finding> {
 }
 
 fn other_leader(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let opinion = |view: &View| {
+    let opinion = |view: &VoterFacts| {
         Some(match (view.leader(), view.epoch()?) {
             (Some(leader), epoch) => format!("leader {leader} in epoch {epoch}"),
             (None, epoch) => format!("no leader in epoch {epoch}"),
@@ -394,7 +267,7 @@ fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     // The leader's figures can be those of the process before a quick restart.
     let own = member.view.and_then(|view| view.own.as_ref());
     let is_new = own.is_some_and(|own| own.high_watermark < 0 && !own.is_recovering)
-        && quorum.leader().and_then(View::leader) != Some(member.id);
+        && quorum.leader().and_then(VoterFacts::leader) != Some(member.id);
     let lag = progress.lag.filter(|_| !is_new);
     let state = match (lag, progress.caught_up_age_ms) {
         (None, _) => "has not fetched records from this leader".to_owned(),
@@ -491,10 +364,10 @@ fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
 }
 
 /// Failures at addresses of no member. Without a voter set, any of them may be a voter's.
-fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
+pub(super) fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
     let answers = quorum.answers.iter().filter(|answer| {
         let mut addresses = quorum.members.iter().flat_map(|it| &it.address);
-        (answer.is_bootstrap || (quorum.voters.is_empty() && !quorum.is_outside))
+        (answer.way == Way::Given || (quorum.voters.is_empty() && !quorum.is_outside))
             && !addresses.any(|it| *it == answer.address)
     });
     let mut advice =
@@ -505,9 +378,12 @@ fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
     let found = answers.filter_map(|answer| {
         let address = &answer.address;
         Some(match &answer.view {
-            Err(error) => finding(
+            Err(_) => finding(
                 Check::Unreachable,
-                format!("Cannot query a controller at {address}: {error}."),
+                format!(
+                    "Cannot query a controller at {address}: {}.",
+                    answer.failure()?.error
+                ),
                 &advice,
             ),
             Ok(view) => finding(

@@ -2,44 +2,46 @@
 
 use std::collections::BTreeSet;
 
-use super::survey::Answer;
-use super::view::{View, address_of};
-use crate::advice::facts::quorum::Member;
-use crate::config::HostPort;
+use super::quorum::{Member, QuorumView};
+use super::voter::{Answer, VoterFacts, Way, address_of};
 use crate::node::Replica;
-use crate::raft::{DescribeQuorumResponse, ReplicaState, RoleName, VoterView};
+use crate::raft::{DescribeQuorumResponse, OwnView, ReplicaState, RoleName, VoterView};
+use crate::types::HostPort;
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
+use crate::types::report::Refusal;
 use crate::types::{Epoch, NodeId, Offset, Timestamp, Uuid, majority};
 
-pub(crate) struct Quorum<'a> {
-    pub(crate) answers: &'a [Answer],
+pub struct Quorum<'a> {
+    pub answers: &'a [Answer],
     /// The cluster id of the first controller that reported one.
-    pub(crate) cluster_id: Option<&'a str>,
+    pub cluster_id: Option<&'a str>,
     /// The views of this cluster, most current first: the leader, then by epoch and offset.
-    pub(crate) views: Vec<(&'a HostPort, &'a View)>,
+    pub views: Vec<(&'a HostPort, &'a VoterFacts)>,
     /// The most current voter set; empty if no node reports one.
-    pub(crate) voters: &'a [VoterView],
+    pub voters: &'a [VoterView],
     /// Voters, registered controllers and responding ones, by id.
-    pub(crate) members: Vec<Controller<'a>>,
+    pub members: Vec<Controller<'a>>,
     /// As the leader lists them: brokers, too.
-    pub(crate) observers: Vec<Member>,
+    pub observers: Vec<Member>,
     /// Nodes respond at given addresses, but none at an advertised one, as behind a port-forward.
     /// Then a missing response says nothing about a node.
-    pub(crate) is_outside: bool,
+    pub is_outside: bool,
 }
 
-pub(crate) struct Controller<'a> {
-    pub(crate) id: NodeId,
-    pub(crate) voter: Option<&'a VoterView>,
+pub struct Controller<'a> {
+    pub id: NodeId,
+    pub voter: Option<&'a VoterView>,
     /// From the voter set, or else from its registration.
-    pub(crate) address: Option<HostPort>,
+    pub address: Option<HostPort>,
     /// Why it did not respond at `address`.
-    pub(crate) error: Option<String>,
+    pub error: Option<String>,
+    /// The result at `address`.
+    pub answer: Option<&'a Answer>,
     /// It may have responded at another address.
-    pub(crate) view: Option<&'a View>,
-    pub(crate) progress: Option<Member>,
+    pub view: Option<&'a VoterFacts>,
+    pub progress: Option<Member>,
     /// The time since another controller last had contact with it.
-    pub(crate) silent_ms: Option<u64>,
+    pub silent_ms: Option<u64>,
 }
 
 /// What the leader knows of these replicas.
@@ -57,7 +59,7 @@ fn progress_of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Ve
 }
 
 impl<'a> Quorum<'a> {
-    pub(crate) fn new(answers: &'a [Answer]) -> Self {
+    pub fn new(answers: &'a [Answer]) -> Self {
         let views = answers.iter();
         let views = views.filter_map(|it| Some((&it.address, it.view.as_ref().ok()?)));
         let mut views: Vec<_> = views.collect();
@@ -95,26 +97,89 @@ impl<'a> Quorum<'a> {
         quorum
     }
 
+    /// Whether a running node has collected the answers. A node asks only the voters.
+    pub fn is_watched(&self) -> bool {
+        self.answers
+            .iter()
+            .any(|answer| matches!(answer.way, Way::Watched(_)))
+    }
+
+    /// The views that the kraftd controllers have of themselves.
+    pub fn own_views(&self) -> impl Iterator<Item = &'a OwnView> + Clone {
+        self.members
+            .iter()
+            .filter_map(|member| member.view?.own.as_ref())
+    }
+
+    /// The leader's report, and what the other controllers add.
+    pub(super) fn report(&self) -> QuorumView {
+        let voters = self.voters.iter().map(|voter| {
+            let known = self.members.iter().find(|member| member.id == voter.key.id);
+            known
+                .and_then(|member| member.progress)
+                .unwrap_or_else(|| Member::unknown(voter.key.id))
+        });
+        let leader = self.leader();
+        let notes = leader.and_then(|view| Some(view.own.as_ref()?.notes.clone()));
+        let refusals = self.own_views().flat_map(|own| &own.report.refusals);
+        let protections = self
+            .own_views()
+            .map(|own| (own.key.id, own.report.protections[..].into()));
+        QuorumView {
+            is_whole: leader.is_some(),
+            notes: notes.unwrap_or_default(),
+            refused: refusals.filter_map(Refusal::excluded_node).collect(),
+            java_voters: self.java_voters(),
+            protections: protections.collect(),
+            ..QuorumView::new(
+                leader.and_then(VoterFacts::leader),
+                voters.collect(),
+                self.observers.iter().copied(),
+            )
+        }
+    }
+
+    /// Where the leader has responded directly.
+    pub fn leader_address(&self) -> Option<&'a HostPort> {
+        let (address, _) = self.leader().and(self.views.first())?;
+        self.answers
+            .iter()
+            .all(|answer| answer.way != Way::Forwarded)
+            .then_some(address)
+    }
+
+    /// Whether the metadata.version is too low for the controllers to tell the id of the cluster.
+    pub fn hides_cluster_id(&self) -> bool {
+        let version = self
+            .newest()
+            .and_then(|view| MetadataVersion::from_level(view.level(METADATA_VERSION)));
+        version.is_some_and(|version| !version.controller_registration())
+    }
+
     /// The most current view.
-    pub(crate) fn newest(&self) -> Option<&'a View> {
+    pub fn newest(&self) -> Option<&'a VoterFacts> {
         self.views.first().map(|(_, view)| *view)
     }
 
     /// The view of the leader, if it responded as such.
-    pub(crate) fn leader(&self) -> Option<&'a View> {
+    pub fn leader(&self) -> Option<&'a VoterFacts> {
         self.newest().filter(|it| it.replication.is_some())
     }
 
     /// Those that have responded.
-    pub(crate) fn java_voters(&self) -> Vec<NodeId> {
+    pub fn java_voters(&self) -> Vec<NodeId> {
         let java = self.members.iter().filter(|member| {
-            member.voter.and(member.view).and_then(View::implementation) == Some("Java")
+            member
+                .voter
+                .and(member.view)
+                .and_then(VoterFacts::implementation)
+                == Some("Java")
         });
         Vec::from_iter(java.map(|member| member.id))
     }
 
     /// The cluster of a node that does not belong to this one.
-    pub(crate) fn other_cluster<'v>(&self, view: &'v View) -> Option<&'v str> {
+    pub fn other_cluster<'v>(&self, view: &'v VoterFacts) -> Option<&'v str> {
         let id = view.cluster_id.as_deref();
         id.filter(|_| id != self.cluster_id)
     }
@@ -128,15 +193,24 @@ impl<'a> Quorum<'a> {
     fn member(&self, id: NodeId, progress: &[Member]) -> Controller<'a> {
         let voter = self.voters.iter().find(|it| it.key.id == id);
         let responded = self.views.iter().find(|(_, it)| it.id == Some(id));
-        let address = voter
-            .and_then(|it| it.endpoint.as_ref().map(address_of))
+        let watched = self
+            .answers
+            .iter()
+            .find(|answer| answer.way == Way::Watched(id));
+        let address = watched
+            .map(|answer| answer.address.clone())
+            .or_else(|| voter?.endpoint.as_ref().map(address_of))
             .or_else(|| self.newest()?.registered.get(&id).cloned())
             .or_else(|| responded.map(|it| it.0.clone()));
         let mut answers = self.answers.iter();
-        let answer = answers.find(|it| Some(&it.address) == address.as_ref());
+        let answer =
+            watched.or_else(|| answers.find(|known| Some(&known.address) == address.as_ref()));
         let error = match answer.map(|it| &it.view) {
+            None if self.is_watched() => None,
             None => Some("its address on this listener is unknown".to_owned()),
-            Some(Err(error)) => Some(error.to_string()),
+            Some(Err(_)) => answer
+                .and_then(Answer::failure)
+                .map(|call| call.error.clone()),
             Some(Ok(view)) => match (self.other_cluster(view), view.id) {
                 (Some(other), _) => Some(format!("a node of cluster {other} responds there")),
                 (_, Some(other)) if other != id => Some(format!("node {other} responds there")),
@@ -156,6 +230,7 @@ impl<'a> Quorum<'a> {
             id,
             voter,
             address,
+            answer,
             error,
             view: at_address.or_else(|| responded.map(|it| it.1)),
             progress,
@@ -166,7 +241,7 @@ impl<'a> Quorum<'a> {
     }
 
     /// The role of a member that responded. Java reports none, so its leader has to show it.
-    pub(crate) fn role(&self, member: &Controller<'a>) -> Option<RoleName> {
+    pub fn role(&self, member: &Controller<'a>) -> Option<RoleName> {
         let view = member.view?;
         Some(match (&view.own, view.hint.as_ref()?.leader) {
             (Some(own), _) => own.role.clone(),
@@ -181,16 +256,17 @@ impl<'a> Quorum<'a> {
 
 /// Whether a node is its own only voter beside a larger quorum that works without it. Its epoch
 /// then says nothing, unless it shows the jump of `kraftd recover`.
-fn is_apart(view: &View, all: &[(&HostPort, &View)]) -> bool {
-    let has_observers = |own: &View| own.replication.iter().any(|led| !led.observers.is_empty());
+fn is_apart(view: &VoterFacts, all: &[(&HostPort, &VoterFacts)]) -> bool {
+    let has_observers =
+        |own: &VoterFacts| own.replication.iter().any(|led| !led.observers.is_empty());
     // The remedy for a dynamic voter is a new format, so it must not hit the brokers' controller.
     let is_dynamic = view
         .voters
         .iter()
         .any(|voter| !voter.key.directory.is_nil());
     let is_used = is_dynamic && has_observers(view);
-    let ids = |own: &View| BTreeSet::from_iter(own.voters.iter().map(|voter| voter.key.id));
-    let works = |other: &View| {
+    let ids = |own: &VoterFacts| BTreeSet::from_iter(own.voters.iter().map(|voter| voter.key.id));
+    let works = |other: &VoterFacts| {
         let size = other.voters.len();
         let agreeing = all
             .iter()
@@ -203,17 +279,21 @@ fn is_apart(view: &View, all: &[(&HostPort, &View)]) -> bool {
     view.voters.len() == 1 && all.iter().any(|(_, other)| works(other))
 }
 
-fn is_outside(answers: &[Answer], views: &[(&HostPort, &View)]) -> bool {
+fn is_outside(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
+    if answers.iter().any(|answer| answer.way == Way::Forwarded) {
+        return true;
+    }
     let named = views.iter().flat_map(|(_, view)| view.targets());
     let advertised = Vec::from_iter(named.filter_map(|(address, id)| id.and(Some(address))));
     let is_given = |address: &HostPort| {
         answers
             .iter()
-            .any(|it| it.is_bootstrap && it.address == *address)
+            .any(|it| it.way == Way::Given && it.address == *address)
     };
     let mut responding = views.iter().map(|(address, _)| *address);
     // A wrong advertised address looks the same, unless other nodes do reach this one.
-    let has_observers = |view: &View| view.replication.iter().any(|it| !it.observers.is_empty());
+    let has_observers =
+        |view: &VoterFacts| view.replication.iter().any(|it| !it.observers.is_empty());
     let has_others = views
         .iter()
         .any(|(_, it)| it.voters.len() > 1 || has_observers(it));
@@ -228,7 +308,7 @@ fn is_outside(answers: &[Answer], views: &[(&HostPort, &View)]) -> bool {
 
 impl Controller<'_> {
     /// The directory id in the voter set, or else the one that the node reports.
-    pub(crate) fn directory(&self) -> Option<Uuid> {
+    pub fn directory(&self) -> Option<Uuid> {
         let own = self.view.and_then(|it| Some(it.own.as_ref()?.key));
         let keys = [
             self.voter.map(|it| it.key),
@@ -239,7 +319,7 @@ impl Controller<'_> {
         directories.find(|it| !it.is_nil())
     }
 
-    pub(crate) fn log_end(&self) -> Option<i64> {
+    pub fn log_end(&self) -> Option<i64> {
         let own = self.view.and_then(|it| Some(it.own.as_ref()?.log_end));
         self.progress.and_then(|it| it.log_end).or(own)
     }

@@ -1,0 +1,130 @@
+//! Why the quorum has no leader, or none that commits.
+
+use super::voters::{DELAY_MS_MAX, finding, other_directory, recovering};
+use crate::advice::checks::histories::{self, Side};
+use crate::advice::facts::members::{Controller, Quorum};
+use crate::advice::facts::voter::VoterFacts;
+use crate::advice::{Check, Finding, health};
+use crate::types::split::Split;
+use crate::types::{Offset, majority};
+
+pub(super) fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
+    let views = || quorum.views.iter().filter_map(|(_, it)| it.own.as_ref());
+    let frozen = views()
+        .find(|view| view.split.is_some_and(Split::awaits_choice))?
+        .key
+        .id;
+    let split = views().filter_map(|it| it.split).max()?;
+    let epoch = quorum.leader().and_then(VoterFacts::epoch);
+    let found = if epoch >= Some(split.epoch.least_jump().0) {
+        let what = format!("Node {frozen} still waits for the choice of a history.");
+        let advice = "The quorum has continued without it. Restart it with the --keep-history of \
+                      the other voters, or stop it and move its __cluster_metadata-0 away.";
+        finding(Check::TwoHistories, what, advice)
+    } else {
+        histories::finding(split, |id| {
+            let own = views().find(|it| it.key.id == id)?;
+            Some(Side {
+                log_end: Offset(own.log_end),
+                topics: own.topics,
+            })
+        })
+    };
+    Some(Finding {
+        controller: Some(frozen.0),
+        ..found
+    })
+}
+
+/// For a command, which has only the answers.
+pub(super) fn missing_leader(quorum: &Quorum<'_>) -> Option<Finding> {
+    let newest = quorum.newest().filter(|it| it.replication.is_none())?;
+    if newest.denied.contains(&"DESCRIBE") {
+        let what = "The controllers deny DescribeQuorum.".to_owned();
+        let advice = "Use --command-config with a user that has DESCRIBE on the cluster.";
+        return Some(finding(Check::Denied, what, advice));
+    }
+    if quorum.is_outside {
+        return Some(leader_from_outside(quorum, newest));
+    }
+    Some(no_leader(quorum))
+}
+
+pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
+    let members = quorum.members.iter();
+    let responding =
+        members.filter(|it| it.voter.is_some() && (it.view.is_some() || it.error.is_none()));
+    let recovering = responding.clone().filter_map(recovering).count();
+    let has_stopped = |member: &&Controller<'_>| {
+        let split = member.view.and_then(|view| view.own.as_ref()?.split);
+        split.is_some_and(|split| split.kept.is_none())
+    };
+    let stopped = responding.clone().filter(has_stopped).count();
+    let is_replaced = |it: &&Controller<'_>| other_directory(quorum, it).is_some();
+    let replaced = responding.clone().filter(is_replaced).count();
+    let (responding, voters) = (responding.count(), quorum.voters.len());
+    let needed = majority(voters);
+    let what = match voters {
+        0 => "No leader responds, and no controller reports the voter set.".to_owned(),
+        _ => format!(
+            "No leader responds. Responding voters: {responding} of {voters}; an election needs \
+             {needed}."
+        ),
+    };
+    let advice = match responding < needed {
+        true => "Start the missing voters on their own directories; do not format them.",
+        false if responding - replaced < needed => {
+            "Too few voters have their own directories. Start them on these, or use `kraftd \
+             recover` with the directory of an intact voter."
+        }
+        false if responding - stopped < needed => {
+            "A voter with another history does not vote. Start any missing voter, and keep all \
+             logs."
+        }
+        false if responding - recovering < needed => {
+            "Too few voters are intact to elect a leader alone. Start any missing voter, \
+             or follow the advice in the log of a recovering voter."
+        }
+        false => "An election may be under way. If this lasts, the logs of the voters say why.",
+    };
+    finding(Check::NoLeader, what, advice)
+}
+
+/// The leader did not respond, so only the view of another node can tell whether there is one.
+fn leader_from_outside(quorum: &Quorum<'_>, newest: &VoterFacts) -> Finding {
+    let advice = "Run this command where the advertised addresses work, or add a port-forward to \
+                  each controller to --bootstrap-controller.";
+    let leader = quorum
+        .members
+        .iter()
+        .find(|it| Some(it.id) == newest.leader());
+    let failure = leader.and_then(|it| Some((it.address.as_ref()?, it.error.as_ref()?)));
+    let (check, what) = match (newest.leader(), failure) {
+        (Some(id), Some((at, error))) => (
+            Check::OutOfReach,
+            format!("Node {id} is named as the leader, but cannot be reached at {at}: {error}."),
+        ),
+        (None, _) if newest.hint.is_some() => (
+            Check::NoLeader,
+            "The controllers that can be reached from here have no leader.".to_owned(),
+        ),
+        _ => (
+            Check::OutOfReach,
+            "The leader cannot be reached from here.".to_owned(),
+        ),
+    };
+    finding(check, what, advice)
+}
+
+/// The leader's write is overdue, and the other voters that fetch are no majority.
+pub(super) fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
+    let own = quorum.leader()?.own.as_ref()?;
+    let ms = own.disk_overdue_ms?;
+    let others = quorum.members.iter().filter(|it| it.id != own.key.id);
+    let fetches = others.filter_map(|it| it.voter.and(it.progress)?.fetch_age_ms);
+    let fetching = fetches.filter(|ms| *ms < DELAY_MS_MAX).count();
+    let disk = health::slow_disk(format_args!("node {}", own.key.id), ms);
+    let what = format!("The quorum cannot commit without its leader. {disk}");
+    let advice = "Check that disk, and start any missing voter.";
+    (fetching < majority(quorum.voters.len())).then(|| finding(Check::CommitsStalled, what, advice))
+}

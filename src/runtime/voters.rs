@@ -1,0 +1,121 @@
+//! Asks the other voters for their own views, so that a node's page knows what `kraftd quorum`
+//! knows. Only kraftd adds its whole view to DescribeQuorum.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use super::status::Probed;
+use crate::advice::checks::quorum;
+use crate::advice::facts::node::{Heard, leadership};
+use crate::advice::facts::voter::VoterFacts;
+use crate::advice::health;
+use crate::node::{Replica, Status};
+use crate::observe::live::Live;
+use crate::server::PeerSettings;
+use crate::tools::quorum::view;
+use crate::types::reason::{CallStep, Reason};
+use crate::types::{HostPort, NodeId, Uuid};
+
+const TICK: Duration = Duration::from_secs(1);
+/// The pause between two queries of a voter: while something is wrong, and otherwise.
+const ALERT_PAUSE: Duration = Duration::from_secs(2);
+const CALM_PAUSE: Duration = Duration::from_secs(10);
+/// The voter logs each refused login, and each denial.
+const REFUSED_PAUSE: Duration = Duration::from_secs(30);
+const DENIED_PAUSE: Duration = Duration::from_secs(600);
+
+/// What this node knows of one process of a voter.
+struct Known {
+    incarnation: Option<Uuid>,
+    asked_at: Instant,
+    heard: Heard,
+    /// A failed query does not outdate the implementation and the protections in this view.
+    last_view: Option<VoterFacts>,
+}
+
+impl Known {
+    fn is_due(&self, status: &Status, pause: Duration) -> bool {
+        self.asked_at.elapsed()
+            >= match &self.heard.view {
+                Ok(view) if view.implementation().is_none() => DENIED_PAUSE,
+                Err(Reason::Failed(call))
+                    if matches!(call.step, CallStep::Tls | CallStep::Login) && !pause.is_zero() =>
+                {
+                    REFUSED_PAUSE
+                }
+                _ if self.heard.under != leadership(status) => Duration::ZERO,
+                Err(_) => pause.min(ALERT_PAUSE),
+                Ok(_) => pause,
+            }
+    }
+}
+
+/// Runs until its task is dropped.
+pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Arc<Probed>) {
+    let mut known = BTreeMap::<NodeId, Known>::new();
+    loop {
+        let is_wanted = timeout(TICK, live.voters().wanted()).await.is_ok();
+        let (status, asked_at) = (live.status(), Instant::now());
+        let process = |id| Some(live.published().image.controllers().get(&id)?.incarnation);
+        known.retain(|id, old| {
+            old.incarnation == process(*id) && status.voters.iter().any(|voter| voter.id == *id)
+        });
+        let findings = quorum::findings(&live.quorum_facts(&status), status.at);
+        let has_fault = |voter: &Replica| health::fault(&status, voter).is_some();
+        let pause = match findings.iter().any(|found| found.is_problem())
+            || status.voters.iter().any(has_fault)
+        {
+            _ if is_wanted => Duration::ZERO,
+            true => ALERT_PAUSE,
+            false => CALM_PAUSE,
+        };
+        let queries = status.voters.iter().filter_map(|voter| {
+            let (id, old) = (voter.id, known.get(&voter.id));
+            let address = HostPort::parse(voter.address.as_deref()?)?;
+            let is_due = id != status.node_id && old.is_none_or(|old| old.is_due(&status, pause));
+            is_due.then(|| {
+                let (peers, last) = (peers.clone(), old.and_then(|old| old.last_view.clone()));
+                async move {
+                    (
+                        id,
+                        Box::pin(view::refresh(&peers, &address, id, last)).await,
+                    )
+                }
+            })
+        });
+        let queries = JoinSet::from_iter(queries);
+        for (id, view) in queries.join_all().await {
+            let last_view = view.clone().ok().or_else(|| known.remove(&id)?.last_view);
+            let heard = Heard {
+                under: leadership(&status),
+                view,
+            };
+            known.insert(
+                id,
+                Known {
+                    incarnation: process(id),
+                    asked_at,
+                    heard,
+                    last_view,
+                },
+            );
+        }
+        let views = known
+            .iter()
+            .filter_map(|(id, old)| Some((*id, old.last_view.as_ref()?)));
+        let is_kraftd = views
+            .clone()
+            .filter_map(|(id, view)| view.implementation().map(|_| (id, view.own.is_some())));
+        probed.is_kraftd.store(Arc::new(is_kraftd.collect()));
+        let protections = views
+            .filter_map(|(id, view)| Some((id, view.own.as_ref()?.report.protections[..].into())));
+        probed.protections.store(Arc::new(protections.collect()));
+        let heard = known.iter().map(|(id, old)| (*id, old.heard.clone()));
+        live.voters()
+            .publish(heard.collect(), is_wanted.then_some(asked_at));
+    }
+}
