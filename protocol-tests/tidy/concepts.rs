@@ -19,6 +19,11 @@ const RULES: &[[&str; 3]] = &[
         r"pub(\([^)]*\))? mod ",
         "a private module, and export the items that other rules need",
     ],
+    [
+        " ! advice",
+        r"Finding(::\w+\(| \{)[^;]*\bCheck::",
+        "a fact of `ClusterFacts`, and a rule in `advice::checks`",
+    ],
     ["", "const SILENT_MS", "a limit of `types::silence`"],
     [
         "",
@@ -87,4 +92,6 @@ fn second_forms_are_found_only_where_they_are_retired() {
     assert_eq!(lines("src/advice/a.rs"), [4, 1]);
     assert_eq!(lines("src/raft/a.rs"), [4]);
     assert!(lines("compat/a.rs").is_empty());
+    let count = |path| retired(&Source::new(path, "a(Finding::new(Check::Lag));")).len();
+    assert_eq!(["src/cli/a.rs", "src/advice/a.rs"].map(count), [1, 0]);
 }

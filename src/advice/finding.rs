@@ -69,7 +69,7 @@ pub struct Effect {
 }
 
 impl Finding {
-    pub fn new(
+    pub(super) fn new(
         check: Check,
         severity: Severity,
         text: impl Into<String>,

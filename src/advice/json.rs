@@ -77,7 +77,8 @@ pub fn document<'a>(
         "truncated": lists.any(Listed::is_cut),
         "explanations": null,
         "sharedRemedies": shared(verdict, at),
-        "unchecked": verdict.unchecked,
+        "unchecked": verdict.gaps,
+        "uncheckedChecks": Value::from_iter(verdict.unchecked.iter().map(|check| check.name())),
     });
     let findings = Json::array(verdict.findings.iter().map(move |it| finding(it, at)));
     let explanations = ("explanations", Json::array(explanations));

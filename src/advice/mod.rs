@@ -1,11 +1,13 @@
 //! What is wrong with a cluster, since when, and what to do. `docs/status.md` lists the checks.
 //!
-//! A [`Subject`] is an image with its [`Counts`] and its [`Timeline`]. [`Verdict::new`] checks it
-//! and adds the findings about the quorum. Command line, API, page and metrics show that verdict,
-//! with the same sentences.
+//! A [`Subject`] has the `facts`: an image with its [`Counts`] and its [`Timeline`], and the
+//! [`ClusterFacts`]. [`diagnose`] runs the `checks` on it, whose findings have `remedies`. Command
+//! line, API, page and metrics show that one [`Verdict`]. The questions `stop`, `plan`, `elect` and
+//! `access` read the same facts.
 
 pub mod access;
 pub mod checks;
+mod diagnosis;
 pub mod elect;
 pub mod facts;
 mod finding;
@@ -20,6 +22,7 @@ mod tests;
 mod verdict;
 
 pub use self::checks::table::Check;
+pub use self::diagnosis::diagnose;
 pub use self::facts::cluster::ClusterFacts;
 pub use self::facts::condition::{ByCondition, Condition};
 pub use self::facts::counts::{Counts, Load};

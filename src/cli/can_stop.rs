@@ -8,8 +8,9 @@ use serde_json::json;
 
 use super::past::Past;
 use super::remote::SourceArgs;
-use super::{progress, quorum, report, status, watch};
+use super::{progress, quorum, report, watch};
 use crate::advice::checks::quorum::lacks_leader;
+use crate::advice::checks::source::of_obstacle;
 use crate::advice::facts::broker::BrokerFacts;
 use crate::advice::stop::{Answer, Evidence, Nodes, Proof, Question, Reply, waves};
 use crate::advice::{Check, ClusterFacts, Finding, Severity};
@@ -128,8 +129,8 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
         Err(failure) if failure.kind == FailureKind::Hidden => return Err(failure),
         Err(failure) => {
             let kind = failure.kind;
-            let (_, cause, advice) = status::without_metadata(failure)?;
-            let mut answer = Answer::unknown(vec![format!("{cause}."), advice]);
+            let found = of_obstacle(&failure).ok_or(failure)?;
+            let mut answer = Answer::unknown(vec![found.text, found.advice]);
             answer.lines.extend(denial(&quorum::findings(&facts)));
             answer.is_final = matches!(kind, FailureKind::TooNew | FailureKind::Denied)
                 || (kind == FailureKind::Rejected && facts.controllers().hides_cluster_id());

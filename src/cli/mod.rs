@@ -9,6 +9,7 @@ mod access;
 mod backup;
 mod can_stop;
 pub mod check_config;
+mod collect;
 mod configuration;
 mod container;
 mod diff;

@@ -95,15 +95,15 @@ fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
     };
     report::note(&failure.text);
     // An error about a topic or a broker needs this explanation, too.
-    report::note(&view.source());
-    let mut warnings = view.gaps();
+    report::note(&view.limits.origin(&view.image));
+    let mut warnings = view.limits.gaps();
     warnings.push(
         "The plan does not know hidden topics, cordoned directories, or brokers that are shutting \
          down. A drained broker keeps its replicas of hidden topics."
             .to_owned(),
     );
     Ok(Basis {
-        hides_reassignments: view.hides_reassignments(),
+        hides_reassignments: view.limits.refusal.is_some(),
         image: view.image,
         quorum: quorum::facts_of(remote, Vec::from_iter(view.leader)).quorum,
         min_isr: args.min_isr.map(usize::from),

@@ -5,9 +5,10 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use clap::{ArgGroup, Args};
 
-use super::past::{Past, files_end};
+use super::past::Past;
 use super::progress::phase;
 use super::{network, path, report};
+use crate::advice::facts::source::files_end;
 use crate::advice::remedies::Connection;
 use crate::observe::origin::Origin;
 use crate::runtime::observer::Observer;
@@ -311,7 +312,10 @@ impl SourceArgs {
     /// For an answer that people act on: files may be older than the cluster.
     pub(super) fn staleness(&self, past: &Past) -> Option<String> {
         let now = Timestamp(jiff::Timestamp::now().as_millisecond());
-        let end = self.source.as_ref().map(|_| files_end(past, now))?;
+        let end = self
+            .source
+            .as_ref()
+            .map(|_| files_end(past.provenance.applied(), now))?;
         Some(format!("{end}; later changes are unknown."))
     }
 

@@ -14,7 +14,7 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
         true => "Leaders are balanced within each rack.",
         false => "Leaders are balanced.",
     };
-    let checks = || verdict.findings.iter().map(|it| it.check);
+    let checks = || verdict.findings().iter().map(|it| it.check);
     let is_skewed = checks().any(|it| matches!(it, Check::LeaderSkew | Check::LeadersNotPreferred));
     let has_upgrade = checks().any(Check::is_upgrade);
     let answers = [
@@ -24,7 +24,7 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);
     let survival = survival(subject);
     let texts = answers.map(|(_, text)| text).chain([survival.as_str()]);
-    let applies = verdict.severity == Severity::Healthy && subject.scope == Scope::Cluster;
+    let applies = verdict.severity() == Severity::Healthy && subject.scope == Scope::Cluster;
     applies.then(|| Vec::from_iter(texts).join(" "))
 }
 
@@ -42,15 +42,15 @@ pub(super) fn text(
         lines.push(format!("{title}: {}", headline(finding, subject)));
         lines.extend(details(finding, subject, bootstrap, "  "));
     }
-    match verdict.severity {
-        Severity::Healthy => lines.push(format!("Healthy: {}", lowercase(&verdict.summary))),
+    match verdict.severity() {
+        Severity::Healthy => lines.push(format!("Healthy: {}", lowercase(verdict.summary()))),
         Severity::Unknown if subject.is_some() => {
             lines.push(format!(
                 "No problem was found. In all: {}",
-                lowercase(&verdict.overview)
+                lowercase(verdict.overview())
             ));
         }
-        _ if subject.is_none() => lines.push(verdict.overview.clone()),
+        _ if subject.is_none() => lines.push(verdict.overview().to_owned()),
         _ => {}
     }
     lines.extend(fine.map(|it| format!("  {it}")));
@@ -64,22 +64,22 @@ pub(super) fn text(
     }
     lines.extend(
         verdict
-            .unchecked
+            .gaps()
             .iter()
             .map(|what| format!("Not checked: {what}.")),
     );
     let is_prominent = |finding: &&Finding| finding.check == Check::ProtectionOff;
-    let prominent = verdict.findings.iter().filter(is_prominent);
+    let prominent = verdict.findings().iter().filter(is_prominent);
     lines.extend(
         prominent.map(|found| format!("{} {} [{}]", found.text, found.advice, found.check)),
     );
     let shown = subject.map_or(0, Subject::examples_max);
     let shared = verdict.shared_remedies();
-    for explanation in verdict.explanations.iter().take(shown) {
+    for explanation in verdict.explanations().iter().take(shown) {
         lines.push(String::new());
         lines.extend(explained(explanation, &shared, bootstrap));
     }
-    if verdict.explanations.len() > shown {
+    if verdict.explanations().len() > shown {
         let first = count(shown, "partition");
         lines.push(format!("These are the first {first}; --all explains all."));
     }
@@ -88,7 +88,7 @@ pub(super) fn text(
         lines.extend(remedy.command(bootstrap).map(|it| format!("  {it}")));
     }
     let advice = verdict
-        .findings
+        .findings()
         .iter()
         .filter(|found| !found.is_problem() && !found.check.is_loss());
     for (at, finding) in advice.filter(|finding| !is_prominent(finding)).enumerate() {

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::remote::RemoteArgs;
 use super::{network, report};
 use crate::advice::ClusterFacts;
+use crate::advice::Fact;
 use crate::advice::facts::broker::{BrokerFacts, Brokers, WATCH_MS};
 use crate::advice::facts::meter::Meter;
 use crate::advice::facts::meter::job::Pace;
@@ -16,6 +17,7 @@ use crate::image::Image;
 use crate::runtime::{Client, Measurement};
 use crate::server::brokers::Rounds;
 use crate::tools::elect::answers::Listener;
+use crate::types::reason::Reason;
 use crate::types::{BrokerEpoch, Diagnosis, Failure};
 
 /// Blocked producers leave a gap in few partitions, so the sample is large.
@@ -33,6 +35,7 @@ const LIMIT: Duration = Duration::from_millis(WATCH_MS);
 pub(super) struct Watched {
     diagnoses: Vec<(BrokerEpoch, Diagnosis)>,
     measured: Brokers,
+    sampling: Fact<()>,
     /// The caller must look at the cluster again.
     pub(super) took_long: bool,
 }
@@ -49,6 +52,7 @@ impl Watched {
             .notes
             .extend(current.map(|(_, diagnosis)| diagnosis.note()));
         facts.merge(self.measured);
+        facts.sampling = self.sampling;
     }
 }
 
@@ -76,8 +80,11 @@ pub(super) fn watch(
         return Ok(Watched::default());
     };
     let Some(Listener::Named(name)) = Listener::with(image, &brokers.addresses) else {
-        report::note("sick brokers may go unnoticed: the brokers list unregistered addresses");
-        return Ok(Watched::default());
+        let why = Reason::Other("the brokers list unregistered addresses".to_owned());
+        return Ok(Watched {
+            sampling: Fact::Missing(why),
+            ..Watched::default()
+        });
     };
     network::with_client(remote.broker_client()?, None, async |client: &Client| {
         let (settings, id, name) = (&client.settings, &brokers.cluster_id, Some(name.to_owned()));
@@ -90,12 +97,12 @@ pub(super) fn watch(
             start: Instant::now(),
             is_announced: Cell::new(false),
         };
-        let (diagnoses, measured) = tokio::join!(
+        let ((diagnoses, sampling), measured) = tokio::join!(
             async {
                 if examines {
                     wait.until_clear(rounds, image).await
                 } else {
-                    Vec::new()
+                    Default::default()
                 }
             },
             async {
@@ -109,6 +116,7 @@ pub(super) fn watch(
         Watched {
             diagnoses,
             measured,
+            sampling,
             took_long: wait.start.elapsed() > QUICK,
         }
     })
@@ -158,7 +166,7 @@ impl Wait {
         &self,
         mut rounds: Rounds,
         image: &Image,
-    ) -> Vec<(BrokerEpoch, Diagnosis)> {
+    ) -> (Vec<(BrokerEpoch, Diagnosis)>, Fact<()>) {
         let found = loop {
             let found = rounds.next(image).await;
             let is_clear =
@@ -168,10 +176,8 @@ impl Wait {
             }
             self.announce(QUICK, "sick");
         };
-        if let Some(why) = rounds.take_obstacle() {
-            report::note(&format!("sick brokers may go unnoticed: {why}"));
-        }
+        let sampling = Fact::new((), rounds.take_obstacle().map(Reason::Other));
         let with_epoch = |known: Diagnosis| Some((image.broker(known.broker)?.epoch, known));
-        found.into_iter().filter_map(with_epoch).collect()
+        (found.into_iter().filter_map(with_epoch).collect(), sampling)
     }
 }

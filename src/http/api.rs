@@ -6,11 +6,12 @@ use hyper::StatusCode;
 use serde_json::{Value, json};
 
 use super::document;
-use super::facts::{Facts, applied};
+use super::facts::Facts;
 use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
 use super::workers::Workers;
+use crate::advice::diagnose;
 use crate::advice::remedies::Connection;
 use crate::advice::{self, Scope, Subject, health};
 use crate::node::{Replica, Status};
@@ -39,7 +40,7 @@ pub(super) fn ready(reader: Option<&Reader>, starting: String) -> Response {
             let ((status, now), end) = (live.status_now(), Provenance::of(&live.published()));
             (
                 status.role.to_string(),
-                health::why_not_ready(&status, applied(end), now),
+                health::why_not_ready(&status, end.applied(), now),
             )
         }
     };
@@ -72,7 +73,7 @@ pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Resul
         "complete": status.incomplete.is_none(),
         "provenance": Leaf::Provenance(provenance).json(false),
     });
-    let (verdict, counts) = (facts.verdict(&subject), Arc::clone(&facts.metadata.counts));
+    let (verdict, counts) = (diagnose(&subject), Arc::clone(&facts.metadata.counts));
     document::respond(downloads, move |out| {
         advice::json::document(&verdict, Some(&counts), Connection::UNKNOWN, &source)
             .write_line(out)

@@ -5,14 +5,11 @@ use std::sync::Arc;
 use super::reader::Metadata;
 use crate::advice::access::{Answer, Evidence, Question};
 use crate::advice::checks::agreement::with_authorizer;
-use crate::advice::checks::node;
-use crate::advice::checks::quorum;
-use crate::advice::health::{self, Applied};
-use crate::advice::{ClusterFacts, Scope, Severity, Subject, Verdict, stop};
+use crate::advice::health::{self};
+use crate::advice::{ClusterFacts, Scope, Subject, stop};
 use crate::controller::Settings;
 use crate::net::Expiry;
 use crate::node::Status;
-use crate::observe::Provenance;
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{Failure, NodeId, Timestamp};
@@ -26,13 +23,9 @@ pub(super) struct Facts {
     pub(super) certificates: Vec<(String, Expiry)>,
 }
 
-pub(super) const fn applied(Provenance { offset, time, .. }: Provenance) -> Applied {
-    Applied { offset, time }
-}
-
 impl Facts {
     pub(super) fn why_not_ready(&self) -> Option<String> {
-        health::why_not_ready(&self.status, applied(self.metadata.provenance), self.now)
+        health::why_not_ready(&self.status, self.metadata.provenance.applied(), self.now)
     }
 
     /// `kraftd` or `Java`.
@@ -111,17 +104,5 @@ impl Facts {
             scope: Scope::Cluster,
             lists_all: false,
         }
-    }
-
-    pub(super) fn verdict(&self, subject: &Subject<'_>) -> Verdict {
-        let (status, now) = (&self.status, self.now);
-        let findings = quorum::findings(&self.cluster, now);
-        let overview = node::overview(status, &self.metadata.image, now);
-        let mut verdict = Verdict::new(Some(subject), findings, overview);
-        let lacks_voters = status.source.is_some() && matches!(subject.scope, Scope::Cluster);
-        if lacks_voters && verdict.severity == Severity::Healthy {
-            (verdict.severity, verdict.title) = (Severity::Unknown, "No problem found");
-        }
-        verdict
     }
 }

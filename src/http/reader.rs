@@ -194,7 +194,7 @@ impl Reader {
     }
 
     fn counted(&self, image: Image, provenance: Provenance, counts: &mut Arc<Counts>) -> Metadata {
-        let min_isr = Defaults::new(&image, self.settings.min_isr());
+        let min_isr = Defaults::new(&image, self.live.min_isr(self.settings.min_isr()));
         Arc::make_mut(counts).update(&image, min_isr);
         Metadata {
             image,

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::recent::Recent;
 use super::refreshed::Refreshed;
 use crate::advice::ClusterFacts;
+use crate::advice::Fact;
 use crate::advice::checks::quorum::doubt_voters;
 use crate::advice::facts::broker::Brokers;
 use crate::advice::facts::node::{Heard, OwnNode, answers};
@@ -46,7 +47,8 @@ pub struct Live {
     recent: Recent,
     dir: PathBuf,
     rehearsed: ArcSwapOption<Counts>,
-    diagnoses: ArcSwap<Vec<Diagnosis>>,
+    diagnoses: ArcSwap<Fact<Vec<Diagnosis>>>,
+    min_isr: ArcSwapOption<usize>,
     measured: ArcSwapOption<Measured>,
     settings: ArcSwap<ControllerSettings>,
     voters: Refreshed<BTreeMap<NodeId, Heard>>,
@@ -65,6 +67,7 @@ impl Live {
             dir,
             rehearsed: ArcSwapOption::empty(),
             diagnoses: ArcSwap::default(),
+            min_isr: ArcSwapOption::empty(),
             measured: ArcSwapOption::empty(),
             settings: ArcSwap::default(),
             voters: Refreshed::default(),
@@ -117,7 +120,7 @@ impl Live {
     }
 
     /// Those of an observer's own watch.
-    pub fn set_diagnoses(&self, all: Vec<Diagnosis>) {
+    pub fn set_diagnoses(&self, all: Fact<Vec<Diagnosis>>) {
         self.diagnoses.store(Arc::new(all));
     }
 
@@ -128,6 +131,19 @@ impl Live {
             brokers,
             report,
         })));
+        if let Some(highest) = self.facts(&self.status()).min_isr(&self.published().image) {
+            self.min_isr.store(Some(Arc::new(highest)));
+        }
+    }
+
+    /// `min.insync.replicas` of the brokers' files. The last value of all brokers stays while one of
+    /// them restarts. `own` is a user's statement to an observer, or only a guess from the file of
+    /// a controller.
+    pub fn min_isr(&self, own: Option<usize>) -> Option<usize> {
+        let stated = own.filter(|_| self.status().only_observes);
+        stated
+            .or_else(|| self.min_isr.load().as_deref().copied())
+            .or(own)
     }
 
     pub fn set_settings(&self, own: ControllerSettings) {
@@ -191,6 +207,7 @@ impl Live {
     /// The same with the node's own measurements.
     pub fn facts(&self, status: &Arc<Status>) -> ClusterFacts {
         let mut facts = self.quorum_facts(status);
+        facts.sampling = Fact::new((), self.diagnoses.load().gap().cloned());
         facts.merge(
             self.measured()
                 .map(|own| own.brokers.clone())
@@ -204,9 +221,14 @@ impl Live {
     }
 
     pub fn set_status(&self, mut status: Status) {
-        status
-            .notes
-            .extend(self.diagnoses.load().iter().map(Diagnosis::note));
+        status.notes.extend(
+            self.diagnoses
+                .load()
+                .value()
+                .into_iter()
+                .flatten()
+                .map(Diagnosis::note),
+        );
 
         let own = self.protections.load_full().map(Arc::unwrap_or_clone);
         status

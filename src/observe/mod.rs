@@ -37,6 +37,7 @@ pub mod undo;
 pub use leaf::Leaf;
 pub use tree::{Directory, Node, Unknown, View};
 
+use crate::advice::health::Applied;
 use crate::node::Published;
 pub use crate::types::time::iso_time;
 use crate::types::{Epoch, Offset, Timestamp};
@@ -56,6 +57,13 @@ pub struct Provenance {
 }
 
 impl Provenance {
+    pub const fn applied(self) -> Applied {
+        Applied {
+            offset: self.offset,
+            time: self.time,
+        }
+    }
+
     /// The position of the image of an empty log.
     pub const NONE: Self = Self {
         offset: Offset(-1),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
-use crate::advice::{self, health::Applied};
+use crate::advice::{self};
 use crate::net::Tls;
 use crate::node::{Connection, Node, Reachability, Replica, Status};
 use crate::observe::Provenance;
@@ -127,10 +127,7 @@ impl Reporter {
 /// For the node's own view, so that commands show what its page shows.
 pub(super) fn report(live: &Live) -> NodeReport {
     let ((status, now), last) = (live.status_now(), Provenance::of(&live.published()));
-    let applied = Applied {
-        offset: last.offset,
-        time: last.time,
-    };
+    let applied = last.applied();
     NodeReport {
         refusals: refusals().report(status.node_id, tokio::time::Instant::now(), now),
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::brokers::{Brokers, MIN_ISR};
+use crate::advice::facts::source::BrokerView;
 use crate::advice::facts::voter::{Answer, VoterFacts};
-use crate::advice::{Check, Finding, Severity};
 use crate::config::HostPort;
 use crate::image::replayer::{OnFault, Replayer};
 use crate::image::{Image, configs};
@@ -14,7 +14,6 @@ use crate::records::{
 use crate::server::PeerSettings;
 use crate::server::brokers::listing::Reassignments;
 use crate::server::peer::{Connection, PeerError};
-use crate::types::format::count;
 use crate::types::ids::DIR_UNASSIGNED;
 use crate::types::layers::Place;
 use crate::types::{ErrorCode, Failure, FailureKind, NodeId, Offset, SecurityProtocol};
@@ -36,10 +35,7 @@ pub(crate) struct ClientView {
     pub(crate) image: Image,
     /// The leader's report, if the broker got one.
     pub(crate) leader: Option<Answer>,
-    address: HostPort,
-    /// Why reassignments are unknown.
-    refusal: Option<ErrorCode>,
-    topics_without_settings: usize,
+    pub(crate) limits: BrokerView,
 }
 
 impl ClientView {
@@ -82,101 +78,14 @@ impl ClientView {
             .and_then(|it| VoterFacts::forwarded(it, address));
         Ok(Self {
             image: reader.replayer.image().clone(),
+            limits: BrokerView {
+                address: address.clone(),
+                has_leader: leader.is_some(),
+                refusal,
+                topics_without_settings,
+            },
             leader,
-            address: address.clone(),
-            refusal,
-            topics_without_settings,
         })
-    }
-
-    pub(crate) const fn hides_reassignments(&self) -> bool {
-        self.refusal.is_some()
-    }
-
-    /// Where the view comes from.
-    pub(crate) fn source(&self) -> String {
-        format!(
-            "This answer has only what the broker at {} tells this user: {}. Topics on which the \
-             user lacks DESCRIBE are missing.",
-            self.address,
-            count(self.image.topic_count(), "topic")
-        )
-    }
-
-    /// What a client can know, but this one does not: sentences with the cause.
-    pub(crate) fn gaps(&self) -> Vec<String> {
-        let what = match self.leader {
-            Some(_) => "Running reassignments",
-            None => "The quorum and running reassignments",
-        };
-        let moves = self.refusal.map(|code| match code {
-            ErrorCode::ClusterAuthorizationFailed => {
-                format!("{what} are unknown: the user lacks DESCRIBE on the cluster.")
-            }
-            _ => format!(
-                "{what} are unknown: no active controller answers the broker ({code}). So the \
-                 broker may show dead brokers as running."
-            ),
-        });
-        let quorum = (self.leader.is_none() && moves.is_none())
-            .then(|| "The quorum is unknown: the broker got no report from a leader.".to_owned());
-        let settings = (self.topics_without_settings > 0).then(|| {
-            format!(
-                "The user lacks DESCRIBE_CONFIGS on {}, so a partition may be below its \
-                 {MIN_ISR} unnoticed.",
-                count(self.topics_without_settings, "topic")
-            )
-        });
-        let target = self.hides_reassignments().then(|| {
-            "A replica that is not in sync may be the target of a reassignment.".to_owned()
-        });
-        [moves, target, quorum, settings]
-            .into_iter()
-            .flatten()
-            .collect()
-    }
-
-    /// A problem if the broker could pass neither request on to a controller. Unless the command
-    /// itself `has_leader`, the whole quorum may be down.
-    pub(crate) fn isolation(&self, has_leader: bool) -> Option<Finding> {
-        let is_silence = |it| it != ErrorCode::ClusterAuthorizationFailed;
-        let text = format!(
-            "The broker at {} gets no answer from an active controller.",
-            self.address
-        );
-        let advice = "Check that most controllers run, and that the broker reaches them.";
-        let severity = match has_leader {
-            true => Severity::Degraded,
-            false => Severity::Critical,
-        };
-        (self.leader.is_none() && self.refusal.is_some_and(is_silence))
-            .then(|| Finding::new(Check::Unreachable, severity, text, advice))
-    }
-
-    /// Whether a finding about the image holds for the cluster, whatever the image lacks.
-    pub(crate) fn proves(&self, finding: &Finding) -> bool {
-        match finding.check {
-            Check::SingleReplica
-            | Check::UncleanElection
-            | Check::Reassigning
-            | Check::ReassignmentStuck
-            | Check::DiskHigh
-            | Check::SettingDiffers
-            | Check::SettingOverridden
-            | Check::SettingMisplaced
-            | Check::RackDistant
-            | Check::FewVoters => true,
-            // These checks skip partitions that are being reassigned.
-            Check::NoRestart
-            | Check::MinIsrAboveReplicas
-            | Check::WeakMinIsr
-            | Check::UnevenReplicas
-            | Check::RackSpread
-            | Check::RackLoss
-            | Check::TopicThrottle => self.refusal.is_none(),
-            Check::NotCompacted => self.topics_without_settings == 0,
-            _ => finding.is_problem(),
-        }
     }
 }
 

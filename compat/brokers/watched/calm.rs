@@ -58,7 +58,7 @@ fn without_alarm(site: &mut Site, steps: impl FnOnce(&mut Site)) -> String {
         {
             assert_eq!(finding(status, check), None);
         }
-        answers.retain(|status| status["unchecked"] == serde_json::json!([]));
+        answers.retain(super::site::is_measured);
         answers.len()
     });
     site.stop_writes();

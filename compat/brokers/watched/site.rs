@@ -381,7 +381,7 @@ impl Site {
         for judge in [Judge::Node, Judge::Command] {
             self.until_status(judge, |status| {
                 status["verdict"] == "healthy"
-                    && status["unchecked"] == serde_json::json!([])
+                    && is_measured(status)
                     && finding(status, "leaders-not-preferred").is_none()
             });
         }
@@ -409,4 +409,10 @@ pub(super) fn says(finding: &Value, words: &str) -> bool {
             .as_str()
             .is_some_and(|text| text.contains(words))
     })
+}
+
+/// Whether the disks and the log ends of all brokers are known.
+pub(super) fn is_measured(status: &Value) -> bool {
+    let mut unchecked = status["uncheckedChecks"].as_array().expect("a list").iter();
+    !unchecked.any(|check| check == "disk-filling" || check == "broker-slow")
 }

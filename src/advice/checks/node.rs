@@ -1,19 +1,14 @@
 //! What only a running node can find out about itself. Its own view passes that on to the others.
 
-use super::agreement::shared_id;
-use super::histories::{self, Side};
 use super::table::Check;
 use crate::advice::facts::node::OwnNode;
-use crate::advice::facts::quorum::{Contact, Member, QuorumView};
 use crate::advice::facts::timeline::Since;
 use crate::advice::finding::{Finding, Severity};
 use crate::advice::health::{self, Applied};
-use crate::advice::remedies::Action;
 use crate::image::Image;
-use crate::node::{Loss, Status};
+use crate::node::Status;
 use crate::types::format::{age_ms, clock, count, duration, list, number};
-use crate::types::report::{OwnFinding, Refusal};
-use crate::types::silence::STOP_EVIDENCE_MS;
+use crate::types::report::OwnFinding;
 use crate::types::{BrokerNote, NodeId, NoteKind, Timestamp};
 
 /// `2 of 3 brokers, 30 partitions online`

@@ -1,29 +1,12 @@
 //! A second process with the id of a running broker. A stop of the broker would hand the id to that
 //! process, which lacks its data.
 
-use super::table::Check;
+use super::table::{Check, Trait};
 use crate::advice::facts::quorum::QuorumView;
 use crate::advice::facts::subject::Subject;
 use crate::advice::finding::{Finding, Severity};
 use crate::image::Image;
 use crate::types::{BrokerNote, NoteKind, quote};
-
-/// The advice of these checks can be to stop or to restart their brokers.
-const RESTARTING: [Check; 13] = [
-    Check::BrokerDown,
-    Check::BrokerSick,
-    Check::BrokerSlow,
-    Check::BrokerCutOff,
-    Check::DirectoryOffline,
-    Check::DiskReplaced,
-    Check::ShutdownHeld,
-    Check::AuthorizerMissing,
-    Check::RackMissing,
-    Check::ListenerShared,
-    Check::DiskHoldBlind,
-    Check::SettingDiffers,
-    Check::SuperUserMissing,
-];
 
 /// The roles can be reversed: the empty process has won the id after a crash of the broker.
 pub(crate) fn may_have_the_data(quorum: &QuorumView, noted: &BrokerNote) -> bool {
@@ -70,7 +53,7 @@ pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
             .filter(|other| other.brokers.contains(&id))
         {
             new.severity = new.severity.min(other.severity);
-            if RESTARTING.contains(&other.check) {
+            if other.check.has(Trait::Restarts) {
                 other.remedies.clear();
                 other.advice =
                     format!("First stop the second process with node.id {id}, then check again.");

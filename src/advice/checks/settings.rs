@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::table::Check;
 use crate::advice::facts::condition::Condition;
+use crate::advice::facts::needs::Need;
 use crate::advice::facts::settings::{ControllerSettings, OF_CONTROLLER, OF_NEW_TOPICS};
 use crate::advice::facts::subject::{Subject, brokers_have};
 use crate::advice::finding::Finding;
@@ -101,7 +102,7 @@ fn in_vain(subject: &Subject<'_>) -> Vec<Finding> {
         }
     }
     // Only the log shows all topics.
-    let is_calm = subject.timeline.start().is_some()
+    let is_calm = !subject.lacks(Need::Log)
         && Condition::ALL
             .into_iter()
             .all(|it| subject.counts.of(it) == 0);

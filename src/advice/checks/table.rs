@@ -1,159 +1,194 @@
-//! The checks that findings come from. The manual explains each under its name.
+//! The table of all checks. Output, metrics, alerts and the manual follow from its rows.
+//!
+//! A row is `Variant "name" [the facts that it needs] +Trait => ItsOwnAlert;`. Traits and alert are
+//! optional. If one of the facts is missing, the verdict lists the check as unchecked.
 
 use std::fmt;
 
+use crate::advice::facts::needs::Need;
+
+/// How other code treats the findings of a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trait {
+    /// kraftd has observed a cause, which precedes the other findings about its brokers.
+    Cause,
+    /// The cause is inferred from the ISRs, so the finding comes last.
+    Guess,
+    /// Messages may be lost. Such advice stands above all other advice, in the order of the table.
+    Loss,
+    /// The advice can be to stop or to restart the brokers of the finding.
+    Restarts,
+}
+
+struct Row {
+    name: &'static str,
+    is_advice: bool,
+    needs: &'static [Need],
+    traits: &'static [Trait],
+    /// Empty if the check has no alert of its own.
+    alert: &'static str,
+}
+
 macro_rules! checks {
-    (
-        problems { $($problem:ident $problem_name:literal)* }
-        advice { $($advice:ident $advice_name:literal)* }
-    ) => {
+    ($(is_advice = $is_advice:literal {
+        $($variant:ident $name:literal [$($need:ident)*] $(+$kind:ident)* $(=> $alert:ident)?;)*
+    })*) => {
         /// The rule behind a finding.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Check {
-            $($problem,)*
-            $($advice,)*
-        }
+        pub enum Check { $($($variant,)*)* }
 
         impl Check {
-            pub const ALL: &[Self] = &[$(Self::$problem,)* $(Self::$advice,)*];
-
-            /// The stable name in text, JSON, labels and `--ignore`.
-            pub const fn name(self) -> &'static str {
-                match self {
-                    $(Self::$problem => $problem_name,)*
-                    $(Self::$advice => $advice_name,)*
-                }
-            }
-
-            /// Whether its findings leave the verdict as it is.
-            pub const fn is_advice(self) -> bool {
-                matches!(self, $(Self::$advice)|*)
-            }
+            pub const ALL: &[Self] = &[$($(Self::$variant,)*)*];
         }
+
+        const ROWS: &[Row] = &[$($(Row {
+            name: $name,
+            is_advice: $is_advice,
+            needs: &[$(Need::$need),*],
+            traits: &[$(Trait::$kind),*],
+            alert: stringify!($($alert)?),
+        },)*)*];
     };
 }
 
 checks! {
-    problems {
-        BrokerDown "broker-down"
-        BrokerUnregistered "broker-unregistered"
-        BrokerSick "broker-sick"
-        BrokerSlow "broker-slow"
-        BrokerCutOff "broker-cut-off"
-        DiskFilling "disk-filling"
-        ProducerFlood "producer-flood"
-        AuthorizerMissing "authorizer-missing"
-        SharedId "shared-id"
-        ReplicaStuck "replica-stuck"
-        BrokerSilent "broker-silent"
-        BrokerUnconfirmed "broker-unconfirmed"
-        ShutdownHeld "shutdown-held"
-        RegistrationRefused "registration-refused"
-        SecondProcess "second-process"
-        FetchRefused "fetch-refused"
-        DiskReplaced "disk-replaced"
-        DirectoryOffline "directory-offline"
-        ReplicaLagging "replica-lagging"
-        FollowersLagging "followers-lagging"
-        NoCandidate "no-candidate"
-        ComparingReplicas "comparing-replicas"
-        ReassignmentBlocksWrites "reassignment-blocks-writes"
-        Stale "stale"
-        Incomplete "incomplete"
-        PartialView "partial-view"
-        NotReady "not-ready"
-        MetadataLost "metadata-lost"
-        Certificate "certificate"
-        NoLeader "no-leader"
-        TwoHistories "two-histories"
-        CommitsStalled "commits-stalled"
-        SlowDisk "slow-disk"
-        Recovering "recovering"
-        Lag "lag"
-        Unreachable "unreachable"
-        UnreachableEndpoint "unreachable-endpoint"
-        OutOfReach "out-of-reach"
-        Denied "denied"
-        BrokenLink "broken-link"
-        OtherCluster "other-cluster"
-        OtherDirectory "other-directory"
-        OtherLeader "other-leader"
-        StaleVoterSet "stale-voter-set"
+    is_advice = false {
+        BrokerDown "broker-down" [Metadata] +Restarts => KraftBrokersFenced;
+        BrokerUnregistered "broker-unregistered" [Log];
+        BrokerSick "broker-sick" [Leader Samples] +Restarts => KraftBrokerSick;
+        BrokerSlow "broker-slow" [Delays] +Restarts => KraftBrokerSlow;
+        BrokerCutOff "broker-cut-off" [Settings] +Restarts => KraftBrokersFenced;
+        DiskFilling "disk-filling" [Disks] => KraftDiskFilling;
+        ProducerFlood "producer-flood" [History] => KraftProducerFlood;
+        AuthorizerMissing "authorizer-missing" [Settings VoterSettings] +Restarts
+            => KraftNodesDisagree;
+        SharedId "shared-id" [Leader] => KraftNodesDisagree;
+        ReplicaStuck "replica-stuck" [LogEnds] +Guess => KraftReplicaStuck;
+        BrokerSilent "broker-silent" [Metadata Leader];
+        BrokerUnconfirmed "broker-unconfirmed" [Leader History];
+        ShutdownHeld "shutdown-held" [Leader] +Restarts;
+        RegistrationRefused "registration-refused" [OwnViews];
+        SecondProcess "second-process" [Metadata OwnViews] +Cause;
+        FetchRefused "fetch-refused" [OwnViews];
+        DiskReplaced "disk-replaced" [Metadata Leader] +Restarts;
+        DirectoryOffline "directory-offline" [Metadata] +Restarts;
+        ReplicaLagging "replica-lagging" [Metadata] +Guess => KraftPartitionsUnderReplicated;
+        FollowersLagging "followers-lagging" [Metadata] +Guess => KraftPartitionsUnderReplicated;
+        NoCandidate "no-candidate" [Metadata] => KraftPartitionsOffline;
+        ComparingReplicas "comparing-replicas" [Metadata Leader] => KraftPartitionsOffline;
+        ReassignmentBlocksWrites "reassignment-blocks-writes" [Moves TopicSettings]
+            => KraftPartitionsBelowMinIsr;
+        Stale "stale" [] => KraftNodeNotReady;
+        Incomplete "incomplete" [] => KraftViewIncomplete;
+        PartialView "partial-view" [];
+        NotReady "not-ready" [OwnViews] => KraftNodeNotReady;
+        MetadataLost "metadata-lost" [OwnViews];
+        Certificate "certificate" [OwnViews] => KraftCertificateExpires;
+        NoLeader "no-leader" [Voters] => KraftNoLeader;
+        TwoHistories "two-histories" [OwnViews];
+        CommitsStalled "commits-stalled" [OwnViews] => KraftCommitsStalled;
+        SlowDisk "slow-disk" [OwnViews];
+        Recovering "recovering" [OwnViews];
+        Lag "lag" [Leader] => KraftVoterOutOfSync;
+        Unreachable "unreachable" [Voters] => KraftVoterOutOfSync;
+        UnreachableEndpoint "unreachable-endpoint" [Voters];
+        OutOfReach "out-of-reach" [];
+        Denied "denied" [];
+        BrokenLink "broken-link" [OwnViews];
+        OtherCluster "other-cluster" [Voters];
+        OtherDirectory "other-directory" [Voters];
+        OtherLeader "other-leader" [Voters];
+        StaleVoterSet "stale-voter-set" [Voters];
     }
-    advice {
-        ProtectionOff "protection-off"
-        ClientRefused "client-refused"
-        SuperUserMissing "super-user-missing"
-        StrayPartitions "stray-partitions"
-        RackDistant "rack-distant"
-        DiskHigh "disk-high"
-        SettingDiffers "setting-differs"
-        PartitionEmptied "partition-emptied"
-        SingleReplica "single-replica"
-        NoRestart "no-restart"
-        MinIsrAboveReplicas "min-isr-above-replicas"
-        WeakMinIsr "weak-min-isr"
-        MinIsrAssumed "min-isr-assumed"
-        UncleanElection "unclean-election"
-        UnevenReplicas "uneven-replicas"
-        RackSpread "rack-spread"
-        RackLoss "rack-loss"
-        RackMissing "rack-missing"
-        ListenerMissing "listener-missing"
-        ListenerShared "listener-shared"
-        NotCompacted "not-compacted"
-        ReplicaSkew "replica-skew"
-        LeaderSkew "leader-skew"
-        LeadersNotPreferred "leaders-not-preferred"
-        BrokerThrottle "broker-throttle"
-        TopicThrottle "topic-throttle"
-        Reassigning "reassigning"
-        ReassignmentStuck "reassignment-stuck"
-        Flapping "flapping"
-        BrokerRestarting "broker-restarting"
-        GhostBroker "ghost-broker"
-        GhostRegistration "ghost-registration"
-        FewVoters "few-voters"
-        GuardOff "guard-off"
-        BrokerDemoted "broker-demoted"
-        DisksTrusted "disks-trusted"
-        PartitionLimit "partition-limit"
-        ProtectionUnused "protection-unused"
-        IgnoredByJava "ignored-by-java"
-        CrashDetectionBlind "crash-detection-blind"
-        ComparisonBlind "comparison-blind"
-        DiskHoldBlind "disk-hold-blind"
-        SettingInvalid "setting-invalid"
-        SettingNotDynamic "setting-not-dynamic"
-        SettingOverridden "setting-overridden"
-        SettingMisplaced "setting-misplaced"
-        ConfigsToolBlocked "configs-tool-blocked"
-        BrokerCordoned "broker-cordoned"
-        MigrationUnfinished "migration-unfinished"
-        RecentUncleanElection "recent-unclean-election"
-        RecentRescue "recent-rescue"
-        RecentComparison "recent-comparison"
-        PossibleLoss "possible-loss"
-        TransactionsAtRisk "transactions-at-risk"
-        InternalTopicDeleted "internal-topic-deleted"
-        UpgradeAvailable "upgrade-available"
-        UpgradeBlocked "upgrade-blocked"
-        UpgradeUnknown "upgrade-unknown"
-        FeaturesBehind "features-behind"
+    is_advice = true {
+        PartitionEmptied "partition-emptied" [History] +Loss => KraftPartitionEmptied;
+        PossibleLoss "possible-loss" [History] +Loss => KraftPossibleLoss;
+        RecentUncleanElection "recent-unclean-election" [History] +Loss => KraftUncleanElection;
+        TransactionsAtRisk "transactions-at-risk" [History] +Loss;
+        ProtectionOff "protection-off" [Log Voters] => KraftProtectionOff;
+        ClientRefused "client-refused" [OwnViews];
+        SuperUserMissing "super-user-missing" [Log OwnViews] +Restarts;
+        StrayPartitions "stray-partitions" [];
+        RackDistant "rack-distant" [Delays];
+        DiskHigh "disk-high" [Disks] => KraftDiskFilling;
+        SettingDiffers "setting-differs" [Settings VoterSettings] +Restarts;
+        SingleReplica "single-replica" [Metadata];
+        NoRestart "no-restart" [Moves TopicSettings];
+        MinIsrAboveReplicas "min-isr-above-replicas" [Moves TopicSettings];
+        WeakMinIsr "weak-min-isr" [Moves TopicSettings];
+        MinIsrAssumed "min-isr-assumed" [Log];
+        UncleanElection "unclean-election" [TopicSettings];
+        UnevenReplicas "uneven-replicas" [Moves];
+        RackSpread "rack-spread" [Moves];
+        RackLoss "rack-loss" [Moves TopicSettings];
+        RackMissing "rack-missing" [Log] +Restarts;
+        ListenerMissing "listener-missing" [Log];
+        ListenerShared "listener-shared" [Log] +Restarts;
+        NotCompacted "not-compacted" [TopicSettings];
+        ReplicaSkew "replica-skew" [Log];
+        LeaderSkew "leader-skew" [Log];
+        LeadersNotPreferred "leaders-not-preferred" [Log];
+        BrokerThrottle "broker-throttle" [Log];
+        TopicThrottle "topic-throttle" [Moves TopicSettings];
+        Reassigning "reassigning" [Moves] => KraftReassignmentSlow;
+        ReassignmentStuck "reassignment-stuck" [Moves LogEnds] => KraftReassignmentStuck;
+        Flapping "flapping" [History];
+        BrokerRestarting "broker-restarting" [History];
+        GhostBroker "ghost-broker" [Log History] => KraftBrokersFenced;
+        GhostRegistration "ghost-registration" [Voters];
+        FewVoters "few-voters" [Metadata Leader];
+        GuardOff "guard-off" [Log];
+        BrokerDemoted "broker-demoted" [Log Leader];
+        DisksTrusted "disks-trusted" [Log Leader];
+        PartitionLimit "partition-limit" [Log Leader];
+        ProtectionUnused "protection-unused" [Log Leader];
+        IgnoredByJava "ignored-by-java" [Log Voters];
+        CrashDetectionBlind "crash-detection-blind" [Log Leader];
+        ComparisonBlind "comparison-blind" [Log Leader];
+        DiskHoldBlind "disk-hold-blind" [Log Leader] +Restarts;
+        SettingInvalid "setting-invalid" [Log];
+        SettingNotDynamic "setting-not-dynamic" [Log];
+        SettingOverridden "setting-overridden" [Settings];
+        SettingMisplaced "setting-misplaced" [Settings VoterSettings];
+        ConfigsToolBlocked "configs-tool-blocked" [Log];
+        BrokerCordoned "broker-cordoned" [Log];
+        MigrationUnfinished "migration-unfinished" [Log];
+        RecentRescue "recent-rescue" [History] => KraftPartitionRescued;
+        RecentComparison "recent-comparison" [History];
+        InternalTopicDeleted "internal-topic-deleted" [History];
+        UpgradeAvailable "upgrade-available" [Log Leader];
+        UpgradeBlocked "upgrade-blocked" [Log Leader];
+        UpgradeUnknown "upgrade-unknown" [Log Leader];
+        FeaturesBehind "features-behind" [Log];
     }
 }
 
 impl Check {
-    /// The advice about messages that may be lost. It stands above all other advice, in this order.
-    pub const LOSSES: [Self; 4] = [
-        Self::PartitionEmptied,
-        Self::PossibleLoss,
-        Self::RecentUncleanElection,
-        Self::TransactionsAtRisk,
-    ];
+    /// The stable name in text, JSON, labels and `--ignore`.
+    pub const fn name(self) -> &'static str {
+        ROWS[self as usize].name
+    }
+
+    /// Whether its findings leave the verdict as it is.
+    pub const fn is_advice(self) -> bool {
+        ROWS[self as usize].is_advice
+    }
+
+    pub const fn needs(self) -> &'static [Need] {
+        ROWS[self as usize].needs
+    }
+
+    pub fn has(self, wanted: Trait) -> bool {
+        ROWS[self as usize].traits.contains(&wanted)
+    }
+
+    /// The rule in `docs/monitoring/alerts.yml` that fires for its findings.
+    pub fn alert(self) -> Option<&'static str> {
+        Some(ROWS[self as usize].alert).filter(|name| !name.is_empty())
+    }
 
     pub fn is_loss(self) -> bool {
-        Self::LOSSES.contains(&self)
+        self.has(Trait::Loss)
     }
 
     /// Whether it reports a newer metadata.version.

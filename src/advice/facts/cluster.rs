@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::broker::{BrokerFacts, Brokers, Replication};
+use super::fact::Fact;
 use super::members::Quorum;
 use super::node::{OwnNode, quorum_view};
 use super::quorum::QuorumView;
 use super::report;
 use super::settings::ControllerSettings;
+use super::source::Source;
 use super::voter::Answer;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::image::Image;
@@ -16,7 +18,10 @@ use crate::records::readings::Settings;
 
 #[derive(Clone, Debug, Default)]
 pub struct ClusterFacts {
+    pub source: Source,
     pub quorum: QuorumView,
+    /// Whether this process has looked for sick brokers itself. Its diagnoses are in `quorum`.
+    pub sampling: Fact<()>,
     /// A broker without an entry was not asked.
     pub brokers: Brokers,
     /// What each controller has answered.
@@ -49,6 +54,7 @@ impl ClusterFacts {
             quorum,
             answers,
             node,
+            ..Self::default()
         }
     }
 

@@ -47,7 +47,8 @@ impl<'a> Subject<'a> {
     pub fn why_invalid(&self) -> Option<String> {
         let is_known =
             |id| self.image().broker(NodeId(id)).is_some() || self.counts.brokers.contains_key(&id);
-        match self.scope {
+        let sentence = match self.scope {
+            _ if !self.facts.source.has_metadata() => None,
             Scope::Topic(name) if self.image().topic_by_name(name).is_none() => Some(format!(
                 "There is no topic '{}'; `kraftd history` shows whether it was deleted.",
                 crate::types::quote(name)
@@ -56,7 +57,20 @@ impl<'a> Subject<'a> {
                 "Broker {id} is not registered and has no replicas."
             )),
             _ => None,
-        }
+        }?;
+        let what = if matches!(self.scope, Scope::Topic(_)) {
+            "topic"
+        } else {
+            "broker"
+        };
+        let origin = self
+            .facts
+            .source
+            .broker_view()
+            .map(|view| view.origin(self.image()));
+        Some(origin.map_or(sentence, |origin| {
+            format!("No such {what} is visible. {origin}")
+        }))
     }
 
     pub(crate) const fn listed_max(&self) -> usize {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::settings::ControllerSettings;
 use crate::raft::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, VoterView};
-use crate::types::reason::{FailedCall, Reason};
+use crate::types::reason::{FailedCall, Reason, Right};
 use crate::types::{ErrorCode, HostPort, NodeId};
 
 /// The result for one address.
@@ -164,6 +164,15 @@ impl VoterFacts {
             Some(_) => Some("kraftd"),
             None => (!self.denied.contains(&"DESCRIBE")).then_some("Java"),
         }
+    }
+
+    pub(super) fn settings_gap(&self) -> Option<Reason> {
+        self.settings
+            .is_none()
+            .then(|| match self.denied.contains(&"DESCRIBE_CONFIGS") {
+                true => Reason::Denied(Right::DescribeConfigs),
+                false => Reason::Unanswered,
+            })
     }
 
     /// The finalized level of a feature.

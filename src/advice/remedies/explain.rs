@@ -6,7 +6,7 @@ use super::candidates::{change, elected, guess, is_compared, is_new, numbers};
 use crate::advice::facts::condition::Condition;
 use crate::advice::facts::counts::Load;
 use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::{Listed, PartitionName};
+use crate::advice::facts::survey::{Listed, PartitionName, Scope};
 use crate::advice::facts::timeline::{BrokerEvent, Since};
 use crate::advice::remedies::{Action, MayLose, Remedy};
 use crate::controller::partitions::election::Election;
@@ -353,4 +353,31 @@ pub(crate) fn earliest(subject: &Subject<'_>, lists: &[Listed]) -> Option<Since>
     let mut since = starts.min()?;
     since.is_exact &= !lists.iter().any(Listed::is_cut);
     Some(since)
+}
+
+/// For the scope of a topic: its partitions that need attention, the worst first.
+pub(crate) fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
+    let Scope::Topic(name) = subject.scope else {
+        return Vec::new();
+    };
+    let Some(topic) = subject.image().topic_by_name(name) else {
+        return Vec::new();
+    };
+    let min_isr = subject.counts.min_isr(name);
+    let worst = |it| Condition::ALL.iter().position(|c| c.applies(it, min_isr));
+    let partitions = topic.partitions();
+    let partitions = partitions.filter_map(|(index, state)| {
+        Some((
+            worst(state)?,
+            FoundPartition {
+                topic,
+                index,
+                state,
+            },
+        ))
+    });
+    let mut partitions = Vec::from_iter(partitions);
+    partitions.sort_by_key(|(rank, _)| *rank);
+    let first = partitions.into_iter().take(subject.listed_max());
+    first.filter_map(|(_, it)| explain(subject, it)).collect()
 }

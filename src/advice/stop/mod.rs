@@ -23,6 +23,7 @@ use super::facts::survey::{LISTED_MAX, names};
 use crate::controller::configs::min_isr::Defaults;
 use crate::image::{BrokerPhase, Image};
 use crate::types::format::list;
+use crate::types::reason::Reason;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{Failure, FailureKind, Json, NodeId, NoteKind, Offset, quote};
 
@@ -78,7 +79,10 @@ impl Question<'_> {
             evidence.image,
             ids.map_err(|it| FailureKind::NotFound.with(it))?,
         );
-        let defaults = Defaults::new(image, self.min_isr);
+        let defaults = Defaults::new(
+            image,
+            self.min_isr.or_else(|| evidence.facts.min_isr(image)),
+        );
         let limit = if self.lists_all {
             usize::MAX
         } else {
@@ -135,6 +139,16 @@ impl Question<'_> {
             answer
                 .lines
                 .extend(text::starting(&(&starting & &answer.nodes)));
+        }
+        if let Some(why) = evidence
+            .facts
+            .sampling
+            .gap()
+            .filter(|why| **why != Reason::NotAsked)
+        {
+            answer
+                .lines
+                .push(format!("A sick broker may go unnoticed: {why}."));
         }
         let is_stalled = answer.reply == Reply::Yes && evidence.quorum().lacks_majority();
         let stalled = "No majority of the voters is in sync, so no leader could move.";

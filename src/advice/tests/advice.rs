@@ -197,7 +197,7 @@ fn broker_without_replicas_becomes_a_ghost_after_an_hour() {
     cluster.wait(3_600);
     let command = "kafka-cluster.sh unregister --bootstrap-server b1:9092 --id 2";
     assert_eq!(cluster.commands("ghost-broker"), [command]);
-    assert_eq!(cluster.summary(), "Fine.");
+    assert_eq!(cluster.verdict(Scope::Cluster).severity, Severity::Healthy);
 }
 
 #[test]

@@ -579,6 +579,6 @@ fn missing_access_is_advice_where_a_partition_has_several_replicas() {
             it.text.contains(detail) && it.advice.contains(cure),
             "{it:?}"
         );
-        assert_eq!(cluster.summary(), "Fine.");
+        assert_eq!(cluster.verdict(Scope::Cluster).severity, Severity::Healthy);
     }
 }

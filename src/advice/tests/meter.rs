@@ -446,14 +446,13 @@ fn missing_facts_cost_only_their_broker_and_few_denials() {
         ..CALM
     };
     assert_eq!(watch.run(280, &model), ["disk-filling"]);
-    assert_eq!(
-        watch.cluster.verdict(Scope::Cluster).unchecked,
-        [
-            "disks at brokers 2, 3: the login lacks DESCRIBE on the cluster",
-            "slow brokers and the progress of replicas at brokers 1, 2, 3: the login lacks \
-             DESCRIBE on some topics"
-        ]
-    );
+    let gaps = watch.cluster.verdict(Scope::Cluster).gaps.join("\n");
+    for line in [
+        "disks at brokers 2, 3: the login lacks DESCRIBE on the cluster",
+        "slow brokers at brokers 1, 2, 3: the login lacks DESCRIBE on some topics",
+    ] {
+        assert!(gaps.contains(line), "{gaps}");
+    }
     assert_eq!(watch.denials, 3);
 }
 

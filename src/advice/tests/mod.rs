@@ -5,6 +5,7 @@ mod comparisons;
 mod elect;
 mod logins;
 mod meter;
+mod missing;
 mod plan;
 mod protections;
 mod recommend;
@@ -204,7 +205,8 @@ impl Cluster {
         assert_eq!(fresh.cached_survey(), self.counts.cached_survey());
         assert_eq!(fresh, self.counts);
         let subject = self.subject(scope);
-        let verdict = Verdict::new(Some(&subject), Vec::new(), "Fine.".to_owned());
+        let verdict = diagnose(&subject);
+        self.assert_vanished_findings_are_unchecked(scope, &verdict);
         assert!(verdict.findings.iter().all(|it| !it.advice.is_empty()));
         verdict
     }

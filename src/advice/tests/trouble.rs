@@ -9,7 +9,7 @@ fn dead_broker_is_one_finding_with_all_its_effects() {
     cluster.topic("scratch", &[&[3]]);
     cluster.topic("clicks", &[&[1, 3]]);
     cluster.topic("orders", &[&[2, 1, 3]]);
-    assert_eq!(cluster.summary(), "Fine.");
+    assert_eq!(cluster.verdict(Scope::Cluster).severity, Severity::Healthy);
     cluster.wait(9);
     cluster.take_offline("scratch", &[3], 3);
     cluster.isr("clicks", &[1]);

@@ -83,18 +83,6 @@ pub(super) fn findings(facts: &ClusterFacts) -> Vec<Finding> {
     checks::quorum::findings(facts, crate::net::wall_clock())
 }
 
-/// Whether there is a leader that has committed nothing since its election.
-pub(super) fn commits_nothing(remote: &RemoteArgs) -> Result<bool, Failure> {
-    let client = remote.client_with(ClientOptions::default())?;
-    with_client(client, None, async |client| {
-        let answers = query(client, &[]).await;
-        let report = Quorum::new(&answers)
-            .leader()
-            .and_then(|it| it.replication.as_ref());
-        report.is_some_and(|it| it.high_watermark < 0)
-    })
-}
-
 async fn query(client: &Client, known: &[Target]) -> Vec<Answer> {
     let mut answers = survey::survey(&client.settings, &client.servers, known).await;
     for answer in &mut answers {

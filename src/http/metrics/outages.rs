@@ -8,18 +8,6 @@ use crate::http::facts::Facts;
 
 /// The series of one check.
 const CULPRITS_MAX: usize = 10;
-/// The advice that has an alert.
-const WITH_ALERT: [Check; 9] = [
-    Check::PossibleLoss,
-    Check::DiskHigh,
-    Check::RackDistant,
-    Check::PartitionEmptied,
-    Check::Reassigning,
-    Check::ReassignmentStuck,
-    Check::RecentUncleanElection,
-    Check::RecentRescue,
-    Check::GhostBroker,
-];
 
 pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     culprits(out, findings);
@@ -84,10 +72,11 @@ fn culprits(out: &mut Text, findings: &[Finding]) {
         "1 for the first brokers and topics that the findings of a check name",
     );
     let mut series = BTreeMap::<&str, BTreeSet<_>>::new();
-    for finding in findings
-        .iter()
-        .filter(|finding| finding.is_problem() || WITH_ALERT.contains(&finding.check))
-    {
+    for finding in findings.iter().filter(|finding| {
+        finding.is_problem()
+            || finding.check.alert().is_some()
+            || finding.check == Check::RackDistant
+    }) {
         let broker = match finding.brokers[..] {
             [id] => id.to_string(),
             [id, ..] if finding.is_problem() => id.to_string(),

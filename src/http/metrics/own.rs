@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use rustix::process::{Resource, getrlimit};
 
 use super::text::Text;
+use crate::advice::diagnose;
 use crate::advice::{Condition, health};
 use crate::http::facts::Facts;
 use crate::node::{Replica, Status};
@@ -151,8 +152,9 @@ fn comparisons(out: &mut Text, status: &Status) {
 
 fn findings(out: &mut Text, facts: &Facts) {
     let mut counts = BTreeMap::new();
-    let findings = facts.verdict(&facts.subject()).findings;
-    super::outages::write(out, facts, &findings);
+    let verdict = diagnose(&facts.subject());
+    let findings = verdict.findings();
+    super::outages::write(out, facts, findings);
     for finding in findings {
         *counts
             .entry((finding.check.name(), finding.severity.key()))

@@ -58,7 +58,10 @@ pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Marku
 }
 
 pub(super) fn document(page: &Page<'_>, content: &Markup) -> Markup {
-    let state = page.verdict.as_ref().map_or("Earlier state", |it| it.title);
+    let state = page
+        .verdict
+        .as_ref()
+        .map_or("Earlier state", |it| it.title());
     let cluster = page.cluster_name.unwrap_or(&page.facts.status.cluster_id);
     html! {
         (DOCTYPE)

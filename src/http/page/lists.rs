@@ -77,7 +77,7 @@ pub(super) fn features(page: &Page<'_>) -> Markup {
 
 /// Whether `metadata.version` can be upgraded.
 fn upgrade(page: &Page<'_>) -> Markup {
-    let Some(all) = page.verdict.as_ref().map(|it| it.findings.iter()) else {
+    let Some(all) = page.verdict.as_ref().map(|it| it.findings().iter()) else {
         return Markup::default();
     };
     let found = Vec::from_iter(all.filter(|it| it.check.is_upgrade()));

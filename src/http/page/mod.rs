@@ -23,6 +23,7 @@ use super::facts::Facts;
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
+use crate::advice::diagnose;
 use crate::observe::history::Filter;
 use crate::observe::past::{At, Target, parse_at};
 use crate::types::Offset;
@@ -99,7 +100,7 @@ pub(super) fn respond(
         cluster_name,
         moment: (!is_now).then(|| time.unwrap_or(facts.metadata.provenance.time)),
         query,
-        verdict: is_now.then(|| facts.verdict(&facts.subject())),
+        verdict: is_now.then(|| diagnose(&facts.subject())),
         facts: &facts,
         image: &facts.metadata.image,
         events: reader.live.recent().newest(),

@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
+use crate::advice::diagnose;
 use crate::advice::remedies::explain::Explanation;
 use crate::advice::remedies::{Bootstrap, Shared};
 use crate::advice::stop::{Nodes, Question, Reply};
@@ -17,12 +18,12 @@ const ADVICE_MAX: usize = 30;
 pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
     let (now, is_overview) = (page.facts.now, page.view().is_empty());
     let first = verdict.problems().next();
-    let cause = first.map_or(&verdict.summary, |it| &it.text);
+    let cause = first.map_or(verdict.summary(), |it| &it.text);
     html! {
-        div #verdict.banner.(verdict.severity.key()) {
+        div #verdict.banner.(verdict.severity().key()) {
             div.lead {
                 p role="status" {
-                    strong { (state(verdict.severity, verdict.title)) } " " span { (cause) }
+                    strong { (state(verdict.severity(), verdict.title())) } " " span { (cause) }
                 }
                 @if let Some(first) = first {
                     " " (age(page, first)) " "
@@ -37,18 +38,18 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
             @if let Some(first) = first.filter(|_| is_overview) {
                 div.details {
                     (details(page, first))
-                    @if *cause != verdict.overview { p.dim { (verdict.overview) } }
+                    @if cause != verdict.overview() { p.dim { (verdict.overview()) } }
                 }
             }
         }
         @if is_overview {
             (problems(page, verdict.problems().skip(1)))
             (losses(page, verdict))
-            @for found in verdict.findings.iter().filter(|found| is_prominent(found)) {
+            @for found in verdict.findings().iter().filter(|found| is_prominent(found)) {
                 p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice)) }
             }
             (advice(page, verdict))
-            @for what in &verdict.unchecked {
+            @for what in verdict.gaps() {
                 p.unchecked.dim { "Not checked: " (prose(what)) "." }
             }
         }
@@ -143,7 +144,7 @@ fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
     let is_folded = |finding: &&Finding| {
         !finding.is_problem() && !is_prominent(finding) && !finding.check.is_loss()
     };
-    let advice = Vec::from_iter(verdict.findings.iter().filter(is_folded));
+    let advice = Vec::from_iter(verdict.findings().iter().filter(is_folded));
     html! {
         @if let Some(first) = advice.first() {
             details #advice.box {
@@ -166,16 +167,16 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
         scope,
         ..page.facts.subject()
     };
-    let verdict = page.facts.verdict(&subject);
+    let verdict = diagnose(&subject);
     let shared = verdict.shared_remedies();
     html! {
         (problems(page, verdict.problems()))
         (losses(page, &verdict))
-        @if !verdict.explanations.is_empty() {
+        @if !verdict.explanations().is_empty() {
             details #why.box {
                 summary { b { "Why, replica by replica, and all remedies" } }
                 ul.findings {
-                    @for it in verdict.explanations.iter().take(EXAMPLES_MAX) {
+                    @for it in verdict.explanations().iter().take(EXAMPLES_MAX) {
                         (explained(page, it, &shared))
                     }
                     @for remedy in &shared {
@@ -186,7 +187,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
                             }
                         }
                     }
-                    @if verdict.explanations.len() > EXAMPLES_MAX {
+                    @if verdict.explanations().len() > EXAMPLES_MAX {
                         li.dim {
                             "These are the first " (EXAMPLES_MAX) " partitions; "
                             code { "kraftd status --topic NAME --all" } " explains all."

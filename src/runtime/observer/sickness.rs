@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::advice::Fact;
 use crate::advice::facts::node::quorum_view;
 use crate::config::HostPort;
 use crate::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
@@ -18,6 +19,7 @@ use crate::runtime::meter::Duty;
 use crate::server::PeerSettings;
 use crate::server::brokers::Rounds;
 use crate::types::NodeId;
+use crate::types::reason::Reason;
 
 const PAUSE: Duration = Duration::from_secs(1);
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);
@@ -108,7 +110,7 @@ async fn run(client: Option<Client>, listener: Option<String>, live: Arc<Live>) 
         let (published, quorum) = (live.published(), quorum_view(&live.status()));
         if !published.is_current || !quorum.needs_outside_watch(&published.image) {
             drop((published, rounds.take()));
-            live.set_diagnoses(Vec::new());
+            live.set_diagnoses(Fact::default());
             sleep(PAUSE).await;
             continue;
         }
@@ -122,11 +124,9 @@ async fn run(client: Option<Client>, listener: Option<String>, live: Arc<Live>) 
             )
         };
         let rounds = rounds.get_or_insert_with(new);
-        live.set_diagnoses(rounds.next(&published.image).await);
-        if let Some(why) = rounds
-            .take_obstacle()
-            .filter(|_| next_warning <= Instant::now())
-        {
+        let (found, obstacle) = (rounds.next(&published.image).await, rounds.take_obstacle());
+        live.set_diagnoses(Fact::new(found, obstacle.clone().map(Reason::Other)));
+        if let Some(why) = obstacle.filter(|_| next_warning <= Instant::now()) {
             next_warning = Instant::now() + WARN_PAUSE;
             tracing::warn!(
                 "Sick brokers may go unnoticed: {why}; see docs/observer.md#sick-brokers"

@@ -45,7 +45,7 @@ pub struct Rounds {
     visits: JoinSet<Visit>,
     busy: BTreeSet<NodeId>,
     connections: BTreeMap<Registration, Identified>,
-    refused: BTreeMap<NodeId, Instant>,
+    refused: BTreeMap<NodeId, (Instant, String)>,
     obstacle: Option<String>,
 }
 
@@ -116,7 +116,10 @@ impl Rounds {
     }
 
     fn send(&mut self, image: &Image) {
-        self.refused.retain(|_, at| at.elapsed() < REFUSED);
+        self.refused.retain(|_, (at, _)| at.elapsed() < REFUSED);
+        if let Some((_, why)) = self.refused.values().next() {
+            self.obstacle = Some(why.clone());
+        }
         let mut targets = BTreeMap::new();
         for it in image.brokers().values().filter(|it| it.is_active()) {
             let Some(endpoint) = self.endpoint(it) else {
@@ -172,10 +175,11 @@ impl Rounds {
             }
         }
         if let Some(why) = visit.failure {
+            let text = format!("cannot query broker {id}: {why}");
             if why.is_refusal() {
-                self.refused.insert(id, Instant::now());
+                self.refused.insert(id, (Instant::now(), text.clone()));
             }
-            self.obstacle = Some(format!("cannot query broker {id}: {why}"));
+            self.obstacle = Some(text);
         }
     }
 }

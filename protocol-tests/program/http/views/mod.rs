@@ -18,8 +18,6 @@ struct Scene {
     /// `status` for one of these brokers must not say "Healthy".
     troubled_brokers: &'static [i32],
     can_leader_stop: bool,
-    /// The views that are known to give another answer.
-    differing: &'static [View],
 }
 
 const CALM: Scene = Scene {
@@ -27,7 +25,6 @@ const CALM: Scene = Scene {
     problems: &[],
     troubled_brokers: &[],
     can_leader_stop: true,
-    differing: &[],
 };
 
 fn problems(status: &Value) -> BTreeSet<&str> {
@@ -36,12 +33,31 @@ fn problems(status: &Value) -> BTreeSet<&str> {
     BTreeSet::from_iter(problems.filter_map(|finding| finding["check"].as_str()))
 }
 
+/// Whether `status` has each finding of `other`, advice too, or lists its check as unchecked.
+fn covers(status: &Value, other: &Value) -> bool {
+    let checks = |document: &Value| {
+        let findings = document["findings"].as_array().unwrap().iter();
+        Vec::from_iter(findings.map(|finding| finding["check"].clone()))
+    };
+    let (found, unchecked) = (
+        checks(status),
+        status["uncheckedChecks"].as_array().unwrap(),
+    );
+    checks(other)
+        .iter()
+        .all(|check| found.contains(check) || unchecked.contains(check))
+}
+
 impl Scene {
     /// The first answer of this view that does not fit the scene.
     fn wrong_answer(&self, site: &Site, view: View) -> Option<String> {
         let status = site.ask(view, "status", "");
         if problems(&status) != BTreeSet::from_iter(self.problems.iter().copied()) {
             return Some(format!("{status:#}"));
+        }
+        let reference = site.ask(View::Leader, "status", "");
+        if !covers(&status, &reference) || !covers(&reference, &status) {
+            return Some(format!("{status:#} differs from {reference:#}"));
         }
         if let Some(client) = site.client(view) {
             let metrics = client.get("/metrics").body;
@@ -63,19 +79,13 @@ impl Scene {
 
     fn play(&self) {
         let site = Site::start(self.setup);
-        for view in VIEWS
-            .into_iter()
-            .filter(|view| !self.differing.contains(view))
-        {
+        for view in VIEWS {
             let mut wrong = None;
             poll(WAIT_MAX, || {
                 wrong = self.wrong_answer(&site, view);
                 wrong.is_none().then_some(())
             });
             assert!(wrong.is_none(), "{view:?}: {}", wrong.unwrap_or_default());
-        }
-        for view in self.differing {
-            assert!(self.wrong_answer(&site, *view).is_some(), "{view:?} agrees");
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::advice::remedies::explain::explain;
 use kraftd::advice::remedies::{Action, Bootstrap, MayLose, Remedy};
-use kraftd::advice::{Check, Condition, Finding, Subject, Verdict};
+use kraftd::advice::{Check, Condition, Finding, Subject, diagnose};
 use kraftd::types::NodeId;
 
 use crate::brokers::FIRST;
@@ -34,7 +34,7 @@ struct Report {
 }
 
 fn report(subject: Subject<'_>) -> Report {
-    let findings = Verdict::new(Some(&subject), Vec::new(), String::new()).findings;
+    let findings = diagnose(&subject).findings().to_vec();
     let (mut remedies, mut offline) = (Vec::new(), Vec::new());
     for finding in &findings {
         let mut own = finding.remedies.clone();

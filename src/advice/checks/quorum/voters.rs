@@ -1,7 +1,7 @@
 //! What is wrong with single controllers, each with its remedy.
 
 use crate::advice::checks::agreement;
-use crate::advice::checks::histories::{self, Side};
+use crate::advice::checks::histories::{self};
 use crate::advice::facts::members::{Controller, Quorum};
 use crate::advice::facts::voter::{VoterFacts, Way};
 use crate::advice::remedies::Action;
@@ -10,8 +10,7 @@ use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;
 use crate::types::ids::base64url;
-use crate::types::split::Split;
-use crate::types::{NodeId, Offset, ReplicaKey, counted, majority};
+use crate::types::{NodeId, ReplicaKey, counted};
 
 /// A running replica fetches at least every 500 ms.
 const FETCH_MS_MAX: u64 = 1_500;

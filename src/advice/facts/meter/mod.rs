@@ -19,7 +19,7 @@ use self::disks::Disks;
 use self::file::File;
 use self::job::{Job, Outcome, Pace, Task};
 use self::lateness::Lateness;
-pub(crate) use self::visits::BROKERS_MIN;
+pub(super) use self::visits::BROKERS_MIN;
 use self::visits::Visits;
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::fact::Fact;

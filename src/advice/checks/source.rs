@@ -1,0 +1,109 @@
+//! What keeps a diagnosis from the present metadata: old files, missing records, missing rights.
+
+use super::strays;
+use super::table::Check;
+use crate::advice::facts::source::{BrokerView, SourceKind, files_end};
+use crate::advice::facts::subject::Subject;
+use crate::advice::finding::{Finding, Severity};
+use crate::types::{ErrorCode, Failure, FailureKind};
+
+fn unknown(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Finding {
+    Finding::new(check, Severity::Unknown, text, advice)
+}
+
+pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
+    let source = &subject.facts.source;
+    let mut found = Vec::from_iter(first_commit(subject));
+    if source.lacks_records {
+        let text = "Records are missing, so the state may be outdated.";
+        let advice = "`kraftd fsck` shows the damage. Use the directory of another node.";
+        found.push(unknown(Check::Incomplete, text, advice));
+    }
+    let obstacle = source.obstacle.as_ref().and_then(of_obstacle);
+    match &source.kind {
+        SourceKind::Log => {}
+        SourceKind::Nothing => found.extend(obstacle),
+        SourceKind::Brokers(view) => {
+            found.extend(isolation(subject, view));
+            let advice = "A broker that clients do not see counts as fenced.".to_owned();
+            let advice = obstacle
+                .iter()
+                .fold(advice, |text, why| format!("{text} {}", why.advice));
+            found.push(unknown(
+                Check::PartialView,
+                view.origin(subject.image()),
+                advice,
+            ));
+        }
+        SourceKind::Files { end, strays } => {
+            let end = files_end(*end, subject.now);
+            let text = format!("{end}; the quorum and later changes are unknown.");
+            let advice = "For the present state, use --bootstrap-controller.";
+            found.push(unknown(Check::Stale, text, advice));
+            let image = (!source.lacks_records).then(|| subject.image());
+            found.extend(strays::findings(strays, image, subject.examples_max()));
+        }
+    }
+    found.extend(source.broker_failure.iter().map(|failure| {
+        let advice = "The brokers' files are unknown, and a sick broker may go unnoticed. The \
+                      option takes several brokers, separated by commas.";
+        unknown(Check::PartialView, format!("{failure}."), advice)
+    }));
+    found
+}
+
+/// The finding for a failure to read the log; `None` if the failure is one of the command itself.
+pub fn of_obstacle(failure: &Failure) -> Option<Finding> {
+    let (check, cause, advice) = match failure.kind {
+        FailureKind::Unreachable => (Check::Stale, "The metadata did not arrive", ""),
+        FailureKind::Denied | FailureKind::Hidden => {
+            (Check::Denied, "This user cannot read the metadata", "")
+        }
+        FailureKind::Rejected => (
+            Check::Stale,
+            "The controllers do not tell the id of the cluster",
+            " Below metadata.version 3.7, pass --cluster-id. If they are starting, try again.",
+        ),
+        FailureKind::TooNew => (
+            Check::Incomplete,
+            "The metadata has something that this release cannot read",
+            " If a newer Kafka release wrote it, upgrade kraftd.",
+        ),
+        FailureKind::Invalid | FailureKind::NotFound | FailureKind::Unreadable => return None,
+    };
+    let text = format!("{cause}, so brokers and partitions are unknown.");
+    Some(unknown(
+        check,
+        text,
+        format!("{}.{advice}", failure.text.trim_end_matches('.')),
+    ))
+}
+
+/// A new leader has no high watermark for a moment, so this rule needs the failed wait for the log.
+fn first_commit(subject: &Subject<'_>) -> Option<Finding> {
+    let has_waited = subject.facts.source.obstacle.as_ref()?.kind == FailureKind::Unreachable;
+    let report = subject.facts.controllers().leader()?.replication.as_ref()?;
+    let text = "The leader has committed nothing since its election.";
+    let advice = "A majority of the voters must fetch its log. Start any missing voter, and \
+                  check the logs and the connections of those that lag.";
+    (has_waited && report.high_watermark < 0)
+        .then(|| Finding::new(Check::CommitsStalled, Severity::Critical, text, advice))
+}
+
+/// The broker could pass no request on to a controller. Unless a leader has answered this process,
+/// the whole quorum may be down.
+fn isolation(subject: &Subject<'_>, view: &BrokerView) -> Option<Finding> {
+    view.refusal
+        .filter(|code| *code != ErrorCode::ClusterAuthorizationFailed && !view.has_leader)?;
+    let text = format!(
+        "The broker at {} gets no answer from an active controller.",
+        view.address
+    );
+    let advice = "Check that most controllers run, and that the broker reaches them. The broker \
+                  may show dead brokers as running.";
+    let severity = subject
+        .quorum()
+        .leader
+        .map_or(Severity::Critical, |_| Severity::Degraded);
+    Some(Finding::new(Check::Unreachable, severity, text, advice))
+}

@@ -1,0 +1,195 @@
+//! Runs all rules on the facts. Each check finds something, passes, or names the fact that it lacks.
+
+use std::cmp::Reverse;
+
+use super::checks::table::{Check, Trait};
+use super::checks::{
+    agreement, cluster, moves, node, outages, quorum, second_process, source, topics, trouble,
+};
+use super::facts::needs::{Gap, Place};
+use super::facts::source::SourceKind;
+use super::facts::subject::Subject;
+use super::facts::survey::{Scope, Survey};
+use super::finding::{Finding, Severity};
+use super::remedies::explain::explain_topic;
+use super::verdict::Verdict;
+use crate::types::format::{count, examples, form, list};
+use crate::types::reason::Reason;
+
+/// The only way to a verdict: commands, pages and metrics all call this function.
+pub fn diagnose(subject: &Subject<'_>) -> Verdict {
+    let (survey, gaps) = (subject.survey(), subject.gaps());
+    let gaps_of = |check: Check| {
+        gaps.iter()
+            .filter(move |gap| check.needs().contains(&gap.need))
+    };
+    let mut findings = run_rules(subject, &survey);
+    findings.retain(|found| !gaps_of(found.check).any(|gap| gap.need.misleads_if_missing()));
+    // A topic that hides its settings seems to have the default cleanup.policy.
+    findings.retain(|found| {
+        found.check != Check::NotCompacted || gaps_of(found.check).next().is_none()
+    });
+    findings.sort_by_key(rank);
+    let unchecked = Check::ALL
+        .iter()
+        .copied()
+        .filter(|check| gaps_of(*check).next().is_some());
+    let mut verdict = Verdict {
+        severity: Severity::Healthy,
+        title: Severity::Healthy.title(),
+        summary: String::new(),
+        overview: overview(subject),
+        findings,
+        affected: subject
+            .facts
+            .source
+            .has_metadata()
+            .then(|| survey.affected.clone()),
+        explanations: explain_topic(subject),
+        unchecked: unchecked.collect(),
+        gaps: gap_lines(subject, &gaps),
+    };
+    summarize(subject, &mut verdict);
+    verdict
+}
+
+fn run_rules(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+    let mut found = quorum::findings(subject.facts, subject.now);
+    found.extend(source::findings(subject));
+    found.extend(agreement::findings(subject));
+    if !subject.facts.source.has_metadata() {
+        return found;
+    }
+    found.extend(trouble::findings(subject, survey));
+    found.extend(topics::findings(subject, survey));
+    let others = moves::findings(subject, survey).into_iter();
+    let others = others
+        .chain(cluster::findings(subject))
+        .chain(outages::findings(subject));
+    found.extend(others.filter(|other| match subject.scope {
+        Scope::Cluster => true,
+        Scope::Topic(name) => other.topics.iter().any(|topic| **topic == *name),
+        Scope::Broker(id) => other.brokers.contains(&id),
+    }));
+    second_process::add_findings(subject, &mut found);
+    found
+}
+
+/// Of equally bad problems, those of the quorum stay first, because they make the others stale.
+/// Then come observed causes, the others by their worst effect, and last the guesses.
+fn rank(finding: &Finding) -> impl Ord + use<> {
+    let (check, worst) = (finding.check, finding.effects.first());
+    let is_of_metadata = worst.is_some() || (finding.is_problem() && !finding.brokers.is_empty());
+    let effect = worst.map(|worst| (worst.condition as usize, Reverse(worst.partitions.count)));
+    (
+        finding.severity,
+        if check.has(Trait::Loss) {
+            check as usize
+        } else {
+            usize::MAX
+        },
+        is_of_metadata,
+        !check.has(Trait::Cause),
+        check.has(Trait::Guess),
+        effect.unwrap_or((usize::MAX, Reverse(0))),
+    )
+}
+
+fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
+    if let Some(first) = verdict.findings.first().filter(|first| first.is_problem()) {
+        verdict.severity = first.severity;
+        verdict.title = match first.check {
+            Check::NoLeader => "No leader",
+            _ => first.severity.title(),
+        };
+        verdict.summary = match first.effects.first() {
+            Some(effect) => format!("{} {}", first.text, effect.text),
+            None => first.text.clone(),
+        };
+        return;
+    }
+    verdict.summary = match subject.scope {
+        Scope::Topic(name) => format!("Topic {name} has no problem."),
+        Scope::Broker(id) => format!("Broker {id} has no problem."),
+        Scope::Cluster => verdict.overview.clone(),
+    };
+    if verdict.losses().next().is_some() {
+        verdict.summary += " Messages may have been lost earlier.";
+    }
+    let follows_files = subject
+        .facts
+        .node
+        .iter()
+        .any(|node| node.status.source.is_some());
+    if follows_files && subject.scope == Scope::Cluster {
+        (verdict.severity, verdict.title) = (Severity::Unknown, "No problem found");
+    } else if verdict.unchecked.iter().any(|check| !check.is_advice()) {
+        verdict.summary += " Some checks could not run.";
+    }
+}
+
+/// What works.
+fn overview(subject: &Subject<'_>) -> String {
+    let facts = subject.facts;
+    if let Some(own) = &facts.node {
+        return node::overview(&own.status, subject.image(), subject.now);
+    }
+    let voters = count(facts.quorum.voters.len(), "voter");
+    let leader = facts
+        .quorum
+        .leader
+        .map(|id| format!("Controller {id} leads. {voters}"));
+    if facts.source.has_metadata() {
+        return list(leader.into_iter().chain([node::online(subject.image())])) + ".";
+    }
+    let known = match leader {
+        _ if facts.source.obstacle.is_none() => {
+            "Brokers and partitions are unknown: only a leader serves the metadata. `kraftd status \
+             DIR` shows the last state in the directory of a node"
+                .to_owned()
+        }
+        Some(leader) => leader,
+        None => "The quorum is unknown, too".to_owned(),
+    };
+    match facts.brokers.is_empty() && !facts.answers.is_empty() {
+        true => known + ". With --bootstrap-server, a running broker tells what it knows.",
+        false => known + ".",
+    }
+}
+
+/// One line for each reason. For files, and without metadata, a finding says what is unknown.
+fn gap_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
+    let (mut rest, mut lines) = (Vec::from_iter(gaps), Vec::new());
+    if matches!(
+        subject.facts.source.kind,
+        SourceKind::Files { .. } | SourceKind::Nothing
+    ) {
+        return lines;
+    }
+    while let Some(&Gap { reason, place, .. }) = rest.first() {
+        let alike = rest.extract_if(.., |other| {
+            other.place == *place && other.reason.to_string() == reason.to_string()
+        });
+        let what = match &Vec::from_iter(alike.map(|gap| gap.need.title()))[..] {
+            [first @ .., last] if !first.is_empty() => format!("{} and {last}", list(first)),
+            one => list(one),
+        };
+        let at = |noun, ids: &[i32]| {
+            format!(
+                " at {noun}{} {}",
+                form(ids.len(), "", "s"),
+                examples(ids, ids.len())
+            )
+        };
+        let place = match place {
+            Place::Cluster => String::new(),
+            Place::Brokers(ids) => at("broker", ids),
+            Place::Controllers(ids) => at("controller", ids),
+        };
+        lines.push(match reason {
+            Reason::NotAsked => format!("{what}, which need `kraftd status --bootstrap-server`"),
+            _ => format!("{what}{place}: {reason}"),
+        });
+    }
+    lines
+}

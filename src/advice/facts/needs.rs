@@ -1,0 +1,221 @@
+//! The kinds of facts that checks need, and which of them are missing.
+
+use std::collections::BTreeMap;
+
+use super::broker::BrokerFacts;
+use super::meter::BROKERS_MIN;
+use super::source::SourceKind;
+use super::subject::Subject;
+use super::survey::Scope;
+use super::voter::VoterFacts;
+use crate::controller::safeguards::Action;
+use crate::types::ErrorCode;
+use crate::types::format::count;
+use crate::types::reason::{Reason, Right};
+
+macro_rules! needs {
+    ($($need:ident $title:literal)*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Need { $($need,)* }
+
+        impl Need {
+            pub const ALL: &[Self] = &[$(Self::$need,)*];
+
+            /// Follows "Not checked:".
+            pub const fn title(self) -> &'static str {
+                match self { $(Self::$need => $title,)* }
+            }
+        }
+    };
+}
+
+needs! {
+    Metadata "partitions"
+    Log "the metadata log"
+    History "past events"
+    Moves "reassignments"
+    TopicSettings "the settings of topics"
+    Leader "the quorum"
+    Voters "the voters' views"
+    OwnViews "links and refused clients"
+    VoterSettings "the controllers' files"
+    Disks "disks"
+    LogEnds "the progress of replicas"
+    Delays "slow brokers"
+    Samples "sick brokers"
+    Settings "the brokers' files"
+}
+
+impl Need {
+    /// In an image, a missing fact of this kind looks like a default. So a rule that needs the
+    /// fact can find something that is not true.
+    pub const fn misleads_if_missing(self) -> bool {
+        matches!(self, Self::Metadata | Self::Log | Self::Moves)
+    }
+}
+
+/// Facts of one kind that are missing for one reason.
+#[derive(Clone, Debug)]
+pub struct Gap {
+    pub need: Need,
+    pub reason: Reason,
+    pub place: Place,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Place {
+    Cluster,
+    Brokers(Vec<i32>),
+    Controllers(Vec<i32>),
+}
+
+type Missing = Vec<(Reason, Place)>;
+
+fn everywhere(reason: Option<Reason>) -> Missing {
+    Vec::from_iter(reason.map(|reason| (reason, Place::Cluster)))
+}
+
+fn because(is_missing: bool, clause: &str) -> Missing {
+    everywhere(is_missing.then(|| Reason::Other(clause.to_owned())))
+}
+
+/// Failures at different addresses count as one if their errors are equal.
+fn grouped(nodes: impl Iterator<Item = (i32, Reason)>, place: fn(Vec<i32>) -> Place) -> Missing {
+    let mut groups = BTreeMap::<String, (Reason, Vec<i32>)>::new();
+    for (id, reason) in nodes {
+        let (_, ids) = groups
+            .entry(reason.to_string())
+            .or_insert((reason, Vec::new()));
+        ids.push(id);
+    }
+    Vec::from_iter(groups.into_values().map(|(reason, ids)| match reason {
+        Reason::NotAsked | Reason::TurnedOff => (reason, Place::Cluster),
+        _ => (reason, place(ids)),
+    }))
+}
+
+impl Subject<'_> {
+    pub fn gaps(&self) -> Vec<Gap> {
+        Vec::from_iter(Need::ALL.iter().flat_map(|&need| {
+            let missing = self.missing(need).into_iter();
+            missing.map(move |(reason, place)| Gap {
+                need,
+                reason,
+                place,
+            })
+        }))
+    }
+
+    pub fn lacks(&self, need: Need) -> bool {
+        !self.missing(need).is_empty()
+    }
+
+    fn missing(&self, need: Need) -> Missing {
+        let (source, image) = (&self.facts.source, self.image());
+        let view = source.broker_view();
+        match need {
+            Need::Leader | Need::Voters | Need::OwnViews | Need::VoterSettings
+                if self.quorum().leader.is_none() =>
+            {
+                because(true, "no report from a leader")
+            }
+            Need::Leader => Vec::new(),
+            Need::Voters => self.at_voters(|_| None),
+            Need::OwnViews => {
+                self.at_voters(|view| view.own.is_none().then_some(Reason::Unsupported))
+            }
+            Need::VoterSettings => self.at_voters(VoterFacts::settings_gap),
+            _ if matches!(source.kind, SourceKind::Nothing) => because(true, "no metadata"),
+            Need::Metadata => Vec::new(),
+            Need::Log | Need::History if view.is_some() => because(true, ONLY_BROKERS),
+            Need::Log => Vec::new(),
+            Need::History => because(
+                self.timeline.start().is_none(),
+                "no older records were read",
+            ),
+            Need::Moves => everywhere(view.and_then(|view| view.refusal).map(|code| match code {
+                ErrorCode::ClusterAuthorizationFailed => Reason::Denied(Right::DescribeCluster),
+                _ => Reason::Other(format!("no active controller answers the broker ({code})")),
+            })),
+            Need::TopicSettings => {
+                let hidden = view.map_or(0, |view| view.topics_without_settings);
+                let clause = format!(
+                    "the login lacks DESCRIBE_CONFIGS on {}",
+                    count(hidden, "topic")
+                );
+                because(hidden > 0, &clause)
+            }
+            Need::Settings => self.at_brokers(|broker| broker.settings.gap()),
+            _ if image.partition_count() == 0 => Vec::new(),
+            Need::Disks => self.at_brokers(|broker| broker.disks.gap()),
+            // An only broker has no follower.
+            _ if image.brokers().len() < 2 => Vec::new(),
+            Need::Delays if image.brokers().len() < BROKERS_MIN => {
+                because(true, &format!("a comparison needs {BROKERS_MIN} brokers"))
+            }
+            Need::LogEnds | Need::Delays => self.at_brokers(|broker| broker.replication.gap()),
+            Need::Samples if view.is_some() => because(true, ONLY_BROKERS),
+            Need::Samples if self.policy().sick_action() == Action::Off => {
+                everywhere(Some(Reason::TurnedOff))
+            }
+            Need::Samples => {
+                let is_own_task =
+                    self.quorum().leader.is_none() || self.quorum().needs_outside_watch(image);
+                let gap = self.facts.sampling.gap().filter(|_| is_own_task);
+                everywhere(gap.map(|reason| self.explained(reason)))
+            }
+        }
+    }
+
+    /// A node does not ask the brokers if a key forbids that.
+    fn explained(&self, reason: &Reason) -> Reason {
+        let policy = self.policy();
+        let is_off = self.facts.node.as_ref().is_some_and(|node| {
+            policy.sick_action() == Action::Off
+                || (policy.compare_ms() == 0 && !node.status.only_observes)
+        });
+        match reason {
+            Reason::NotAsked if is_off => Reason::TurnedOff,
+            _ => reason.clone(),
+        }
+    }
+
+    fn at_brokers(&self, gap: fn(&BrokerFacts) -> Option<&Reason>) -> Missing {
+        let active = self.image().brokers().values().filter(|broker| {
+            broker.is_active() && !matches!(self.scope, Scope::Broker(id) if id != broker.id.0)
+        });
+        let missing = active.filter_map(|broker| {
+            let reason = self
+                .facts
+                .brokers
+                .get(&broker.id.0)
+                .map_or(Some(&Reason::NotAsked), gap)?;
+            Some((broker.id.0, self.explained(reason)))
+        });
+        grouped(missing, Place::Brokers)
+    }
+
+    fn at_voters(&self, gap: fn(&VoterFacts) -> Option<Reason>) -> Missing {
+        let quorum = self.facts.controllers();
+        if self.facts.source.broker_view().is_some() && quorum.leader_address().is_none() {
+            return because(true, ONLY_BROKERS);
+        }
+        let missing = self.quorum().voter_ids().filter_map(|id| {
+            let member = quorum.members.iter().find(|member| member.id == id);
+            let reason = match member.and_then(|member| member.view) {
+                Some(view) if view.implementation().is_none() => {
+                    Reason::Denied(Right::DescribeCluster)
+                }
+                Some(view) => gap(view)?,
+                None => {
+                    let error = member.and_then(|member| member.answer?.view.as_ref().err());
+                    error.cloned().unwrap_or(Reason::Unanswered)
+                }
+            };
+            Some((id.0, reason))
+        });
+        grouped(missing, Place::Controllers)
+    }
+}
+
+const ONLY_BROKERS: &str = "this view has only what the brokers tell";

@@ -1,0 +1,116 @@
+//! Collects the facts for a command: from the controllers and their log, or else from the brokers.
+
+use super::past::Past;
+use super::quorum;
+use super::remote::{RemoteArgs, SourceArgs};
+use super::watch::{self, Extent};
+use crate::advice::checks::quorum::lacks_leader;
+use crate::advice::checks::source::of_obstacle;
+use crate::advice::facts::source::SourceKind;
+use crate::advice::{ClusterFacts, Timeline};
+use crate::image::Image;
+use crate::observe::Provenance;
+use crate::storage::strays;
+use crate::types::{Failure, FailureKind};
+
+#[derive(Default)]
+pub(super) struct Collected {
+    pub(super) facts: ClusterFacts,
+    pub(super) image: Image,
+    pub(super) timeline: Timeline,
+    /// `None` without the log.
+    pub(super) provenance: Option<Provenance>,
+    pub(super) cluster_id: Option<String>,
+}
+
+/// The metadata, the answers of the controllers, and a watch of the brokers.
+pub(super) fn everything(source: &SourceArgs) -> Result<Collected, Failure> {
+    let mut all = without_watch(source)?;
+    let extent = match all.facts.source.kind {
+        SourceKind::Log => Extent::Everything,
+        SourceKind::Brokers(_) => Extent::Readings,
+        SourceKind::Files { .. } | SourceKind::Nothing => return Ok(all),
+    };
+    let watched = watch::watch(&source.fetch.remote, &all.facts, &all.image, extent)?;
+    if watched.took_long && extent == Extent::Everything {
+        drop(all);
+        super::progress::restart();
+        all = without_watch(source)?;
+    }
+    watched.add_to(&mut all.facts, &all.image);
+    Ok(all)
+}
+
+fn without_watch(source: &SourceArgs) -> Result<Collected, Failure> {
+    let remote = &source.fetch.remote;
+    let mut all = match quorum::facts(remote) {
+        Err(failure) => without_log(remote, quorum::facts_of(remote, Vec::new()), Some(failure)),
+        Ok(facts) if lacks_leader(&facts) => without_log(remote, facts, None),
+        Ok(facts) => match source.load(true) {
+            Ok(past) => with_log(source, facts, past),
+            // The wait for the log has outdated the answers of the controllers.
+            Err(failure)
+                if failure.kind == FailureKind::Unreachable && facts.quorum.leader.is_some() =>
+            {
+                without_log(remote, quorum::facts(remote)?, Some(failure))
+            }
+            Err(failure) => without_log(remote, facts, Some(failure)),
+        },
+    }?;
+    all.facts.source.broker_failure = remote.broker_failure().cloned();
+    all.cluster_id = all
+        .facts
+        .controllers()
+        .cluster_id
+        .map(str::to_owned)
+        .or(all.cluster_id);
+    Ok(all)
+}
+
+fn with_log(
+    source: &SourceArgs,
+    mut facts: ClusterFacts,
+    past: Past,
+) -> Result<Collected, Failure> {
+    facts.source.lacks_records = past.lacks_records;
+    if let Some(path) = source.path() {
+        facts.source.kind = SourceKind::Files {
+            end: past.provenance.applied(),
+            strays: strays::list(path)?,
+        };
+    }
+    Ok(Collected {
+        facts,
+        image: past.image,
+        timeline: past.timeline,
+        provenance: Some(past.provenance),
+        cluster_id: past.cluster,
+    })
+}
+
+/// Takes what a broker tells. Without an `obstacle`, no leader responds.
+fn without_log(
+    remote: &RemoteArgs,
+    facts: ClusterFacts,
+    mut obstacle: Option<Failure>,
+) -> Result<Collected, Failure> {
+    if let Some(failure) = obstacle.take_if(|failure| of_obstacle(failure).is_none()) {
+        return Err(failure);
+    }
+    let mut all = Collected {
+        facts,
+        ..Collected::default()
+    };
+    all.facts.source.kind = SourceKind::Nothing;
+    if let Some(view) = remote.client_view() {
+        if let Some(forwarded) = view.leader.filter(|_| all.facts.quorum.leader.is_none()) {
+            let direct = quorum::findings(&all.facts).pop();
+            obstacle = obstacle.or_else(|| Some(FailureKind::Unreachable.with(direct?.text)));
+            all.facts = quorum::facts_of(remote, vec![forwarded]);
+        }
+        (all.image, all.facts.source.kind) = (view.image, SourceKind::Brokers(view.limits));
+        all.cluster_id = remote.brokers()?.map(|brokers| brokers.cluster_id.clone());
+    }
+    all.facts.source.obstacle = obstacle;
+    Ok(all)
+}
