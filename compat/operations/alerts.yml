@@ -31,6 +31,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="KraftBrokerSuspect",severity="warning"}', value: 1}
 
+  - name: only a problem without its own alert fires the general one
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_findings{job="kafka",check="metadata-lost",severity="critical"}', values: '1x20'}
+      - {series: 'kraftd_findings{job="kafka",check="broker-down",severity="degraded"}', values: '1x20'}
+      - {series: 'kraftd_findings{job="kafka",check="few-voters",severity="advice"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, check) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="KraftProblem",check="metadata-lost"}', value: 1}
+
   - name: all pods are deleted
     interval: 30s
     input_series:

@@ -85,6 +85,8 @@ fn command_names_a_missing_leader_and_is_unsure_without_a_response() {
 fn manual_lists_every_check() {
     let read = |page| std::fs::read_to_string(root().join("docs").join(page)).unwrap();
     let (status, quorum) = (read("status.md"), read("quorum.md"));
+    // The generated table names each check without explaining it.
+    let (status, _) = status.split_once("| not checked |").unwrap();
     for check in kraftd::advice::Check::ALL {
         let name = format!("`{check}`");
         assert!(

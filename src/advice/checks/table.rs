@@ -7,6 +7,9 @@ use std::fmt;
 
 use crate::advice::facts::needs::Need;
 
+/// Fires for the problems without an alert of their own.
+pub const GENERAL_ALERT: &str = "KraftProblem";
+
 /// How other code treats the findings of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trait {
@@ -184,7 +187,9 @@ impl Check {
 
     /// The rule in `docs/monitoring/alerts.yml` that fires for its findings.
     pub fn alert(self) -> Option<&'static str> {
-        Some(ROWS[self as usize].alert).filter(|name| !name.is_empty())
+        Some(ROWS[self as usize].alert)
+            .filter(|name| !name.is_empty())
+            .or_else(|| (!self.is_advice()).then_some(GENERAL_ALERT))
     }
 
     pub fn is_loss(self) -> bool {

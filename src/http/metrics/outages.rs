@@ -72,11 +72,10 @@ fn culprits(out: &mut Text, findings: &[Finding]) {
         "1 for the first brokers and topics that the findings of a check name",
     );
     let mut series = BTreeMap::<&str, BTreeSet<_>>::new();
-    for finding in findings.iter().filter(|finding| {
-        finding.is_problem()
-            || finding.check.alert().is_some()
-            || finding.check == Check::RackDistant
-    }) {
+    for finding in findings
+        .iter()
+        .filter(|finding| finding.check.alert().is_some() || finding.check == Check::RackDistant)
+    {
         let broker = match finding.brokers[..] {
             [id] => id.to_string(),
             [id, ..] if finding.is_problem() => id.to_string(),

@@ -8,7 +8,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::text::Text;
 use crate::advice::diagnose;
-use crate::advice::{Condition, health};
+use crate::advice::{Condition, Severity, health};
 use crate::http::facts::Facts;
 use crate::node::{Replica, Status};
 use crate::server::metrics::{BUCKETS, METRICS};
@@ -160,6 +160,19 @@ fn findings(out: &mut Text, facts: &Facts) {
             .entry((finding.check.name(), finding.severity.key()))
             .or_insert(0) += 1;
     }
+    let all = [
+        Severity::Critical,
+        Severity::Degraded,
+        Severity::Unknown,
+        Severity::Healthy,
+    ];
+    out.metric("verdict", "1 for the verdict of /api/v1/status")
+        .by(
+            "verdict",
+            all.map(|severity| (severity.key(), u8::from(severity == verdict.severity()))),
+        );
+    out.metric("unchecked", "1 for each check that lacks facts")
+        .by("check", verdict.unchecked().iter().map(|check| (check, 1)));
     out.metric("findings", "The findings of /api/v1/status");
     for ((check, severity), count) in counts {
         out.sample("", &[("check", &check), ("severity", &severity)], count);

@@ -62,7 +62,8 @@ impl Scene {
         if let Some(client) = site.client(view) {
             let metrics = client.get("/metrics").body;
             let has = |check| metrics.contains(&format!("kraftd_findings{{check=\"{check}\""));
-            if !self.problems.iter().all(has) {
+            let verdict = format!("kraftd_verdict{{verdict={}}} 1", status["verdict"]);
+            if !problems(&status).iter().all(has) || !metrics.contains(&verdict) {
                 return Some(metrics);
             }
         }
