@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 
 use super::checks::table::{Check, Trait};
 use super::checks::{
-    agreement, cluster, moves, node, outages, quorum, second_process, source, topics, trouble,
+    agreement, causes, cluster, conflicts, listeners, moves, node, outages, quorum, second_process,
+    source, topics, trouble,
 };
 use super::facts::needs::{Gap, Place};
 use super::facts::source::SourceKind;
@@ -71,6 +72,9 @@ fn run_rules(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
         Scope::Topic(name) => other.topics.iter().any(|topic| **topic == *name),
         Scope::Broker(id) => other.brokers.contains(&id),
     }));
+    found.extend(conflicts::findings(subject));
+    listeners::add_findings(subject, &mut found);
+    causes::connect(subject, &mut found);
     second_process::add_findings(subject, &mut found);
     found
 }

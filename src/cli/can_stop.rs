@@ -182,16 +182,13 @@ fn look_and_watch(
     let Ok(first) = &seen else {
         return Ok(seen);
     };
-    let waits = question
-        .answer(first.evidence())
-        .is_ok_and(|answer| answer.waits_for_nodes());
-    let extent = match waits
-        && !first
-            .facts
-            .all_active(&first.past.image, BrokerFacts::is_replication_measured)
-    {
-        true => watch::Extent::Followers,
-        false => watch::Extent::SickBrokers,
+    let answer = question.answer(first.evidence())?;
+    let lacks = |is_known| !first.facts.all_active(&first.past.image, is_known);
+    let extent = watch::Extent {
+        sick_brokers: true,
+        log_ends: answer.waits_for_nodes() && lacks(BrokerFacts::is_replication_measured),
+        disks: answer.reply == Reply::Yes && lacks(|broker| broker.disks.value().is_some()),
+        entrances: false,
     };
     let (remote, image) = (&source.fetch.remote, &first.past.image);
     let watched = watch::watch(remote, &first.facts, image, extent)?;

@@ -26,13 +26,19 @@ pub(super) struct Collected {
 /// The metadata, the answers of the controllers, and a watch of the brokers.
 pub(super) fn everything(source: &SourceArgs) -> Result<Collected, Failure> {
     let mut all = without_watch(source)?;
-    let extent = match all.facts.source.kind {
-        SourceKind::Log => Extent::Everything,
-        SourceKind::Brokers(_) => Extent::Readings,
+    let has_log = match all.facts.source.kind {
+        SourceKind::Log => true,
+        SourceKind::Brokers(_) => false,
         SourceKind::Files { .. } | SourceKind::Nothing => return Ok(all),
     };
+    let extent = Extent {
+        sick_brokers: has_log,
+        log_ends: true,
+        disks: true,
+        entrances: true,
+    };
     let watched = watch::watch(&source.fetch.remote, &all.facts, &all.image, extent)?;
-    if watched.took_long && extent == Extent::Everything {
+    if watched.took_long && has_log {
         drop(all);
         super::progress::restart();
         all = without_watch(source)?;
@@ -57,7 +63,9 @@ fn without_watch(source: &SourceArgs) -> Result<Collected, Failure> {
             Err(failure) => without_log(remote, facts, Some(failure)),
         },
     }?;
-    all.facts.source.broker_failure = remote.broker_failure().cloned();
+    if let Some(failure) = remote.broker_failure() {
+        all.facts.source.broker_failure = Some(failure.clone());
+    }
     all.cluster_id = all
         .facts
         .controllers()
@@ -102,7 +110,9 @@ fn without_log(
         ..Collected::default()
     };
     all.facts.source.kind = SourceKind::Nothing;
-    if let Some(view) = remote.client_view() {
+    let view = remote.client_view();
+    all.facts.source.broker_failure = view.as_ref().and_then(|read| read.as_ref().err().cloned());
+    if let Some(Ok(view)) = view {
         if let Some(forwarded) = view.leader.filter(|_| all.facts.quorum.leader.is_none()) {
             let direct = quorum::findings(&all.facts).pop();
             obstacle = obstacle.or_else(|| Some(FailureKind::Unreachable.with(direct?.text)));

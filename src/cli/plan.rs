@@ -90,7 +90,10 @@ fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
         Err(failure) if failure.kind == FailureKind::Invalid => return Err(failure),
         Err(failure) => failure,
     };
-    let Some(view) = remote.client_view() else {
+    let view = remote
+        .client_view()
+        .map(|read| read.inspect_err(|why| report::note(&why.text)));
+    let Some(Ok(view)) = view else {
         return Err(failure);
     };
     report::note(&failure.text);

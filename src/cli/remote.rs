@@ -147,14 +147,14 @@ impl RemoteArgs {
         self.broker_failure().is_some() && self.brokers.take().is_some()
     }
 
-    /// The substitute for the metadata log, if a broker has responded. Prints why there is none.
-    pub(super) fn client_view(&self) -> Option<ClientView> {
+    /// The substitute for the metadata log, if a broker has responded.
+    pub(super) fn client_view(&self) -> Option<Result<ClientView, Failure>> {
         let brokers = self.brokers().ok()??;
         let read = || {
             let work = async |it: &Client| ClientView::read(&it.settings, brokers).await;
             network::with_client(self.broker_client()?, None, work)?
         };
-        read().inspect_err(|it| report::note(&it.text)).ok()
+        Some(read())
     }
 
     fn controllers(&self) -> Result<Option<&str>, Failure> {

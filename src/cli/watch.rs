@@ -35,6 +35,7 @@ const LIMIT: Duration = Duration::from_millis(WATCH_MS);
 pub(super) struct Watched {
     diagnoses: Vec<(BrokerEpoch, Diagnosis)>,
     measured: Brokers,
+    entrances: Brokers,
     sampling: Fact<()>,
     /// The caller must look at the cluster again.
     pub(super) took_long: bool,
@@ -52,19 +53,20 @@ impl Watched {
             .notes
             .extend(current.map(|(_, diagnosis)| diagnosis.note()));
         facts.merge(self.measured);
+        facts.merge(self.entrances);
         facts.sampling = self.sampling;
     }
 }
 
 /// What a command wants to know.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Extent {
-    SickBrokers,
-    /// Also the progress of followers.
-    Followers,
-    Everything,
-    /// All but sick brokers, for which the view of a client lacks the metadata.
-    Readings,
+#[derive(Clone, Copy)]
+pub(super) struct Extent {
+    /// Needs the metadata log.
+    pub(super) sick_brokers: bool,
+    pub(super) log_ends: bool,
+    pub(super) disks: bool,
+    /// Whether clients can connect to each broker.
+    pub(super) entrances: bool,
 }
 
 /// Does nothing without `--bootstrap-server`.
@@ -74,12 +76,12 @@ pub(super) fn watch(
     image: &Image,
     extent: Extent,
 ) -> Result<Watched, Failure> {
-    let examines = extent != Extent::Readings && facts.quorum.needs_outside_watch(image);
-    let measures = extent != Extent::SickBrokers;
+    let examines = extent.sick_brokers && facts.quorum.needs_outside_watch(image);
+    let measures = extent.log_ends || extent.disks;
     let Some(brokers) = remote.brokers()?.filter(|_| examines || measures) else {
         return Ok(Watched::default());
     };
-    let Some(Listener::Named(name)) = Listener::with(image, &brokers.addresses) else {
+    let Some(Listener::Named(listener)) = Listener::with(image, &brokers.addresses) else {
         let why = Reason::Other("the brokers list unregistered addresses".to_owned());
         return Ok(Watched {
             sampling: Fact::Missing(why),
@@ -87,39 +89,43 @@ pub(super) fn watch(
         });
     };
     network::with_client(remote.broker_client()?, None, async |client: &Client| {
-        let (settings, id, name) = (&client.settings, &brokers.cluster_id, Some(name.to_owned()));
+        let (settings, id, name) = (
+            &client.settings,
+            &brokers.cluster_id,
+            Some(listener.to_owned()),
+        );
         let hidden: BTreeSet<_> = brokers.hidden_topics(settings, image).await;
         let mut rounds = Rounds::new(settings.clone(), id.clone(), name.clone(), PARTITIONS);
         rounds.leave_out(&hidden);
-        let meter = Meter::new(Pace::Quick, hidden).reading_disks(extent != Extent::Followers);
+        let meter = Meter::new(Pace::Quick, hidden)
+            .reading_disks(extent.disks)
+            .reading_log_ends(extent.log_ends);
         let measurement = Measurement::new(meter, settings.clone(), id.clone(), name);
         let wait = Wait {
             start: Instant::now(),
             is_announced: Cell::new(false),
         };
-        let ((diagnoses, sampling), measured) = tokio::join!(
-            async {
-                if examines {
-                    wait.until_clear(rounds, image).await
-                } else {
-                    Default::default()
-                }
-            },
-            async {
-                if measures {
-                    wait.measure(measurement, facts, image).await
-                } else {
-                    Brokers::new()
-                }
-            },
+        let (examined, measured, entrances) = tokio::join!(
+            only_if(examines, wait.until_clear(rounds, image)),
+            only_if(measures, wait.measure(measurement, facts, image)),
+            only_if(
+                extent.entrances,
+                brokers.entrances(settings, image, listener)
+            ),
         );
+        let (diagnoses, sampling) = examined;
         Watched {
+            entrances,
             diagnoses,
             measured,
             sampling,
             took_long: wait.start.elapsed() > QUICK,
         }
     })
+}
+
+async fn only_if<T: Default>(is_wanted: bool, work: impl Future<Output = T>) -> T {
+    if is_wanted { work.await } else { T::default() }
 }
 
 struct Wait {

@@ -45,6 +45,8 @@ message! {
         disks_gap: String, 0+;
         /// Why some or all of their log ends are unknown.
         offsets_gap: String, 0+;
+        /// The number of log directories of each; 0 if unknown.
+        directories: i32, 0+;
         /// Why their settings are unknown.
         settings_gap: String, 0+;
         /// Their settings.

@@ -1,6 +1,7 @@
 //! What only the brokers know: the settings in their files, and their disks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 
@@ -11,7 +12,7 @@ use crate::config::HostPort;
 use crate::image::Image;
 use crate::records::readings::Settings;
 use crate::server::PeerSettings;
-use crate::server::brokers::log_ends::{Recipient, read_settings};
+use crate::server::brokers::log_ends::{Recipient, read_settings, try_connection};
 use crate::server::peer::{Connection, PeerError, explain_broker};
 use crate::types::directory::Directory;
 use crate::types::format::{examples, form};
@@ -20,6 +21,8 @@ use crate::types::reason::Reason;
 use crate::types::{Failure, FailureKind, NodeId, Uuid};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
+/// A broker opens its port a moment after it has become active.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Brokers that are queried at the same time.
 pub(super) const PARALLEL: usize = 32;
 
@@ -156,6 +159,61 @@ impl Brokers {
             (id.0, BrokerFacts::with_settings(settings.into()))
         });
         all.collect()
+    }
+
+    /// Whether clients can use each active broker at `listener`, the one of the bootstrap address. A
+    /// broker that has failed before gets a second attempt.
+    pub(crate) async fn entrances(
+        &self,
+        settings: &PeerSettings,
+        image: &Image,
+        listener: &str,
+    ) -> broker::Brokers {
+        let active = image.brokers().values().filter(|broker| broker.is_active());
+        let attempts = active.filter_map(|known| {
+            let (broker, settings, cluster_id) =
+                (known.id, settings.clone(), self.cluster_id.clone());
+            let endpoint = known
+                .endpoints
+                .iter()
+                .find(|endpoint| endpoint.name == listener);
+            let retry = match endpoint {
+                None => Err(Reason::NoListener(listener.to_owned())),
+                Some(endpoint) => {
+                    let address = HostPort {
+                        host: endpoint.host.clone(),
+                        port: endpoint.port,
+                    };
+                    let has_failed = matches!(self.settings.get(&broker)?, Err(Reason::Failed(_)));
+                    Ok(has_failed.then_some(Recipient {
+                        cluster_id,
+                        broker,
+                        address,
+                    }))
+                }
+            };
+            Some(async move {
+                let result = match retry {
+                    Ok(Some(to)) => {
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                        Box::pin(try_connection(&settings, &to)).await
+                    }
+                    settled => settled.map(drop),
+                };
+                (
+                    broker.0,
+                    BrokerFacts {
+                        entrance: result.into(),
+                        ..BrokerFacts::default()
+                    },
+                )
+            })
+        });
+        JoinSet::from_iter(attempts)
+            .join_all()
+            .await
+            .into_iter()
+            .collect()
     }
 
     /// Also returns a warning if a broker does not tell.

@@ -12,6 +12,8 @@ pub enum Reason {
     /// The node has answered with an authorization error.
     Denied(Right),
     Failed(FailedCall),
+    /// The broker has no listener with this name or protocol.
+    NoListener(String),
     /// The node runs Java, or an older kraftd.
     Unsupported,
     /// The fact did not fit into the leader's report.
@@ -62,6 +64,7 @@ impl fmt::Display for Reason {
                 "the login lacks DESCRIBE_CONFIGS on the cluster"
             }
             Self::Denied(Right::DescribeTopics) => "the login lacks DESCRIBE on some topics",
+            Self::NoListener(name) => return write!(f, "no matching {name} listener"),
             Self::Failed(call) => &call.error,
             Self::Unsupported => "Java and older releases of kraftd do not report these facts",
             Self::Cut => "the leader's report has no space for all of them",

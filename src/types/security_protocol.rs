@@ -15,6 +15,14 @@ pub enum SecurityProtocol {
 }
 
 impl SecurityProtocol {
+    /// In the order of their ids.
+    pub const ALL: [Self; 4] = [
+        Self::Plaintext,
+        Self::Ssl,
+        Self::SaslPlaintext,
+        Self::SaslSsl,
+    ];
+
     /// Java's name, as written in `listener.security.protocol.map`.
     #[must_use]
     pub const fn name(self) -> &'static str {

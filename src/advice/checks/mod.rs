@@ -1,12 +1,15 @@
 //! The rules that turn facts into findings, grouped by subject. `table` declares each check.
 
 pub mod agreement;
+pub(super) mod causes;
 pub(super) mod cluster;
 pub(super) mod comparisons;
+pub(super) mod conflicts;
 pub(super) mod cut_off;
 pub(super) mod elections;
 pub(super) mod first_acl;
 pub mod histories;
+pub(super) mod listeners;
 pub(super) mod moves;
 pub mod node;
 pub(super) mod outages;

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::table::Check;
+use crate::advice::facts::quorum::QuorumView;
 use crate::advice::facts::timeline::Since;
 use crate::advice::finding::{Finding, Severity};
 use crate::types::format::{clock, count, form, list};
@@ -12,7 +13,7 @@ use crate::types::report::{Attempt, Refusal, Stage};
 use crate::types::{NodeId, Principal, Timestamp};
 
 /// A client that several controllers refuse for the same reason is one finding.
-pub fn findings(all: &[Refusal], now: Timestamp) -> Vec<Finding> {
+pub fn findings(all: &[Refusal], quorum: &QuorumView, now: Timestamp) -> Vec<Finding> {
     let mut merged: Vec<(Refusal, BTreeSet<NodeId>)> = Vec::new();
     for it in all {
         let is_same = |other: &Refusal| match (it.is_rest, other.is_rest) {
@@ -38,11 +39,16 @@ pub fn findings(all: &[Refusal], now: Timestamp) -> Vec<Finding> {
     });
     merged
         .iter()
-        .map(|(it, controllers)| finding(it, controllers, now))
+        .map(|(it, controllers)| finding(it, controllers, quorum, now))
         .collect()
 }
 
-fn finding(refusal: &Refusal, controllers: &BTreeSet<NodeId>, now: Timestamp) -> Finding {
+fn finding(
+    refusal: &Refusal,
+    controllers: &BTreeSet<NodeId>,
+    quorum: &QuorumView,
+    now: Timestamp,
+) -> Finding {
     let Attempt {
         stage,
         listener,
@@ -84,7 +90,9 @@ fn finding(refusal: &Refusal, controllers: &BTreeSet<NodeId>, now: Timestamp) ->
         since: Some(Since::exactly(refusal.first)),
         brokers: node
             .iter()
-            .filter(|_| *stage == Stage::Registration)
+            .filter(|id| {
+                *stage == Stage::Registration || (*stage == Stage::Fetch && !quorum.has_voter(**id))
+            })
             .map(|it| it.0)
             .collect(),
         ..found

@@ -36,7 +36,7 @@ pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
     }
 }
 
-/// Each new finding is as severe as the worst one about its broker, so that it comes first.
+/// Each new finding comes first, and the others about its broker advise no restart.
 pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
     for noted in subject.notes(NoteKind::SecondProcess) {
         let (id, mut new) = (noted.broker.0, finding(subject.image(), noted));

@@ -13,6 +13,7 @@ use crate::controller::configs::own;
 use crate::controller::partitions::stop::blocks_writes;
 use crate::image::{Broker, FoundPartition, Partition};
 use crate::keys::{SICK_ACTION, SICK_BROKERS};
+use crate::node::Replica;
 use crate::types::format::{count, examples, form};
 use crate::types::{Diagnosis, Illness, NodeId};
 
@@ -242,7 +243,11 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
         Illness::Hung => format!("Repair the disk of broker {id}."),
         Illness::Unreachable => format!(
             "Repair the way from the other brokers to the advertised.listeners \
-             of broker {id}."
+             of broker {id}{}.",
+            subject
+                .replication_endpoint(id)
+                .map(|own| format!(": {}://{}", own.name, Replica::address(&own.host, own.port)))
+                .unwrap_or_default()
         ),
         Illness::Lagging => {
             return inspect(format!(

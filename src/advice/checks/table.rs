@@ -15,6 +15,8 @@ pub const GENERAL_ALERT: &str = "KraftProblem";
 pub enum Trait {
     /// kraftd has observed a cause, which precedes the other findings about its brokers.
     Cause,
+    /// Such a cause also replaces the advice of the guesses about its brokers.
+    Explains,
     /// The cause is inferred from the ISRs, so the finding comes last.
     Guess,
     /// Messages may be lost. Such advice stands above all other advice, in the order of the table.
@@ -61,6 +63,9 @@ checks! {
         BrokerSick "broker-sick" [Leader Samples] +Restarts => KraftBrokerSick;
         BrokerSlow "broker-slow" [Delays] +Restarts => KraftBrokerSlow;
         BrokerCutOff "broker-cut-off" [Settings] +Restarts => KraftBrokersFenced;
+        ListenerUnreachable "listener-unreachable" [Entrance] +Cause +Explains +Restarts;
+        SettingConflict "setting-conflict" [Settings VoterSettings] +Cause +Explains +Restarts;
+        ReplicationBroken "replication-broken" [LogEnds Samples] +Cause +Explains;
         DiskFilling "disk-filling" [Disks] => KraftDiskFilling;
         ProducerFlood "producer-flood" [History] => KraftProducerFlood;
         AuthorizerMissing "authorizer-missing" [Settings VoterSettings] +Restarts
@@ -70,9 +75,9 @@ checks! {
         BrokerSilent "broker-silent" [Metadata Leader];
         BrokerUnconfirmed "broker-unconfirmed" [Leader History];
         ShutdownHeld "shutdown-held" [Leader] +Restarts;
-        RegistrationRefused "registration-refused" [OwnViews];
+        RegistrationRefused "registration-refused" [OwnViews] +Cause;
         SecondProcess "second-process" [Metadata OwnViews] +Cause;
-        FetchRefused "fetch-refused" [OwnViews];
+        FetchRefused "fetch-refused" [OwnViews] +Cause;
         DiskReplaced "disk-replaced" [Metadata Leader] +Restarts;
         DirectoryOffline "directory-offline" [Metadata] +Restarts;
         ReplicaLagging "replica-lagging" [Metadata] +Guess => KraftPartitionsUnderReplicated;
@@ -115,6 +120,7 @@ checks! {
         RackDistant "rack-distant" [Delays];
         DiskHigh "disk-high" [Disks] => KraftDiskFilling;
         SettingDiffers "setting-differs" [Settings VoterSettings] +Restarts;
+        GroupsImpossible "groups-impossible" [Log Settings];
         SingleReplica "single-replica" [Metadata];
         NoRestart "no-restart" [Moves TopicSettings];
         MinIsrAboveReplicas "min-isr-above-replicas" [Moves TopicSettings];

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::causes::possible_causes;
 use super::sick;
 use super::table::Check;
 use super::{comparisons, cut_off, moves, outages};
@@ -15,6 +16,7 @@ use crate::advice::finding::{Effect, Finding, Severity};
 use crate::advice::plan::check_drain;
 use crate::advice::remedies::candidates::is_compared;
 use crate::advice::remedies::explain::{earliest, shortage, would_erase};
+use crate::advice::remedies::premise::Premise;
 use crate::advice::remedies::{Action, Remedy};
 use crate::image::{BrokerPhase, Partition};
 use crate::node::Replica;
@@ -55,7 +57,9 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
             let mut finding = of_cause(subject, cause, lists);
             add_progress(subject, &mut finding, cause, lists);
             if let Cause::Down(id) | Cause::Directory(id) = cause {
-                outages::blame_full_disk(subject, id, &mut finding);
+                finding
+                    .advice
+                    .insert_str(0, &possible_causes(subject, id, cause == Cause::Down(id)));
             }
             warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
             finding
@@ -127,7 +131,7 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
             Check::DirectoryOffline,
             Some(id),
             format!("Broker {id} has replicas in an offline log directory"),
-            format!("Repair or replace the disk, then restart broker {id}."),
+            directory_cure(subject, id),
         ),
         Cause::Lagging(id) => (
             Check::ReplicaLagging,
@@ -179,6 +183,20 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
             .collect(),
         ..Finding::new(check, Severity::Degraded, text, advice)
     }
+}
+
+fn directory_cure(subject: &Subject<'_>, id: i32) -> String {
+    let is_described = subject
+        .facts
+        .brokers
+        .get(&id)
+        .is_some_and(|broker| broker.directories.is_some());
+    let cure = match subject.refutes(Premise::HasFailedDisk(id)) {
+        true => "The broker reports no failed directory. Put the missing one back into log.dirs",
+        false if is_described => "The broker's log says why it failed. Repair or replace the disk",
+        false => "Check that each volume is mounted and in log.dirs. Repair a disk that has failed",
+    };
+    format!("{cure}, then restart broker {id}.")
 }
 
 /// Adds what is measured of the missing followers. One that does not advance gets no advice to
@@ -339,7 +357,11 @@ fn broker_down(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
     let endpoint = broker.and_then(|it| it.endpoints.first());
     let address = endpoint.map(|it| format!(" ({})", Replica::address(&it.host, it.port)));
     let name = format!("broker {id}{}", address.unwrap_or_default());
-    let mut advice = format!("Start {name}.");
+    let runs = subject.refutes(Premise::IsDown(id));
+    let mut advice = match runs {
+        true => format!("A process with this id calls the controllers: read the log of {name}."),
+        false => format!("Start {name}."),
+    };
     let text = match event {
         Some((time, BrokerEvent::Registered)) => {
             advice = format!("Wait for {name}. If this lasts, check that it still runs.");
@@ -351,7 +373,7 @@ fn broker_down(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
         Some((time, event)) => format!("Broker {id} {} at {}.", subject.words(id, event), at(time)),
         None => format!("Broker {id} {state}{}.", Since::clause(since, subject.now)),
     };
-    let is_long = subject.may_be_retired(id);
+    let is_long = subject.may_be_retired(id) && !runs;
     let mut finding = if is_long && !subject.counts.brokers.contains_key(&id) {
         let advice = "It has no replicas, but can get new ones and block upgrades. If it was \
                       retired, unregister it:";

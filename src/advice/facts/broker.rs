@@ -17,6 +17,10 @@ pub type Brokers = BTreeMap<i32, BrokerFacts>;
 pub struct BrokerFacts {
     /// The volumes, the most urgent first. A report leaves out calm ones, except the fullest.
     pub disks: Fact<Vec<Disk>>,
+    /// The number of its log directories, with those that have failed.
+    pub directories: Option<usize>,
+    /// A new connection from this process, at the listener that the user has named.
+    pub entrance: Fact<()>,
     pub replication: Fact<Replication>,
     pub settings: Fact<Settings>,
     /// A denied query shows an authorizer, too.
@@ -69,6 +73,8 @@ impl BrokerFacts {
             false => self.replication.improve(reported.replication),
         }
         self.settings.improve(reported.settings);
+        self.entrance.improve(reported.entrance);
+        self.directories = self.directories.or(reported.directories);
         self.disks.improve(reported.disks);
         self.has_authorizer = self.has_authorizer.or(reported.has_authorizer);
         self.cut_off = self.cut_off.take().or(reported.cut_off);

@@ -15,6 +15,7 @@ use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::image::Image;
 use crate::records::readings::Disk;
 use crate::records::readings::Settings;
+use crate::types::report::Refusal;
 
 #[derive(Clone, Debug, Default)]
 pub struct ClusterFacts {
@@ -98,6 +99,14 @@ impl ClusterFacts {
             .map(|(_, known)| known.get(MIN_ISR)?.parse().ok());
         let highest = Option::<Vec<usize>>::from_iter(values)?.into_iter().max();
         highest.filter(|_| self.all_active(image, |broker| broker.settings.gap().is_none()))
+    }
+
+    /// The clients that kraftd controllers have refused lately.
+    pub fn refusals(&self) -> impl Iterator<Item = &Refusal> {
+        let views = self.answers.iter().flat_map(|answer| &answer.view);
+        views
+            .flat_map(|view| &view.own)
+            .flat_map(|own| &own.report.refusals)
     }
 
     pub fn disks(&self) -> impl Iterator<Item = &Disk> {

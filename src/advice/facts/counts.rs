@@ -69,6 +69,14 @@ impl Counts {
         &self.image
     }
 
+    /// For rules that read no partitions.
+    pub(crate) fn without_partitions(image: &Image) -> Self {
+        Self {
+            image: image.clone(),
+            ..Self::default()
+        }
+    }
+
     /// Whether a topic belongs to Kafka or a tool. Lists have such topics after those of the users.
     pub fn is_internal(topic: &str) -> bool {
         topic.starts_with("__")

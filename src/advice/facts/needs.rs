@@ -44,6 +44,7 @@ needs! {
     Delays "slow brokers"
     Samples "sick brokers"
     Settings "the brokers' files"
+    Entrance "the clients' listener"
 }
 
 impl Need {
@@ -92,6 +93,14 @@ fn grouped(nodes: impl Iterator<Item = (i32, Reason)>, place: fn(Vec<i32>) -> Pl
         Reason::NotAsked | Reason::TurnedOff => (reason, Place::Cluster),
         _ => (reason, place(ids)),
     }))
+}
+
+/// A failed attempt is a result.
+fn entrance_gap(broker: &BrokerFacts) -> Option<&Reason> {
+    broker
+        .entrance
+        .gap()
+        .filter(|reason| **reason == Reason::NotAsked)
 }
 
 impl Subject<'_> {
@@ -146,6 +155,16 @@ impl Subject<'_> {
                 because(hidden > 0, &clause)
             }
             Need::Settings => self.at_brokers(|broker| broker.settings.gap()),
+            // Any answer from a broker with one listener has come through that of the clients.
+            Need::Entrance
+                if image
+                    .brokers()
+                    .values()
+                    .all(|broker| broker.endpoints.len() < 2) =>
+            {
+                self.at_brokers(|broker| entrance_gap(broker).and_then(|_| broker.disks.gap()))
+            }
+            Need::Entrance => self.at_brokers(entrance_gap),
             _ if image.partition_count() == 0 => Vec::new(),
             Need::Disks => self.at_brokers(|broker| broker.disks.gap()),
             // An only broker has no follower.

@@ -12,6 +12,9 @@ const BLOCKS_MAX: usize = 8_192;
 /// Many brokers each take a block only rarely, so a short window misses a moderate rate.
 const WINDOWS_MS: [u64; 3] = [60_000, 600_000, 3_600_000];
 
+/// A block that is newer than the question by less than this time shows another clock.
+const SKEW_MS: i64 = 10_000;
+
 /// When which broker took a block.
 #[derive(Clone, Debug, Default)]
 pub struct Blocks(VecDeque<(Timestamp, i32)>);
@@ -41,6 +44,7 @@ impl Blocks {
                 .0
                 .iter()
                 .rev()
+                .skip_while(|(time, _)| time.0 > now.0.saturating_add(SKEW_MS))
                 .map(|(time, broker)| (age_ms(*time, now), *broker));
             for (age, broker) in ages.take_while(|(age, _)| *age < window_ms) {
                 quarters[(4 * age / window_ms) as usize] += 1;

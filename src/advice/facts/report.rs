@@ -53,6 +53,10 @@ fn limited(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
         let coverage = Coverage {
             disks_gap: clause(has_dropped.then_some(&Reason::Cut).or(whole.disks.gap())),
             offsets_gap: clause(broker.replication.gap()),
+            directories: whole
+                .directories
+                .and_then(|total| total.try_into().ok())
+                .unwrap_or(0),
             settings_gap: clause(broker.settings.gap()),
             settings: broker.settings.value().cloned().unwrap_or_default(),
             ..Coverage::default()
@@ -167,6 +171,11 @@ fn of_broker(all: &Readings, coverage: &Coverage, id: i32) -> BrokerFacts {
             .then_some(true)
             .or(known.has_authorizer),
         cut_off: cut_off.map(|known| known.line.clone()),
+        directories: coverage
+            .directories
+            .try_into()
+            .ok()
+            .filter(|total| *total > 0),
         filled: own(&all.filled),
         watched_ms: all.watched_ms.max(0).unsigned_abs(),
         ..known

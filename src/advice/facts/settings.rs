@@ -9,6 +9,14 @@ use crate::records::readings::{Overridden, Setting, Settings};
 use crate::types::layers::{Layer, Layers, Place};
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
+pub const HEARTBEAT: &str = "broker.heartbeat.interval.ms";
+pub const SESSION: &str = "broker.session.timeout.ms";
+pub const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
+/// The first of these keys that has a value names the listener between the brokers.
+const REPLICATION: [&str; 2] = [
+    "inter.broker.listener.name",
+    "security.inter.broker.protocol",
+];
 /// The keys with which a broker finds the controllers.
 pub const CONTROLLERS: [&str; 2] = [
     "controller.quorum.bootstrap.servers",
@@ -45,7 +53,7 @@ pub const OF_CONTROLLER: [&str; 9] = [
     OF_NEW_TOPICS[1],
     "alter.config.policy.class.name",
     "auto.leader.rebalance.enable",
-    "broker.session.timeout.ms",
+    SESSION,
     "create.topic.policy.class.name",
     "delete.topic.enable",
     "leader.imbalance.check.interval.seconds",
@@ -78,7 +86,10 @@ fn cut(value: &str) -> String {
 impl Settings {
     /// Keeps the part of a broker's description that checks read.
     pub fn of(described: &Layers) -> Self {
-        let values = compared_keys().chain([MIN_ISR]).filter_map(|key| {
+        let own = [MIN_ISR, HEARTBEAT, OFFSETS_REPLICAS]
+            .into_iter()
+            .chain(REPLICATION);
+        let values = compared_keys().chain(own).filter_map(|key| {
             let first = described.get(key)?.first();
             Some(Setting {
                 key: key.to_owned(),
@@ -93,6 +104,13 @@ impl Settings {
             overridden: lines.take(OVERRIDDEN_MAX).collect(),
             ..Self::default()
         }
+    }
+
+    pub fn replication_listener(&self) -> Option<&str> {
+        REPLICATION
+            .iter()
+            .filter_map(|key| self.get(key))
+            .find(|name| !name.is_empty())
     }
 
     /// The value in effect: empty if the key is not set, and `None` if the broker hides the key.

@@ -81,6 +81,19 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// Whether the scope has one of these brokers, or a replica on one.
+    pub(crate) fn concerns(&self, brokers: &[i32]) -> bool {
+        match self.scope {
+            Scope::Cluster => true,
+            Scope::Broker(id) => brokers.contains(&id),
+            Scope::Topic(name) => self.image().topic_by_name(name).is_some_and(|topic| {
+                topic
+                    .partitions()
+                    .any(|(_, state)| brokers.iter().any(|id| state.has_replica(*id)))
+            }),
+        }
+    }
+
     /// How many examples people get.
     pub const fn examples_max(&self) -> usize {
         if self.lists_all {

@@ -225,6 +225,12 @@ fn lack_of_space(space: &Space, loads: &[Load], moves: &[Move<'_>]) -> Vec<Strin
     let overfilled = loads.iter().filter_map(|load| {
         let (id, spare) = (load.broker, space.spare(load.broker)?);
         match load.bytes > spare {
+            true if space.is_guessed(id) => Some(format!(
+                "The plan may fill broker {id} beyond {DISK_WARN}: the broker gets {}, and has {} \
+                 below that level if its equal log directories share a volume.",
+                bytes(load.bytes),
+                bytes(spare)
+            )),
             true => Some(format!(
                 "The plan must fill broker {id} beyond {DISK_WARN}: the broker gets {}, and has \
                  {} below that level. Free or add space first.",

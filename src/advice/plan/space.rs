@@ -1,6 +1,6 @@
 //! The sizes of the partitions, and the space that the brokers have for a plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::image::{FoundPartition, Image, PartitionKey};
 use crate::types::PartitionId;
@@ -13,6 +13,8 @@ pub struct Space {
     sizes: BTreeMap<PartitionKey, i64>,
     /// What each broker can take before `status` warns.
     spare: BTreeMap<i32, i64>,
+    /// The brokers with directories that count as one volume. Equal disks look the same.
+    guessed: BTreeSet<i32>,
 }
 
 impl Space {
@@ -29,8 +31,10 @@ impl Space {
             let sharing = directories
                 .iter()
                 .filter(|other| other.shares_volume(directory));
+            let sharing = sharing.count();
+            self.guessed.extend((sharing > 1).then_some(broker));
             let reserve = directory.total / 100 * (100 - warn_percent);
-            least = least.min((directory.free - reserve).max(0) / sharing.count() as i64);
+            least = least.min((directory.free - reserve).max(0) / sharing as i64);
             for (name, replicas) in &directory.topics {
                 let Some(topic) = image.topic_by_name(name) else {
                     continue;
@@ -47,6 +51,10 @@ impl Space {
         // A broker spreads new replicas over its directories by count, so the fullest one decides.
         self.spare
             .insert(broker, least.saturating_mul(directories.len() as i64));
+    }
+
+    pub fn is_guessed(&self, broker: i32) -> bool {
+        self.guessed.contains(&broker)
     }
 
     pub fn is_known(&self) -> bool {

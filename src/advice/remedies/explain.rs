@@ -232,11 +232,8 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
             Action::Inspect(id)
         }
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),
-        ReplicaPhase::Down(_) if subject.facts.cut_off(rules.image, id).is_some() => {
-            Action::Inspect(id)
-        }
-        ReplicaPhase::Down(_) => Action::StartBroker(id),
-        ReplicaPhase::DirectoryOffline => Action::RepairDirectory(id),
+        ReplicaPhase::Down(_) => subject.checked(Action::StartBroker(id)),
+        ReplicaPhase::DirectoryOffline => subject.checked(Action::RepairDirectory(id)),
         _ if is_stuck(id) => Action::Inspect(id),
         _ => Action::WaitFor(id),
     };

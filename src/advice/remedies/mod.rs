@@ -4,6 +4,7 @@ mod bootstrap;
 pub(super) mod candidates;
 mod commands;
 pub mod explain;
+pub mod premise;
 mod shared;
 
 use crate::advice::facts::survey::PartitionName;

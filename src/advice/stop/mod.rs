@@ -139,16 +139,7 @@ impl Question<'_> {
             answer
                 .lines
                 .extend(text::starting(&(&starting & &answer.nodes)));
-        }
-        if let Some(why) = evidence
-            .facts
-            .sampling
-            .gap()
-            .filter(|why| **why != Reason::NotAsked)
-        {
-            answer
-                .lines
-                .push(format!("A sick broker may go unnoticed: {why}."));
+            answer.lines.extend(text::warnings(evidence, &answer.nodes));
         }
         let is_stalled = answer.reply == Reply::Yes && evidence.quorum().lacks_majority();
         let stalled = "No majority of the voters is in sync, so no leader could move.";

@@ -4,18 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
+use crate::advice::checks::outages;
 use crate::advice::checks::second_process;
 use crate::advice::checks::topics::STATE_MIN_ISR;
 use crate::advice::facts::condition::Condition;
+use crate::advice::facts::counts::Counts;
 use crate::advice::facts::layout::Weakness;
 use crate::advice::facts::progress;
 use crate::advice::facts::quorum::QuorumView;
 use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::facts::survey::Listed;
+use crate::advice::facts::survey::{Listed, Scope};
+use crate::advice::facts::timeline::Timeline;
 use crate::controller::partitions::stop::Outcome;
 use crate::image::BrokerPhase;
 use crate::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
-use crate::types::{Illness, NodeId, NoteKind, majority};
+use crate::types::reason::Reason;
+use crate::types::{Illness, NodeId, NoteKind, Timestamp, majority};
 
 const ALLOW: &str = "To accept that, pass --allow-unavoidable.";
 
@@ -299,6 +303,38 @@ pub(super) fn election(forecast: &Forecast) -> Option<String> {
             count(forecast.stranded, "partition")
         )
     })
+}
+
+/// What can fail while `nodes` are down. A forecast does not change the reply.
+pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<String> {
+    let subject = Subject {
+        counts: &Counts::without_partitions(evidence.image),
+        timeline: &Timeline::default(),
+        facts: evidence.facts,
+        now: Timestamp(0),
+        as_of: Timestamp(0),
+        scope: Scope::Cluster,
+        lists_all: false,
+    };
+    let of_others = outages::forecasts(&subject).filter(|found| {
+        found.is_problem()
+            && found
+                .brokers
+                .iter()
+                .chain(&found.controller)
+                .any(|id| !nodes.contains(id))
+    });
+    let lines = of_others
+        .take(EXAMPLES_MAX)
+        .map(|found| format!("Warning, another node may fail meanwhile: {}", found.text));
+    let blind = evidence
+        .facts
+        .sampling
+        .gap()
+        .filter(|why| **why != Reason::NotAsked);
+    lines
+        .chain(blind.map(|why| format!("A sick broker may go unnoticed: {why}.")))
+        .collect()
 }
 
 /// For brokers that are fenced, but fetch.

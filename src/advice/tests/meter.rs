@@ -84,6 +84,7 @@ impl Watch {
                 self.size_queries += usize::from(*with_sizes);
                 return Outcome::Disks((model.disks)(moment(job.broker)));
             }
+            Task::Connect => return Outcome::Connected(Ok(())),
             Task::Settings => {
                 return Outcome::Settings(
                     model

@@ -1,6 +1,7 @@
 //! The findings for given records. `compat/brokers/failures/status.rs` compares with real brokers.
 
 mod advice;
+mod causes;
 mod comparisons;
 mod elect;
 mod logins;

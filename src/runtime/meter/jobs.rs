@@ -29,7 +29,7 @@ impl Runner {
     pub(super) fn new(pool: &Arc<Pool>, image: &Image, job: &Job) -> Self {
         let probes = match &job.task {
             Task::Visit(probes) | Task::CatchUp(probes) => &probes[..],
-            Task::Disks { .. } | Task::Settings => &[],
+            Task::Disks { .. } | Task::Settings | Task::Connect => &[],
         };
         let ids = probes
             .iter()
@@ -50,6 +50,7 @@ impl Runner {
                 Outcome::Disks(self.pool.directories(broker, *with_sizes).await)
             }
             (Some(broker), Task::Settings) => Outcome::Settings(self.pool.settings(broker).await),
+            (Some(broker), Task::Connect) => Outcome::Connected(self.pool.connect(broker).await),
             (Some(broker), Task::Visit(probes)) => Outcome::Ends(self.visit(broker, probes).await),
             (Some(broker), Task::CatchUp(probes)) => {
                 let mut ends = self.own_ends(broker, probes, false).await;

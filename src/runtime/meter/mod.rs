@@ -89,6 +89,8 @@ impl Measurement {
 pub(super) struct Duty {
     pub(super) settings: PeerSettings,
     pub(super) listener: Option<String>,
+    /// The listener is that of `--bootstrap-server`.
+    pub(super) is_at_entrance: bool,
     /// Otherwise only commands see the readings, and they ask the active controller.
     pub(super) has_http: bool,
     /// `None` for an observer.
@@ -106,6 +108,7 @@ impl Duty {
         Self {
             settings: login.unwrap_or_else(PeerSettings::for_brokers),
             listener: listener.map(|name| name.trim().to_owned()),
+            is_at_entrance: false,
             has_http,
             controller: Some(own.clone()),
         }
@@ -160,7 +163,8 @@ impl Duty {
             let running = running.get_or_insert_with(|| {
                 let status = live.status();
 
-                let meter = Meter::new(Pace::Steady, BTreeSet::new());
+                let meter =
+                    Meter::new(Pace::Steady, BTreeSet::new()).at_entrance(self.is_at_entrance);
                 let (settings, listener) = (self.settings.clone(), self.listener.clone());
                 Measurement::new(meter, settings, status.cluster_id.clone(), listener)
             });

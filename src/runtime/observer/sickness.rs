@@ -51,9 +51,9 @@ pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
     match given.filter(|_| listener.is_none()) {
         Some(entrance) => tokio::spawn(async move {
             let listener = entrance.listener(&live).await;
-            run(Some(entrance.client), Some(listener), live).await;
+            run(Some(entrance.client), Some(listener), true, live).await;
         }),
-        None => tokio::spawn(run(client, listener, live)),
+        None => tokio::spawn(run(client, listener, false, live)),
     };
 }
 
@@ -88,7 +88,12 @@ impl Entrance {
     }
 }
 
-async fn run(client: Option<Client>, listener: Option<String>, live: Arc<Live>) {
+async fn run(
+    client: Option<Client>,
+    listener: Option<String>,
+    is_at_entrance: bool,
+    live: Arc<Live>,
+) {
     while let Some(client) = &client
         && let Err(why) = client.start().await
     {
@@ -102,6 +107,7 @@ async fn run(client: Option<Client>, listener: Option<String>, live: Arc<Live>) 
         settings: settings.clone(),
         listener: listener.clone(),
         has_http: true,
+        is_at_entrance,
         controller: None,
     };
     duty.spawn(&live);

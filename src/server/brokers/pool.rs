@@ -95,6 +95,15 @@ impl Pool {
         layers.ok_or(denied)
     }
 
+    /// Opens a new connection, and closes it.
+    pub async fn connect(&self, broker: &Broker) -> Result<(), Reason> {
+        Box::pin(log_ends::try_connection(
+            &self.settings,
+            &self.recipient(broker)?,
+        ))
+        .await
+    }
+
     /// The log ends, or the high watermarks.
     pub async fn offsets(
         &self,
@@ -127,9 +136,7 @@ impl Pool {
         let (settings, listener) = (&self.settings, self.listener.as_deref());
         Recipient::of(broker, settings, &self.cluster_id, listener).ok_or_else(|| {
             let protocol = settings.protocol().name();
-            Reason::Other(format!(
-                "no matching {protocol} listener; see docs/leaders.md#access-to-the-brokers"
-            ))
+            Reason::NoListener(protocol.to_owned())
         })
     }
 

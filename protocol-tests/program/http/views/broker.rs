@@ -35,6 +35,8 @@ pub(super) struct Broker {
     pub id: i32,
     pub port: u16,
     pub advertised_port: u16,
+    /// It asks to be fenced, and keeps answering.
+    pub is_fenced: bool,
     pub volumes: i64,
     pub used_percent: i64,
     /// The lines of its file.
@@ -49,6 +51,7 @@ impl Broker {
             port,
             advertised_port: port,
             volumes: 1,
+            is_fenced: false,
             used_percent: 10,
             file: file.to_vec(),
         }
@@ -70,7 +73,7 @@ struct Shared {
 }
 
 impl Brokers {
-    /// Returns once all are active.
+    /// Returns once all have been active.
     pub(super) fn start(brokers: &[Broker], leader: u16) -> Self {
         let shared = Arc::new(Shared {
             brokers: brokers.to_vec(),
@@ -85,6 +88,7 @@ impl Brokers {
             request.listeners[0].port = broker.advertised_port;
             let beat = heartbeat(broker.id, shared.call(4, &request).broker_epoch);
             assert!(!shared.call(1, &beat).is_fenced);
+            let beat = beat.with_want_fence(broker.is_fenced);
             let (server, follower) = (Arc::clone(&shared), Arc::clone(&shared));
             thread::spawn(move || server.accept(&broker, &listener));
             thread::spawn(move || follower.follow(&beat))
@@ -183,12 +187,16 @@ impl Shared {
     }
 
     fn cluster(&self) -> m::DescribeClusterResponse {
-        let brokers = self.brokers.iter().map(|broker| {
-            m::describe_cluster_response::DescribeClusterBroker::default()
-                .with_broker_id(broker.id.into())
-                .with_host(HOST.into())
-                .with_port(broker.advertised_port.into())
-        });
+        let brokers = self
+            .brokers
+            .iter()
+            .filter(|broker| !broker.is_fenced)
+            .map(|broker| {
+                m::describe_cluster_response::DescribeClusterBroker::default()
+                    .with_broker_id(broker.id.into())
+                    .with_host(HOST.into())
+                    .with_port(broker.advertised_port.into())
+            });
         m::DescribeClusterResponse::default()
             .with_cluster_id(CLUSTER.into())
             .with_brokers(brokers.collect())

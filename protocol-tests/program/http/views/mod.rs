@@ -18,6 +18,8 @@ struct Scene {
     /// `status` for one of these brokers must not say "Healthy".
     troubled_brokers: &'static [i32],
     can_leader_stop: bool,
+    /// Only a view at the listener of the clients can know the problems.
+    is_of_clients: bool,
 }
 
 const CALM: Scene = Scene {
@@ -25,6 +27,7 @@ const CALM: Scene = Scene {
     problems: &[],
     troubled_brokers: &[],
     can_leader_stop: true,
+    is_of_clients: false,
 };
 
 fn problems(status: &Value) -> BTreeSet<&str> {
@@ -48,11 +51,28 @@ fn covers(status: &Value, other: &Value) -> bool {
         .all(|check| found.contains(check) || unchecked.contains(check))
 }
 
+/// In all scenes, each node runs, no disk has failed, and no replica advances.
+fn has_false_premise(status: &Value) -> bool {
+    status["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .any(|finding| {
+            let actions = finding["actions"].as_array().unwrap();
+            ["start-broker", "repair-directory", "wait"]
+                .iter()
+                .any(|name| actions.iter().any(|action| action == name))
+                || finding["advice"].as_str().unwrap().contains("Start ")
+        })
+}
+
 impl Scene {
     /// The first answer of this view that does not fit the scene.
     fn wrong_answer(&self, site: &Site, view: View) -> Option<String> {
         let status = site.ask(view, "status", "");
-        if problems(&status) != BTreeSet::from_iter(self.problems.iter().copied()) {
+        let is_blind = self.is_of_clients && view != View::CommandWithBrokers;
+        let expected = BTreeSet::from_iter(self.problems.iter().copied().filter(|_| !is_blind));
+        if problems(&status) != expected || has_false_premise(&status) {
             return Some(format!("{status:#}"));
         }
         let reference = site.ask(View::Leader, "status", "");
@@ -75,7 +95,9 @@ impl Scene {
         }
         let stop = site.ask(view, "can-stop", &format!("node={}", site.leader));
         let expected = if self.can_leader_stop { "yes" } else { "no" };
-        (stop["answer"] != expected).then(|| format!("{stop:#}"))
+        let warns = stop["text"].to_string().contains("may fail meanwhile");
+        (stop["answer"] != expected || warns != self.problems.contains(&"disk-filling"))
+            .then(|| format!("{stop:#}"))
     }
 
     fn play(&self) {
@@ -169,6 +191,37 @@ fn observer_without_access_to_the_brokers() {
         problems: &["disk-filling"],
         troubled_brokers: &[14],
 
+        ..CALM
+    };
+    scene.play();
+}
+
+#[test]
+fn wrong_advertised_port() {
+    let scene = Scene {
+        setup: Setup {
+            brokers: |[.., last]| last.advertised_port = free_port(),
+            ..HEALTHY
+        },
+        problems: &["listener-unreachable"],
+        is_of_clients: true,
+        ..CALM
+    };
+    scene.play();
+}
+
+#[test]
+fn heartbeats_that_are_rarer_than_the_session() {
+    let scene = Scene {
+        setup: Setup {
+            brokers: |[.., last]| {
+                last.file.push("broker.heartbeat.interval.ms=700000");
+                last.is_fenced = true;
+            },
+            ..HEALTHY
+        },
+        problems: &["setting-conflict", "broker-cut-off"],
+        troubled_brokers: &[14],
         ..CALM
     };
     scene.play();

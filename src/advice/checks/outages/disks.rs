@@ -184,15 +184,3 @@ fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     remedies.push("See docs/guide/alerts.md#kraftdiskfilling.".to_owned());
     remedies
 }
-
-/// Tells a broker that is down or has lost a directory to make space first.
-pub(in crate::advice) fn blame_full_disk(subject: &Subject<'_>, id: i32, finding: &mut Finding) {
-    if let Some(disk) = subject.facts.filled_disk(id) {
-        let sentence = format!(
-            "Its disk with {} was {} % full at the last look, so enlarge that volume first. ",
-            list(&disk.paths),
-            disk.percent()
-        );
-        finding.advice.insert_str(0, &sentence);
-    }
-}

@@ -5,7 +5,7 @@ use crate::advice::facts::subject::Subject;
 use crate::advice::finding::{Finding, Severity};
 use crate::types::format::{duration, examples, form, number};
 
-pub(super) fn flood(subject: &Subject<'_>) -> Option<Finding> {
+pub(crate) fn flood(subject: &Subject<'_>) -> Option<Finding> {
     let limit = subject.policy().producers_warn_rate();
     let mut rates = subject.timeline.producers.rates(subject.as_of);
     let rate = rates.find(|rate| rate.is_lasting && rate.per_second >= limit)?;

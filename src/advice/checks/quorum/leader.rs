@@ -1,6 +1,6 @@
 //! Why the quorum has no leader, or none that commits.
 
-use super::voters::{DELAY_MS_MAX, finding, other_directory, recovering};
+use super::voters::{DELAY_MS_MAX, finding, other_directory, recovering, wrong_process};
 use crate::advice::checks::histories::{self, Side};
 use crate::advice::facts::members::{Controller, Quorum};
 use crate::advice::facts::voter::VoterFacts;
@@ -71,7 +71,15 @@ pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
              {needed}."
         ),
     };
+    let wrong = quorum
+        .members
+        .iter()
+        .filter_map(|member| member.voter.and(wrong_process(quorum, member)))
+        .count();
     let advice = match responding < needed {
+        true if wrong > 0 && responding + wrong >= needed => {
+            "Enough processes run, but not as voters of this cluster: see the other findings."
+        }
         true => "Start the missing voters on their own directories; do not format them.",
         false if responding - replaced < needed => {
             "Too few voters have their own directories. Start them on these, or use `kraftd \

@@ -112,7 +112,11 @@ pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
     let refused = quorum
         .own_views()
         .flat_map(|view| view.report.refusals.clone());
-    all.extend(refusals::findings(&Vec::from_iter(refused), now));
+    all.extend(refusals::findings(
+        &Vec::from_iter(refused),
+        &facts.quorum,
+        now,
+    ));
     all
 }
 

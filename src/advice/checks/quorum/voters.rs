@@ -10,6 +10,7 @@ use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;
 use crate::types::ids::base64url;
+use crate::types::reason::CallStep;
 use crate::types::{NodeId, ReplicaKey, counted};
 
 /// A running replica fetches at least every 500 ms.
@@ -126,16 +127,10 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
     let silence = member.silent_ms.map(span);
     let silence = silence.map(|it| format!(" A controller has had no contact with it for {it}."));
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
-    let mut advice = "Start it, or repair the network, its host name or the login.".to_owned();
-    if member.answer.is_some_and(|answer| {
-        answer
-            .view
-            .iter()
-            .any(|view| quorum.other_cluster(view).is_some())
-    }) {
-        advice = "Correct the address, or check the cluster id with which that node was formatted."
-            .to_owned();
+    if let Some(advice) = wrong_process(quorum, member) {
+        return Some(finding(Check::Unreachable, what, advice));
     }
+    let mut advice = "Start it, or repair the network, its host name or the login.".to_owned();
     if quorum.leader().is_none() {
         advice += " If the disks of a majority are lost, see `kraftd help recover`.";
     }
@@ -143,6 +138,23 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
         advice += AFTER_FATAL_FAULT;
     }
     Some(finding(Check::Unreachable, what, &advice))
+}
+
+/// The advice if a process runs at the address of an unreachable member, so that a start is useless.
+pub(super) fn wrong_process(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<&'static str> {
+    let answer = member.answer.filter(|_| member.error.is_some())?;
+    Some(match &answer.view {
+        Ok(view) if quorum.other_cluster(view).is_some() => {
+            "Correct the address, or check the cluster id with which that node was formatted."
+        }
+        Ok(_) => "Correct the address, or the node.id of the process there.",
+        Err(_) => match answer.failure()?.step {
+            CallStep::Tls => "A process listens there. Check its certificate, and that it works.",
+            CallStep::Login => "A process listens there. Check its protocol and its users.",
+            CallStep::Identity => "Correct the address, or the listeners of that node.",
+            CallStep::Name | CallStep::Connect | CallStep::Request => return None,
+        },
+    })
 }
 
 /// A voter responds at its address in the voter set, but advertises another one.

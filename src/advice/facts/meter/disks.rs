@@ -241,6 +241,8 @@ pub(super) struct Disks {
     valid_until: Instant,
     next: Instant,
     sized_at: Option<Instant>,
+    /// The directories in the last answer, with the offline ones.
+    pub(super) count: Option<usize>,
     next_sizes: Instant,
     /// The volumes that were about to be full when the broker last reported them.
     pub(super) filled: Vec<Disk>,
@@ -310,6 +312,7 @@ impl Disks {
 
         self.failure = result.as_ref().err().cloned();
         let Ok(mut directories) = result else { return };
+        self.count = Some(directories.len());
         let offline = Vec::from_iter(directories.extract_if(.., |known| known.is_offline));
         if !offline.is_empty() {
             self.next = now.plus_ms(period_ms.max(OFFLINE_PERIOD_MS));

@@ -49,6 +49,7 @@ impl Job {
             Task::Settings => 1,
             Task::Visit(_) => 2,
             Task::CatchUp(_) => 3,
+            Task::Connect => 4,
         };
         (self.broker, self.epoch, kind)
     }
@@ -60,6 +61,8 @@ pub enum Task {
         with_sizes: bool,
     },
     Settings,
+    /// Open a new connection, as a client would.
+    Connect,
     /// Read the leader's log ends, and after [`LATE_MS`] its high watermarks. Where those are
     /// lower, read the ends of the peers, which are the followers.
     Visit(Vec<Probe>),
@@ -88,6 +91,7 @@ pub enum Outcome {
     Disks(Result<Vec<Directory>, Reason>),
     Settings(Result<Layers, Reason>),
     Ends(Ends),
+    Connected(Result<(), Reason>),
 }
 
 #[derive(Debug, Default)]

@@ -5,6 +5,7 @@
 
 mod catch_up;
 mod disks;
+mod entrance;
 mod file;
 pub mod job;
 mod lateness;
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::catch_up::CatchUp;
 pub(crate) use self::catch_up::STUCK_MS;
 use self::disks::Disks;
+use self::entrance::Entrance;
 use self::file::File;
 use self::job::{Job, Outcome, Pace, Task};
 use self::lateness::Lateness;
@@ -44,6 +46,7 @@ struct Known {
     warm_from: Instant,
     disks: Disks,
     file: File,
+    entrance: Entrance,
     offsets_failure: Option<Reason>,
     /// Whether the last query of log ends has had an answer.
     has_answered: bool,
@@ -52,6 +55,8 @@ struct Known {
 pub struct Meter {
     pace: Pace,
     reads_disks: bool,
+    reads_log_ends: bool,
+    is_at_entrance: bool,
     /// As in the last call of [`Self::due`].
     warn_percent: i64,
 
@@ -71,6 +76,8 @@ impl Meter {
         Self {
             pace,
             reads_disks: true,
+            reads_log_ends: true,
+            is_at_entrance: false,
             warn_percent: 100,
 
             brokers: BTreeMap::new(),
@@ -87,6 +94,19 @@ impl Meter {
     #[must_use]
     pub const fn reading_disks(mut self, reads_disks: bool) -> Self {
         self.reads_disks = reads_disks;
+        self
+    }
+
+    #[must_use]
+    pub const fn reading_log_ends(mut self, reads_log_ends: bool) -> Self {
+        self.reads_log_ends = reads_log_ends;
+        self
+    }
+
+    /// The user has named the listener of this meter, so clients use that listener.
+    #[must_use]
+    pub const fn at_entrance(mut self, is_at_entrance: bool) -> Self {
+        self.is_at_entrance = is_at_entrance;
         self
     }
 
@@ -110,11 +130,15 @@ impl Meter {
             let known = self.brokers.entry(broker.id.0).or_default();
             let (epoch, phase) = (broker.epoch, Some(BrokerPhase::of(Some(broker))));
             if (known.epoch, known.phase) != (epoch, phase) {
+                let mut file = File::new(image, broker.id, is_first, now);
+                if known.epoch == epoch {
+                    file.settings = std::mem::take(&mut known.file.settings);
+                }
                 *known = Known {
                     epoch,
                     phase,
                     warm_from: now.plus_ms(if is_first { 0 } else { WARM_UP_MS }),
-                    file: File::new(image, broker.id, is_first, now),
+                    file,
                     disks: known.disks.reset(),
                     ..Known::default()
                 };
@@ -136,7 +160,7 @@ impl Meter {
             (self.denials, self.hidden) = Default::default();
         }
         let mut tasks = Vec::new();
-        if self.denials.len() < DENIALS_MAX {
+        if self.reads_log_ends && self.denials.len() < DENIALS_MAX {
             let suspects = self.lateness.leaders_with_delays(now);
             tasks.extend(self.visits.due(image, self.pace, &suspects, &self.hidden));
             tasks.extend(self.catch_up.due(image, self.pace, &self.hidden, now));
@@ -146,6 +170,9 @@ impl Meter {
             let is_active = known.phase == Some(BrokerPhase::Active);
             // A command has read the settings of the active brokers before.
             let is_read = is_active && self.pace == Pace::Steady;
+            if is_active && self.is_at_entrance && known.entrance.is_due(now) {
+                tasks.push((*id, Task::Connect));
+            }
             if is_active && self.reads_disks {
                 overdue.extend(known.disks.due_since(now).map(|since| (since, *id)));
             }
@@ -208,9 +235,10 @@ impl Meter {
                             .add(job.broker, &late, ends.round_trip_ms, now);
                     }
                     Task::CatchUp(probes) => self.catch_up.learn(job.broker, &probes, &ends, now),
-                    Task::Disks { .. } | Task::Settings => {}
+                    Task::Disks { .. } | Task::Settings | Task::Connect => {}
                 }
             }
+            (_, Outcome::Connected(result)) => known.entrance.learn(result, now),
             (_, Outcome::Disks(_)) => {}
         }
     }
@@ -240,6 +268,8 @@ impl Meter {
             let mut facts = BrokerFacts {
                 cut_off: known.file.cut_off.clone(),
                 filled: filled.map(|disk| Disk { broker, ..disk }).collect(),
+                directories: known.disks.count,
+                entrance: known.entrance.result.clone(),
                 watched_ms: now.0.max(1),
                 ..BrokerFacts::with_settings(known.file.settings.clone())
             };
@@ -255,7 +285,9 @@ impl Meter {
                         .collect(),
                 };
                 let gap = known.offsets_failure.as_ref().or(denial.as_ref());
-                facts.replication = Fact::new(replication, gap.cloned());
+                if self.reads_log_ends {
+                    facts.replication = Fact::new(replication, gap.cloned());
+                }
             }
             (broker, facts)
         }))

@@ -4,6 +4,8 @@ mod extents;
 mod identity;
 mod search;
 
+use std::time::Duration;
+
 use tokio::time::Instant;
 
 pub(super) use self::extents::{read, sample};
@@ -22,6 +24,8 @@ use crate::wire::log_ends::Edge;
 
 /// A broker handles a request on one thread, which its clients need too.
 const BATCH_MAX: usize = 2_000;
+/// For each step. A busy broker must not look like one that clients cannot use.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 /// A peer chooses parts of an error.
 const ERROR_CHARS_MAX: usize = 200;
 /// Enough for a batch of topics with the longest names.
@@ -55,6 +59,23 @@ pub async fn read_settings(settings: &PeerSettings, to: &Recipient) -> Result<La
     found
         .map_err(|error| error.into_reason(&to.address))?
         .ok_or(Reason::Denied(Right::DescribeConfigs))
+}
+
+/// Whether a client can connect and log in at the address of a broker.
+///
+/// # Errors
+/// The step that has failed.
+pub async fn try_connection(settings: &PeerSettings, to: &Recipient) -> Result<(), Reason> {
+    let patient = PeerSettings {
+        request_timeout: CONNECT_TIMEOUT,
+        ..settings.clone()
+    };
+    match attempt(&patient, to, RESPONSE_BYTES_MAX).await {
+        Err(attempt) if attempt.failure != QueryFailure::Unidentified => {
+            Err(attempt.into_reason(to.address.to_string()))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// A failed query, with the step at which it has failed.

@@ -1,0 +1,166 @@
+//! Settings of different nodes that cannot work together, and what all failing brokers share.
+
+use std::collections::BTreeMap;
+
+use super::table::Check;
+use crate::advice::facts::settings::{HEARTBEAT, OFFSETS_REPLICAS, SESSION};
+use crate::advice::facts::subject::{Subject, brokers_have};
+use crate::advice::finding::{Finding, Severity};
+use crate::advice::remedies::Action;
+use crate::image::{Broker, Endpoint};
+use crate::types::format::count;
+use crate::types::report::Stage;
+use crate::types::{Illness, NodeId, SecurityProtocol, quote};
+
+const OFFSETS: &str = "__consumer_offsets";
+
+pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    let replication = listeners(subject).or_else(|| no_replication(subject));
+    let found = [timers(subject), replication, offsets_topic(subject)]
+        .into_iter()
+        .flatten();
+    found.filter(|finding| finding.brokers.is_empty() || subject.concerns(&finding.brokers))
+}
+
+fn problem(check: Check, brokers: Vec<i32>, text: String, advice: &str) -> Finding {
+    Finding {
+        remedies: Vec::from_iter(brokers.first().map(|id| Action::Inspect(*id).into())),
+        brokers,
+        ..Finding::new(check, Severity::Degraded, text, advice)
+    }
+}
+
+/// Also of fenced brokers.
+fn numbers<'a>(
+    subject: &Subject<'a>,
+    key: &'a str,
+) -> impl Iterator<Item = (i32, usize)> + use<'a> {
+    let brokers = subject.facts.brokers.iter();
+    brokers.filter_map(|(id, broker)| Some((*id, broker.settings.value()?.get(key)?.parse().ok()?)))
+}
+
+fn timers(subject: &Subject<'_>) -> Option<Finding> {
+    let leader = subject
+        .facts
+        .controller_settings
+        .get(&subject.quorum().leader?.0)?;
+    let session: usize = leader.get(SESSION)?.parse().ok()?;
+    let late = numbers(subject, HEARTBEAT).filter(|(_, interval)| *interval >= session);
+    let (brokers, intervals): (Vec<_>, Vec<_>) = late.unzip();
+    let text = format!(
+        "{} {HEARTBEAT}={}, but the controller fences a broker after {SESSION}={session}.",
+        brokers_have(&brokers),
+        intervals.first()?
+    );
+    let advice = "A session must last for several heartbeats: the defaults are 2000 and 9000. \
+                  Correct one of the two keys, and restart the changed nodes one at a time.";
+    Some(problem(Check::SettingConflict, brokers, text, advice))
+}
+
+fn endpoint<'a>(broker: &'a Broker, name: &str) -> Option<&'a Endpoint> {
+    broker
+        .endpoints
+        .iter()
+        .find(|endpoint| endpoint.name.eq_ignore_ascii_case(name))
+}
+
+impl<'a> Subject<'a> {
+    /// A broker copies from the listeners of other brokers that have the name of this endpoint.
+    pub(super) fn replication_endpoint(&self, id: i32) -> Option<&'a Endpoint> {
+        let settings = self.facts.brokers.get(&id)?.settings.value()?;
+        endpoint(
+            self.image().broker(NodeId(id))?,
+            settings.replication_listener()?,
+        )
+    }
+}
+
+fn describe(endpoint: &Endpoint) -> String {
+    let protocol = SecurityProtocol::ALL
+        .into_iter()
+        .find(|known| known.id() == endpoint.security_protocol);
+    format!(
+        "{} ({})",
+        quote(&endpoint.name),
+        protocol.map_or("?", SecurityProtocol::name)
+    )
+}
+
+/// Names the smallest group that lacks a listener over which other brokers replicate.
+fn listeners(subject: &Subject<'_>) -> Option<Finding> {
+    let active = subject
+        .image()
+        .brokers()
+        .values()
+        .filter(|broker| broker.is_active());
+    let used = active
+        .clone()
+        .filter_map(|broker| subject.replication_endpoint(broker.id.0));
+    let used = BTreeMap::from_iter(used.map(|own| ((&own.name, own.security_protocol), own)));
+    let lacking = used.into_values().map(|wanted| {
+        let fits = |own: &Endpoint| own.security_protocol == wanted.security_protocol;
+        let without = active
+            .clone()
+            .filter(|broker| !endpoint(broker, &wanted.name).is_some_and(fits));
+        (wanted, Vec::from_iter(without.map(|broker| broker.id.0)))
+    });
+    let lacking = lacking.filter(|(_, brokers)| !brokers.is_empty());
+    let (wanted, brokers) = lacking.min_by_key(|(_, brokers)| brokers.len())?;
+    let text = format!(
+        "{} no listener {}, over which other brokers replicate.",
+        brokers_have(&brokers),
+        describe(wanted)
+    );
+    let advice = "Compare inter.broker.listener.name, advertised.listeners and \
+                  listener.security.protocol.map of all brokers, and restart the changed ones.";
+    Some(problem(Check::SettingConflict, brokers, text, advice))
+}
+
+/// Disks do not fail together, so the cause is what the brokers share.
+fn no_replication(subject: &Subject<'_>) -> Option<Finding> {
+    let (image, diagnoses) = (subject.image(), subject.quorum().diagnoses());
+    let copies_nothing = |id: &i32| {
+        let progress = subject.facts.progress(image, *id, false);
+        progress.is_some_and(|progress| progress.is_stuck && progress.lag > 0)
+            || diagnoses
+                .get(id)
+                .is_some_and(|sick| sick.illness == Illness::Unknown && !sick.peers.is_empty())
+    };
+    let active = image.brokers().values().filter(|broker| broker.is_active());
+    let brokers = Vec::from_iter(active.map(|broker| broker.id.0));
+    let has_culprit = diagnoses.values().any(|sick| sick.illness.is_grave());
+    if brokers.len() < 2 || has_culprit || !brokers.iter().all(copies_nothing) {
+        return None;
+    }
+    let shared = subject.replication_endpoint(brokers[0]).map(describe);
+    let advice = format!(
+        "The brokers share the listener {}. Check its login, its certificates and its advertised \
+         addresses, and that the brokers' user has CLUSTER_ACTION. ReplicaFetcher logs the error.",
+        shared.as_deref().unwrap_or("of inter.broker.listener.name")
+    );
+    let text = "Replication stalls at every broker.".to_owned();
+    Some(problem(Check::ReplicationBroken, brokers, text, &advice))
+}
+
+/// Brokers create the topic for the first consumer group. Until one asks, the setting is only a risk.
+fn offsets_topic(subject: &Subject<'_>) -> Option<Finding> {
+    let (image, total) = (subject.image(), subject.image().brokers().len());
+    let least = numbers(subject, OFFSETS_REPLICAS)
+        .map(|(_, replicas)| replicas)
+        .min();
+    let replicas =
+        least.filter(|least| *least > total && image.topic_by_name(OFFSETS).is_none())?;
+    let text = format!(
+        "No consumer group can work: the brokers have {OFFSETS_REPLICAS}={replicas}, but the \
+         cluster has {}.",
+        count(total, "broker")
+    );
+    let advice = "Add brokers, or lower the value in the brokers' files and restart them.";
+    let is_wanted = subject.facts.refusals().any(|refusal| {
+        refusal.attempt.stage == Stage::Request && refusal.attempt.reason.contains(OFFSETS)
+    });
+    Some(match is_wanted {
+        true => problem(Check::SettingConflict, Vec::new(), text, advice),
+        false => Finding::advice(Check::GroupsImpossible, text, advice),
+    })
+}
