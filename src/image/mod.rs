@@ -119,7 +119,24 @@ struct Transaction {
     before: Image,
 }
 
+/// Stands for the topics of an image, without keeping their partitions in memory.
+pub struct TopicSet(store::index::Index);
+
+impl TopicSet {
+    /// False once a topic was created or deleted, even if a later change has undone that.
+    #[must_use]
+    pub fn is_same(&self, later: &Self) -> bool {
+        self.0.is_same(&later.0)
+    }
+}
+
 impl Image {
+    /// Identifies the present topics.
+    #[must_use]
+    pub fn topic_set(&self) -> TopicSet {
+        TopicSet(self.topics.by_id.clone())
+    }
+
     /// The image of an empty log.
     #[must_use]
     pub fn empty() -> Self {

@@ -246,7 +246,7 @@ pub(super) struct Topics {
     /// Have the leaders of the topic, and -1 for none.
     pub(super) leaders: Filters,
     by_name: Index,
-    by_id: Index,
+    pub(super) by_id: Index,
     /// Contains only names with `.` or `_`, as others cannot collide.
     by_folded_name: Index,
     /// The slot of the last changed row: the next record mostly has the same topic.

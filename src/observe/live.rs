@@ -17,7 +17,6 @@ use crate::advice::Fact;
 use crate::advice::checks::quorum::doubt_voters;
 use crate::advice::facts::broker::Brokers;
 use crate::advice::facts::node::{Heard, OwnNode, answers};
-use crate::advice::facts::settings::ControllerSettings;
 use crate::advice::health::Applied;
 use crate::controller::rehearsal::Counts;
 use crate::node::{Published, Status};
@@ -50,7 +49,7 @@ pub struct Live {
     diagnoses: ArcSwap<Fact<Vec<Diagnosis>>>,
     min_isr: ArcSwapOption<usize>,
     measured: ArcSwapOption<Measured>,
-    settings: ArcSwap<ControllerSettings>,
+    report: ArcSwap<NodeReport>,
     voters: Refreshed<BTreeMap<NodeId, Heard>>,
     protections: ArcSwapOption<Arc<[Standing]>>,
 }
@@ -69,7 +68,7 @@ impl Live {
             diagnoses: ArcSwap::default(),
             min_isr: ArcSwapOption::empty(),
             measured: ArcSwapOption::empty(),
-            settings: ArcSwap::default(),
+            report: ArcSwap::default(),
             voters: Refreshed::default(),
             protections: ArcSwapOption::empty(),
         }
@@ -146,8 +145,11 @@ impl Live {
             .or(own)
     }
 
-    pub fn set_settings(&self, own: ControllerSettings) {
-        self.settings.store(Arc::new(own));
+    /// Only one thread calls this at a time.
+    pub fn update_report(&self, change: impl FnOnce(&mut NodeReport)) {
+        let mut report = NodeReport::clone(&self.report.load());
+        change(&mut report);
+        self.report.store(Arc::new(report));
     }
 
     /// What this controller tells others of itself, without its findings.
@@ -159,9 +161,9 @@ impl Live {
         let protections = status.protections.get(&status.node_id);
         NodeReport {
             refusals: refusals.cloned().collect(),
-            findings: Vec::new(),
+
             protections: protections.map(|own| own.to_vec()).unwrap_or_default(),
-            settings: ControllerSettings::clone(&self.settings.load()),
+            ..NodeReport::clone(&self.report.load())
         }
     }
 

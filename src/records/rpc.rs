@@ -192,6 +192,16 @@ message! {
         log_start_offset: i64, 0+, tag 15;
         /// Its values of the keys that checks compare between nodes.
         settings: Vec<Setting>, 0+, tag 16;
+        /// The size of the volume with its metadata log; 0 if unknown.
+        volume_bytes: i64, 0+, tag 17;
+        /// What it can still write there.
+        free_bytes: i64, 0+, tag 18;
+        /// The digest of its committed topic ids.
+        topics_sum: i64, 0+, tag 19;
+        /// The first end of the log at which that digest held.
+        topics_from: i64, 0+, tag 20;
+        /// The last one; 0 without a digest.
+        topics_to: i64, 0+, tag 21;
     }
 
     /// A protection in [`OwnView`].

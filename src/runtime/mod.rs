@@ -17,6 +17,7 @@ mod message;
 mod meter;
 mod monitor;
 pub mod observer;
+mod own_facts;
 mod parts;
 mod peers;
 mod place;

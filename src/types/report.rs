@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::ids::NodeId;
 use super::protection::Standing;
 use super::time::Timestamp;
+use super::{NodeId, Offset};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeReport {
@@ -13,6 +13,31 @@ pub struct NodeReport {
     pub protections: Vec<Standing>,
     /// The values of the keys that checks compare; empty from release 0.4.0.
     pub settings: BTreeMap<String, String>,
+    pub volume: Option<Volume>,
+    pub topics: Option<TopicDigest>,
+}
+
+/// The volume with the metadata log, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Volume {
+    pub total: i64,
+    pub free: i64,
+}
+
+/// The committed topics had this digest at each end of the log from `from` to `to`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TopicDigest {
+    pub sum: i64,
+    pub from: Offset,
+    pub to: Offset,
+}
+
+impl TopicDigest {
+    /// Whether two nodes had different topics at one offset.
+    #[must_use]
+    pub fn contradicts(self, other: Self) -> bool {
+        self.sum != other.sum && self.from.max(other.from) <= self.to.min(other.to)
+    }
 }
 
 /// A finding of a node's page about that node. Check and severity have their names of JSON.

@@ -95,6 +95,8 @@ checks! {
         NoLeader "no-leader" [Voters] => KraftNoLeader;
         TwoHistories "two-histories" [OwnViews];
         CommitsStalled "commits-stalled" [OwnViews] => KraftCommitsStalled;
+        ControllerDisk "controller-disk" [Storage];
+        OtherMetadata "other-metadata" [Storage];
         SlowDisk "slow-disk" [OwnViews];
         Recovering "recovering" [OwnViews];
         Lag "lag" [Leader] => KraftVoterOutOfSync;
@@ -118,6 +120,7 @@ checks! {
         SuperUserMissing "super-user-missing" [Log OwnViews] +Restarts;
         StrayPartitions "stray-partitions" [];
         RackDistant "rack-distant" [Delays];
+        DiskGrowing "disk-growing" [Disks];
         DiskHigh "disk-high" [Disks] => KraftDiskFilling;
         SettingDiffers "setting-differs" [Settings VoterSettings] +Restarts;
         GroupsImpossible "groups-impossible" [Log Settings];

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::causes::possible_causes;
 use super::sick;
 use super::table::Check;
-use super::{comparisons, cut_off, moves, outages};
+use super::{comparisons, cut_off, moves};
 use crate::advice::facts::condition::Condition;
 use crate::advice::facts::layout::THROTTLED;
 use crate::advice::facts::progress;

@@ -141,7 +141,7 @@ impl<'a> Quorum<'a> {
 
     /// Where the leader has responded directly.
     pub fn leader_address(&self) -> Option<&'a HostPort> {
-        let (address, _) = self.leader().and(self.views.first())?;
+        let (address, _) = self.leader().and_then(|_| self.views.first())?;
         self.answers
             .iter()
             .all(|answer| answer.way != Way::Forwarded)

@@ -4,6 +4,7 @@ pub mod broker;
 pub(super) mod cluster;
 pub(super) mod condition;
 pub(super) mod counts;
+pub mod digest;
 pub(super) mod endings;
 pub(super) mod fact;
 pub(super) mod isr_order;

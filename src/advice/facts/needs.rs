@@ -38,6 +38,7 @@ needs! {
     Leader "the quorum"
     Voters "the voters' views"
     OwnViews "links and refused clients"
+    Storage "the controllers' storage"
     VoterSettings "the controllers' files"
     Disks "disks"
     LogEnds "the progress of replicas"
@@ -123,7 +124,7 @@ impl Subject<'_> {
         let (source, image) = (&self.facts.source, self.image());
         let view = source.broker_view();
         match need {
-            Need::Leader | Need::Voters | Need::OwnViews | Need::VoterSettings
+            Need::Leader | Need::Voters | Need::OwnViews | Need::VoterSettings | Need::Storage
                 if self.quorum().leader.is_none() =>
             {
                 because(true, "no report from a leader")
@@ -133,6 +134,7 @@ impl Subject<'_> {
             Need::OwnViews => {
                 self.at_voters(|view| view.own.is_none().then_some(Reason::Unsupported))
             }
+            Need::Storage => self.at_voters(VoterFacts::storage_gap),
             Need::VoterSettings => self.at_voters(VoterFacts::settings_gap),
             _ if matches!(source.kind, SourceKind::Nothing) => because(true, "no metadata"),
             Need::Metadata => Vec::new(),

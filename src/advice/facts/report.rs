@@ -18,7 +18,7 @@ const OLD_GAPS_MAX: usize = 10;
 pub fn encode(brokers: &Brokers, warn_percent: i64, open: Option<NodeId>) -> Bytes {
     let mut disks = Vec::from_iter(brokers.values().flat_map(|broker| {
         let ranked = broker.disks.value().into_iter().flatten().enumerate();
-        ranked.filter(|(rank, disk)| *rank == 0 || disk.is_urgent(warn_percent))
+        ranked.filter(|(rank, disk)| *rank == 0 || disk.is_notable(warn_percent))
     }));
     // The worst volume of each broker comes before the second one of any.
     disks.sort_by_key(|(rank, disk)| (*rank, !disk.is_urgent(warn_percent), -disk.percent()));
@@ -51,7 +51,11 @@ fn limited(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
         let broker = if position < limit { whole } else { &cut };
         let has_dropped = dropped.iter().any(|disk| disk.broker == id);
         let coverage = Coverage {
-            disks_gap: clause(has_dropped.then_some(&Reason::Cut).or(whole.disks.gap())),
+            disks_gap: clause(
+                has_dropped
+                    .then_some(&Reason::Cut)
+                    .or_else(|| whole.disks.gap()),
+            ),
             offsets_gap: clause(broker.replication.gap()),
             directories: whole
                 .directories

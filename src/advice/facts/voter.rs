@@ -166,6 +166,22 @@ impl VoterFacts {
         }
     }
 
+    pub(super) fn storage_gap(&self) -> Option<Reason> {
+        match self
+            .own
+            .as_ref()
+            .map(|own| &own.report)
+            .filter(|report| !report.settings.is_empty())
+        {
+            Some(report) => report
+                .volume
+                .and(report.topics)
+                .is_none()
+                .then_some(Reason::Unanswered),
+            None => Some(Reason::Unsupported),
+        }
+    }
+
     pub(super) fn settings_gap(&self) -> Option<Reason> {
         self.settings
             .is_none()

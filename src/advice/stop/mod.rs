@@ -23,7 +23,6 @@ use super::facts::survey::{LISTED_MAX, names};
 use crate::controller::configs::min_isr::Defaults;
 use crate::image::{BrokerPhase, Image};
 use crate::types::format::list;
-use crate::types::reason::Reason;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{Failure, FailureKind, Json, NodeId, NoteKind, Offset, quote};
 
@@ -141,13 +140,7 @@ impl Question<'_> {
                 .extend(text::starting(&(&starting & &answer.nodes)));
             answer.lines.extend(text::warnings(evidence, &answer.nodes));
         }
-        let is_stalled = answer.reply == Reply::Yes && evidence.quorum().lacks_majority();
-        let stalled = "No majority of the voters is in sync, so no leader could move.";
-        if let Some(doubt) = evidence.doubt.or_else(|| is_stalled.then_some(stalled)) {
-            answer.lines[0].insert_str(0, "In the last known state: ");
-            answer.lines.insert(0, doubt.to_owned());
-            (answer.reply, answer.is_final) = (Reply::Unknown, false);
-        }
+        answer.add_doubt(evidence);
         Ok(answer)
     }
 
@@ -231,6 +224,17 @@ fn starting(evidence: Evidence<'_>) -> BTreeSet<i32> {
 }
 
 impl Answer {
+    /// No answer stands on a state that may be outdated.
+    fn add_doubt(&mut self, evidence: Evidence<'_>) {
+        let is_stalled = self.reply == Reply::Yes && evidence.quorum().lacks_majority();
+        let stalled = "No majority of the voters is in sync, so no leader could move.";
+        if let Some(doubt) = evidence.doubt.or_else(|| is_stalled.then_some(stalled)) {
+            self.lines[0].insert_str(0, "In the last known state: ");
+            self.lines.insert(0, doubt.to_owned());
+            (self.reply, self.is_final) = (Reply::Unknown, false);
+        }
+    }
+
     /// The answer without metadata.
     pub fn unknown(lines: Vec<String>) -> Self {
         Self {

@@ -127,3 +127,28 @@ fn flood_stays_the_possible_cause_of_a_death() {
             .contains("new producers flooded")
     );
 }
+
+#[test]
+fn topic_that_came_and_went_ends_the_range_of_a_digest() {
+    let (mut cluster, mut digester) = (three_brokers(), facts::digest::Digester::default());
+    let mut digest = |cluster: &Cluster| {
+        let published = crate::node::Published {
+            image: cluster.image.clone(),
+            end: cluster.end,
+            is_current: true,
+            ..crate::node::Published::nothing()
+        };
+        digester.follow(&published).unwrap()
+    };
+    let first = digest(&cluster);
+    cluster.isr("a", &[1]);
+    assert_eq!(digest(&cluster).from, first.from);
+    cluster.topic("brief", &[&[1]]);
+    let topic_id = cluster.image.topic_by_name("brief").unwrap().id();
+    cluster.add(RemoveTopicRecord {
+        topic_id,
+        ..Default::default()
+    });
+    let last = digest(&cluster);
+    assert_eq!((last.sum, last.from), (first.sum, cluster.end));
+}

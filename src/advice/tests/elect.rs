@@ -471,7 +471,7 @@ fn saved_list_does_not_apply_to_a_new_topic_of_the_same_name() {
 #[test]
 fn running_reassignment_reaches_its_target_whenever_it_ends() {
     let ends: Event = |it| {
-        let change = change(it.quorum.rules(&it.image), it.found(0));
+        let change = change(it.facts.quorum.rules(&it.image), it.found(0));
         it.replay(change.isr(vec![3, 2, 4]).ungated_record());
     };
     for target in [[4, 2, 3], [4, 2, 1]] {

@@ -333,7 +333,7 @@ fn with_directories(at: Moment, all: Vec<Directory>) -> Result<Vec<Directory>, R
 }
 
 fn directory(used: i64, topics: &[(&str, i64)]) -> Directory {
-    disk(used, topics).unwrap().unwrap().remove(0)
+    disk(used, topics).unwrap().remove(0)
 }
 
 #[test]
@@ -490,4 +490,15 @@ fn only_a_lasting_rate_of_producers_is_a_flood() {
     };
     assert!(floods(60, 1) && floods(100, 8));
     assert!(!floods(50, 0) && !floods(20, 1) && !floods(400, 12));
+}
+
+#[test]
+fn burst_below_the_level_is_advice() {
+    let mut watch = Watch::new("---");
+    let model = Model {
+        disks: |at| disk(40 * GB + at.second * GB / 4, &[]),
+        ..CALM
+    };
+    assert!(watch.run(120, &model).is_empty());
+    watch.expect("disk-growing", "it is full in 2 min");
 }

@@ -18,7 +18,7 @@ const ADVICE_MAX: usize = 30;
 pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
     let (now, is_overview) = (page.facts.now, page.view().is_empty());
     let first = verdict.problems().next();
-    let cause = first.map_or(verdict.summary(), |it| &it.text);
+    let cause = first.map_or_else(|| verdict.summary(), |it| &it.text);
     html! {
         div #verdict.banner.(verdict.severity().key()) {
             div.lead {

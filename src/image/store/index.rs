@@ -38,6 +38,10 @@ impl Default for Index {
 }
 
 impl Index {
+    pub(in crate::image) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.groups, &other.groups)
+    }
+
     /// The first position with this hash for which `is_it` is true.
     pub(in crate::image) fn find(
         &self,

@@ -117,7 +117,9 @@ impl Duty {
     /// A search of all partitions must not delay the sockets, so the meter has its own thread.
     pub(super) fn spawn(self, live: &Arc<Live>) {
         if let Some(own) = &self.controller {
-            live.set_settings(settings::of_controller(|key| own.value(key)));
+            live.update_report(|report| {
+                report.settings = settings::of_controller(|key| own.value(key))
+            });
         }
         let live = Arc::downgrade(live);
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -134,7 +136,8 @@ impl Duty {
     async fn run(self, live: Weak<Live>) {
         let trials = async {
             if let Some(own) = &self.controller {
-                keep_trying(live.clone(), own, &self.settings).await;
+                let storage = super::own_facts::keep_current(live.clone());
+                tokio::join!(storage, keep_trying(live.clone(), own, &self.settings));
             }
         };
         tokio::join!(trials, self.measure(live.clone()));

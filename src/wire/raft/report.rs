@@ -3,8 +3,8 @@
 use crate::records::readings::Setting;
 use crate::records::rpc;
 use crate::types::protection::{Force, Protection, Standing};
-use crate::types::report::{Attempt, NodeReport, OwnFinding, Refusal, Stage};
-use crate::types::{NodeId, Timestamp};
+use crate::types::report::{Attempt, NodeReport, OwnFinding, Refusal, Stage, TopicDigest, Volume};
+use crate::types::{NodeId, Offset, Timestamp};
 
 /// A view with only these fields.
 pub(super) fn encode(report: NodeReport) -> rpc::OwnView {
@@ -46,6 +46,11 @@ pub(super) fn encode(report: NodeReport) -> rpc::OwnView {
     });
     rpc::OwnView {
         settings: settings.collect(),
+        volume_bytes: report.volume.map_or(0, |volume| volume.total),
+        free_bytes: report.volume.map_or(0, |volume| volume.free),
+        topics_sum: report.topics.map_or(0, |digest| digest.sum),
+        topics_from: report.topics.map_or(0, |digest| digest.from.0),
+        topics_to: report.topics.map_or(0, |digest| digest.to.0),
         protections: protections.collect(),
         refusals: refusals.collect(),
         findings: findings.collect(),
@@ -94,6 +99,15 @@ pub(super) fn decode(view: &rpc::OwnView) -> NodeReport {
     });
     let settings = view.settings.iter().cloned();
     NodeReport {
+        volume: (view.volume_bytes > 0).then_some(Volume {
+            total: view.volume_bytes,
+            free: view.free_bytes,
+        }),
+        topics: (view.topics_to > 0).then_some(TopicDigest {
+            sum: view.topics_sum,
+            from: Offset(view.topics_from),
+            to: Offset(view.topics_to),
+        }),
         settings: settings.map(|known| (known.key, known.value)).collect(),
         protections: protections.collect(),
         refusals: refusals.collect(),

@@ -11,11 +11,15 @@ use crate::image::{Broker, Image, Partition};
 use crate::records::readings::{Disk, TopicSize};
 use crate::types::NodeId;
 use crate::types::format::{bytes, list, span};
+use crate::types::report::Volume;
 
 const CRITICAL_MS: u64 = 15 * 60_000;
 /// A volume above the level is a problem if it is full within this time, or has less space.
 const PROBLEM_MS: u64 = 24 * 3_600_000;
 const FREE_MIN: i64 = 10 << 30;
+
+/// A controller needs space only for the next segment and the next snapshot.
+const CONTROLLER_FREE_MIN: i64 = 2 << 30;
 
 const CONSEQUENCE: &str = "A full disk goes offline, and a broker without another one stops.";
 const FIND_FILES: &str = "Look for the other files, but delete none that Kafka has written: the \
@@ -24,7 +28,7 @@ const FIND_FILES: &str = "Look for the other files, but delete none that Kafka h
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let level = subject.policy().disk_warn_percent();
     let urgent = subject.facts.disks().filter(move |disk| {
-        disk.is_urgent(level)
+        disk.is_notable(level)
             && subject
                 .image()
                 .broker(NodeId(disk.broker))
@@ -40,8 +44,12 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 }
 
 fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
-    let full_ms = disk.forecast_ms(level);
+    let full_ms = disk
+        .forecast_ms(level)
+        .filter(|_| disk.is_urgent(level))
+        .or_else(|| disk.full_ms(disk.rate));
     let (check, severity) = match full_ms.unwrap_or(u64::MAX) {
+        _ if !disk.is_urgent(level) => (Check::DiskGrowing, Severity::Advice),
         ms if ms < CRITICAL_MS => (Check::DiskFilling, Severity::Critical),
         ms if ms < PROBLEM_MS || disk.free < FREE_MIN => (Check::DiskFilling, Severity::Degraded),
         _ => (Check::DiskHigh, Severity::Advice),
@@ -58,7 +66,11 @@ fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
     );
     let topics = relevant_topics(disk);
     let mut advice = vec![CONSEQUENCE.to_owned()];
-    advice.extend(facts(disk, &topics));
+    if disk.is_urgent(level) {
+        advice.extend(facts(disk, &topics));
+    } else {
+        advice.push("The growth may be a burst that ends, or that retention deletes.".to_owned());
+    }
     advice.extend(remedies(subject.image(), disk, &topics));
     // An alert names the first of these topics as the cause.
     let causes = topics
@@ -183,4 +195,28 @@ fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     });
     remedies.push("See docs/guide/alerts.md#kraftdiskfilling.".to_owned());
     remedies
+}
+
+pub(super) fn of_controllers(subject: &Subject<'_>) -> Vec<Finding> {
+    let level = subject.policy().disk_warn_percent();
+    Vec::from_iter(subject.facts.controllers().own_views().filter_map(|own| {
+        let (id, Volume { total, free }) = (own.key.id, own.report.volume?);
+        let percent = Disk {
+            total,
+            free,
+            ..Disk::default()
+        }
+        .percent();
+        let text = format!(
+            "The disk of controller {id} is {percent} % full: {} of {} are free.",
+            bytes(free),
+            bytes(total)
+        );
+        let advice = "A controller stops if it cannot write. Enlarge the volume of its metadata \
+                      log, or move other files away. Delete nothing in __cluster_metadata-0.";
+        (percent >= level && free < CONTROLLER_FREE_MIN).then(|| Finding {
+            controller: Some(id.0),
+            ..Finding::new(Check::ControllerDisk, Severity::Degraded, text, advice)
+        })
+    }))
 }

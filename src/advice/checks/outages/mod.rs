@@ -16,5 +16,5 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 
 /// The failures that are about to happen. These rules read no partitions, so `can-stop` runs them.
 pub(crate) fn forecasts(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    disks::findings(subject)
+    disks::findings(subject).chain(disks::of_controllers(subject))
 }

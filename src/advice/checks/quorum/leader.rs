@@ -74,7 +74,7 @@ pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
     let wrong = quorum
         .members
         .iter()
-        .filter_map(|member| member.voter.and(wrong_process(quorum, member)))
+        .filter_map(|member| member.voter.and_then(|_| wrong_process(quorum, member)))
         .count();
     let advice = match responding < needed {
         true if wrong > 0 && responding + wrong >= needed => {

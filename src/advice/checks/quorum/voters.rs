@@ -50,6 +50,7 @@ pub(super) fn of_member(
         contact,
         replication,
         stale_voters(quorum, member),
+        other_metadata(quorum, member),
         broken_link(quorum, member),
         shared_id(quorum, member),
     ];
@@ -341,6 +342,29 @@ fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
         }
     };
     Some(finding(Check::StaleVoterSet, what, advice))
+}
+
+/// Names each voter that differs from more nodes than it agrees with.
+fn other_metadata(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+    let own = member.voter.and(member.view)?.own.as_ref()?.report.topics?;
+    let others = quorum.own_views().filter(|view| view.key.id != member.id);
+    let others = others.filter_map(|view| Some((view.key.id, view.report.topics?)));
+    let differing = Vec::from_iter(
+        others
+            .clone()
+            .filter(|(_, other)| own.contradicts(*other))
+            .map(|(id, _)| id),
+    );
+    let agreeing = others.filter(|(_, other)| own.sum == other.sum).count();
+    let what = format!(
+        "Voter {} has other topics than node {} at the same offset.",
+        member.id,
+        differing.first()?
+    );
+    let advice = "A failover can change the topics of the cluster. Restart no broker, and wipe no \
+                  directory: the majority can be the wrong side. `kraftd diff DIR DIR` compares \
+                  the metadata of two voters, or that of a voter and a broker.";
+    (differing.len() > agreeing).then(|| finding(Check::OtherMetadata, what, advice))
 }
 
 /// Two voters run, but one does not reach the other. That would show only at the next election.

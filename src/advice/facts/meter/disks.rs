@@ -13,6 +13,8 @@ use crate::types::reason::Reason;
 
 /// Below the level of the warning, lasting growth is urgent if it fills the volume in this time.
 const SOON_MS: u64 = 6 * 3_600_000;
+/// Below that level, any growth is worth a mention if it fills the volume in this time.
+const BURST_MS: u64 = 10 * 60_000;
 /// Once the growth of the topics is known, every so many queries read their sizes.
 const SIZES_EVERY: u64 = 12;
 /// The largest topics of a directory that are compared, and those that are reported.
@@ -34,6 +36,11 @@ impl Disk {
         } else {
             self.lasting_rate
         })
+    }
+
+    /// Whether the volume deserves a finding. Below the level, a burst gets only advice.
+    pub fn is_notable(&self, warn_percent: i64) -> bool {
+        self.is_urgent(warn_percent) || self.full_ms(self.rate).is_some_and(|ms| ms < BURST_MS)
     }
 
     pub fn is_urgent(&self, warn_percent: i64) -> bool {

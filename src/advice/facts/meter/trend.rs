@@ -38,6 +38,8 @@ struct Slice {
     low: Level,
     /// The highest level that a deletion has followed, with the growth of one more sample.
     peak: i64,
+    /// The fastest growth before those deletions.
+    rate: i64,
 }
 
 /// The time since the lows have last fallen, and what it takes to count as growth.
@@ -55,6 +57,8 @@ pub(super) struct Trend {
     /// The highest level of each hour.
     highs: VecDeque<Level>,
     rise: Rise,
+    /// The fastest growth between two samples since the last deletion.
+    fastest: i64,
 }
 
 impl Trend {
@@ -66,7 +70,15 @@ impl Trend {
             }
             _ => 0,
         };
-        self.add_to_slices(level, peak);
+        let rate = if peak > 0 {
+            std::mem::take(&mut self.fastest)
+        } else {
+            0
+        };
+        self.fastest = self
+            .fastest
+            .max(self.recent.back().map_or(0, |last| last.rate_to(level)));
+        self.add_to_slices(level, peak, rate);
         self.highs
             .retain(|high| at.since(high.at) < HOURS_KEPT * HOUR_MS);
         match self.highs.back_mut() {
@@ -90,10 +102,11 @@ impl Trend {
         }
     }
 
-    fn add_to_slices(&mut self, level: Level, peak: i64) {
+    fn add_to_slices(&mut self, level: Level, peak: i64, rate: i64) {
         match self.slices.back_mut() {
             Some(slice) if level.at.since(slice.start) < SLICE_MS => {
                 slice.peak = slice.peak.max(peak);
+                slice.rate = slice.rate.max(rate);
                 if level.used < slice.low.used {
                     slice.low = level;
                 }
@@ -102,6 +115,7 @@ impl Trend {
                 start: level.at,
                 low: level,
                 peak,
+                rate,
             }),
         }
         if self.slices.len() > SLICES_MAX {
@@ -115,14 +129,19 @@ impl Trend {
     }
 
     /// Below a level from which deletions have brought the volume back twice, only lasting growth
-    /// counts. One deletion can be the work of a person.
+    /// counts. One deletion can be the work of a person, and deletions say nothing about a growth
+    /// that is over twice as fast as before them.
     pub(super) fn rate(&self) -> i64 {
         let Some((first, last)) = self.recent.front().zip(self.recent.back()) else {
             return 0;
         };
-        let drops = self.slices.iter().filter(|slice| slice.peak >= last.used);
+        let rate = first.rate_to(*last);
+        let drops = self
+            .slices
+            .iter()
+            .filter(|slice| slice.peak >= last.used && slice.rate >= rate / 2);
         match drops.count() {
-            0 | 1 => first.rate_to(*last),
+            0 | 1 => rate,
             _ => self.lasting_rate(),
         }
     }
@@ -210,6 +229,15 @@ mod tests {
     fn growth_under_a_sawtooth_lasts() {
         let all = rates(4 * HOUR, |second| 100 * second + 700 * (second % 300));
         assert!(all[2_200..].iter().all(|rates| rates.lasting == 100));
+    }
+
+    #[test]
+    fn faster_growth_after_a_clean_up_counts() {
+        let used = |second| match second {
+            ..390 => 9_800_000 + 100 * (second % 300),
+            _ => 9_100_000 + 4_000 * (second - 390),
+        };
+        assert_eq!(rates(500, used).pop().unwrap().present, 4_000);
     }
 
     #[test]

@@ -427,3 +427,70 @@ fn sole_voter_is_the_quorum_if_the_others_follow_it_or_have_no_broker() {
     survey.replication().observers = observers;
     assert_eq!(Quorum::new(&survey.0).leader().unwrap().id, Some(NodeId(0)));
 }
+
+#[test]
+fn other_topics_count_only_at_one_offset() {
+    use crate::types::{Offset, report::TopicDigest};
+    for (from, checks) in [(91, &[][..]), (90, &["other-metadata"])] {
+        let mut survey = Survey::healthy();
+        for (id, sum, from, to) in [(0, 5, 10, 90), (1, 5, 20, 90), (2, 6, from, 100)] {
+            let mut own = OwnView {
+                key: key(id, 7),
+                is_recovering: false,
+                high_watermark: 100,
+                ..recovering_view()
+            };
+            own.report.topics = Some(TopicDigest {
+                sum,
+                from: Offset(from),
+                to: Offset(to),
+            });
+            survey.view(id as usize).own = Some(own);
+        }
+        survey.shows(
+            checks,
+            checks
+                .first()
+                .map_or("No problems", |_| "Voter 2 has other topics"),
+        );
+    }
+}
+
+#[test]
+fn voters_of_other_clusters_are_not_told_to_start() {
+    let mut survey = Survey::healthy();
+    survey.view(0).replication = None;
+    for id in [1, 2] {
+        survey.view(id).cluster_id = Some(format!("own{id}"));
+    }
+    survey.shows(
+        &["no-leader", "unreachable", "unreachable"],
+        "Enough processes run",
+    );
+}
+
+#[test]
+fn nearly_full_volume_of_a_controller_is_a_problem() {
+    use crate::advice::{Counts, Scope, Subject, Timeline, diagnose};
+    use crate::types::{Timestamp, report::Volume};
+    for (total, free, is_full) in [(100, 50, false), (100, 5, true), (1 << 40, 1 << 34, false)] {
+        let (mut survey, mut own) = (Survey::healthy(), recovering_view());
+        own.report.volume = Some(Volume { total, free });
+        survey.view(1).own = Some(own);
+        let verdict = diagnose(&Subject {
+            counts: &Counts::default(),
+            timeline: &Timeline::default(),
+            facts: &ClusterFacts::new(survey.0, None),
+            now: Timestamp(NOW),
+            as_of: Timestamp(NOW),
+            scope: Scope::Cluster,
+            lists_all: false,
+        });
+        assert_eq!(
+            verdict
+                .problems()
+                .any(|found| found.check == Check::ControllerDisk),
+            is_full
+        );
+    }
+}

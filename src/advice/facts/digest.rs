@@ -1,0 +1,42 @@
+//! Keeps the digest of a node's committed topics, with the offsets for which it holds.
+
+use crate::image::{Image, TopicSet};
+use crate::node::Published;
+use crate::types::report::TopicDigest;
+
+#[derive(Default)]
+pub struct Digester {
+    last: Option<(TopicSet, TopicDigest)>,
+}
+
+impl Digester {
+    /// A topic that came and went between two calls begins a new range, too.
+    pub fn follow(&mut self, published: &Published) -> Option<TopicDigest> {
+        let (image, end) = (&published.image, published.end);
+        match &mut self.last {
+            _ if !published.is_current || published.has_open_transaction => {}
+            Some((topics, digest)) if topics.is_same(&image.topic_set()) => digest.to = end,
+            last => {
+                *last = Some((
+                    image.topic_set(),
+                    TopicDigest {
+                        sum: sum(image),
+                        from: end,
+                        to: end,
+                    },
+                ))
+            }
+        }
+        self.last.as_ref().map(|(_, digest)| *digest)
+    }
+}
+
+/// Topic ids are random, so their sum needs no hash. All releases must compute the same value.
+fn sum(image: &Image) -> i64 {
+    let halves = image
+        .topics_unordered()
+        .map(|topic| topic.id().as_u64_pair());
+    halves
+        .map(|(high, low)| (high ^ low).cast_signed())
+        .fold(0, i64::wrapping_add)
+}

@@ -1,0 +1,38 @@
+//! What a controller finds out about its own storage: the free space, and which topics it has.
+
+use std::path::Path;
+use std::sync::Weak;
+use std::time::Duration;
+
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::advice::facts::digest::Digester;
+use crate::observe::live::Live;
+use crate::types::report::Volume;
+
+const PERIOD: Duration = Duration::from_secs(1);
+
+/// Runs until the node ends.
+pub(super) async fn keep_current(live: Weak<Live>) {
+    let mut digester = Digester::default();
+    while let Some(live) = live.upgrade() {
+        let (dir, topics) = (live.dir().to_path_buf(), digester.follow(&live.published()));
+        // A hung disk must not block the other work of this thread.
+        let volume = spawn_blocking(move || volume(&dir)).await.ok().flatten();
+        live.update_report(|report| (report.volume, report.topics) = (volume, topics));
+        drop(live);
+        sleep(PERIOD).await;
+    }
+}
+
+fn volume(dir: &Path) -> Option<Volume> {
+    let disk = rustix::fs::statvfs(dir)
+        .ok()
+        .filter(|disk| disk.f_blocks > 0)?;
+    let bytes = |blocks: u64| i64::try_from(blocks.saturating_mul(disk.f_frsize)).ok();
+    Some(Volume {
+        total: bytes(disk.f_blocks)?,
+        free: bytes(disk.f_bavail)?,
+    })
+}
