@@ -343,24 +343,30 @@ fn exceptions_hide_no_further_loss() {
         has_leader: true,
         ..Fate::default()
     };
-    let held = Fate {
+    let delayed = Fate {
         outage: 9,
         on_hold: Some(0),
         ..java
     };
-    assert!(held.is_as_good_as(&java));
-    assert!(!Fate { kept: 0b10, ..held }.is_as_good_as(&java));
+    assert!(delayed.is_as_good_as(&java));
+    assert!(
+        !Fate {
+            kept: 0b10,
+            ..delayed
+        }
+        .is_as_good_as(&java)
+    );
     assert!(
         !Fate {
             acknowledged: 0b111,
-            ..held
+            ..delayed
         }
         .is_as_good_as(&java)
     );
     assert!(
         !Fate {
             is_held_in_vain: true,
-            ..held
+            ..delayed
         }
         .is_as_good_as(&java)
     );

@@ -1,4 +1,5 @@
-//! Runs all rules on the facts. Each check finds something, passes, or names the fact that it lacks.
+//! Runs all rules on the facts. Each check finds something, passes, or names the fact that it
+//! lacks.
 
 use std::cmp::Reverse;
 

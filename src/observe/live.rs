@@ -135,9 +135,9 @@ impl Live {
         }
     }
 
-    /// `min.insync.replicas` of the brokers' files. The last value of all brokers stays while one of
-    /// them restarts. `own` is a user's statement to an observer, or only a guess from the file of
-    /// a controller.
+    /// `min.insync.replicas` of the brokers' files. The last value of all brokers stays while one
+    /// of them restarts. `own` is a user's statement to an observer, or only a guess from the file
+    /// of a controller.
     pub fn min_isr(&self, own: Option<usize>) -> Option<usize> {
         let stated = own.filter(|_| self.status().only_observes);
         stated

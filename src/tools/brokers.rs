@@ -161,8 +161,8 @@ impl Brokers {
         all.collect()
     }
 
-    /// Whether clients can use each active broker at `listener`, the one of the bootstrap address. A
-    /// broker that has failed before gets a second attempt.
+    /// Whether clients can use each active broker at `listener`, the one of the bootstrap address.
+    /// A broker that has failed before gets a second attempt.
     pub(crate) async fn entrances(
         &self,
         settings: &PeerSettings,

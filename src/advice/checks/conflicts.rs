@@ -142,7 +142,8 @@ fn no_replication(subject: &Subject<'_>) -> Option<Finding> {
     Some(problem(Check::ReplicationBroken, brokers, text, &advice))
 }
 
-/// Brokers create the topic for the first consumer group. Until one asks, the setting is only a risk.
+/// Brokers create the topic for the first consumer group. Until one asks, the setting is only a
+/// risk.
 fn offsets_topic(subject: &Subject<'_>) -> Option<Finding> {
     let (image, total) = (subject.image(), subject.image().brokers().len());
     let least = numbers(subject, OFFSETS_REPLICAS)

@@ -107,7 +107,8 @@ pub struct QuorumView {
     pub java_voters: Vec<NodeId>,
     /// What each kraftd controller has reported of itself.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
-    /// Nodes that have not shown since a question that they run; see [`crate::advice::stop::Proof`].
+    /// Nodes that have not shown since a question that they run; see
+    /// [`crate::advice::stop::Proof`].
     pub unproven: BTreeSet<NodeId>,
     /// Whether the leader has just listed all observers that have fetched from it.
     pub is_whole: bool,

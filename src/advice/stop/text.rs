@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
-use crate::advice::checks::outages;
+use crate::advice::checks::outages::forecasts;
 use crate::advice::checks::second_process;
 use crate::advice::checks::topics::STATE_MIN_ISR;
 use crate::advice::facts::condition::Condition;
@@ -316,7 +316,7 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
         scope: Scope::Cluster,
         lists_all: false,
     };
-    let of_others = outages::forecasts(&subject).filter(|found| {
+    let of_others = forecasts(&subject).filter(|found| {
         found.is_problem()
             && found
                 .brokers

@@ -69,13 +69,13 @@ fn has_false_premise(status: &Value) -> bool {
 impl Scene {
     /// The first answer of this view that does not fit the scene.
     fn wrong_answer(&self, site: &Site, view: View) -> Option<String> {
-        let status = site.ask(view, "status", "");
+        let status = site.document(view, "status", "");
         let is_blind = self.is_of_clients && view != View::CommandWithBrokers;
         let expected = BTreeSet::from_iter(self.problems.iter().copied().filter(|_| !is_blind));
         if problems(&status) != expected || has_false_premise(&status) {
             return Some(format!("{status:#}"));
         }
-        let reference = site.ask(View::Leader, "status", "");
+        let reference = site.document(View::Leader, "status", "");
         if !covers(&status, &reference) || !covers(&reference, &status) {
             return Some(format!("{status:#} differs from {reference:#}"));
         }
@@ -88,12 +88,12 @@ impl Scene {
             }
         }
         for id in self.troubled_brokers {
-            let status = site.ask(view, "status", &format!("broker={id}"));
+            let status = site.document(view, "status", &format!("broker={id}"));
             if status["verdict"] == "healthy" {
                 return Some(format!("{status:#}"));
             }
         }
-        let stop = site.ask(view, "can-stop", &format!("node={}", site.leader));
+        let stop = site.document(view, "can-stop", &format!("node={}", site.leader));
         let expected = if self.can_leader_stop { "yes" } else { "no" };
         let warns = stop["text"].to_string().contains("may fail meanwhile");
         (stop["answer"] != expected || warns != self.problems.contains(&"disk-filling"))

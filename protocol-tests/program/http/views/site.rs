@@ -126,7 +126,7 @@ impl Site {
     }
 
     /// The document of a command or of its route. `option` is `NAME=VALUE`, or empty.
-    pub(super) fn ask(&self, view: View, question: &str, option: &str) -> Value {
+    pub(super) fn document(&self, view: View, question: &str, option: &str) -> Value {
         if let Some(client) = self.client(view) {
             return client.get(&format!("/api/v1/{question}?{option}")).json();
         }

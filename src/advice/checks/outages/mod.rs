@@ -1,9 +1,11 @@
 //! Outages that leave all partitions in sync: full disks, slow brokers and floods of producers.
 
 mod disks;
+mod forecasts;
 mod producers;
 mod slow;
 
+pub(crate) use self::forecasts::forecasts;
 pub(super) use self::producers::flood;
 use crate::advice::facts::subject::Subject;
 use crate::advice::finding::Finding;
@@ -12,9 +14,4 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     forecasts(subject)
         .chain(slow::findings(subject))
         .chain(flood(subject))
-}
-
-/// The failures that are about to happen. These rules read no partitions, so `can-stop` runs them.
-pub(crate) fn forecasts(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    disks::findings(subject).chain(disks::of_controllers(subject))
 }

@@ -141,7 +141,8 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
     Some(finding(Check::Unreachable, what, &advice))
 }
 
-/// The advice if a process runs at the address of an unreachable member, so that a start is useless.
+/// The advice if a process runs at the address of an unreachable member, so that a start is
+/// useless.
 pub(super) fn wrong_process(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<&'static str> {
     let answer = member.answer.filter(|_| member.error.is_some())?;
     Some(match &answer.view {

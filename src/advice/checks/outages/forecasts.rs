@@ -1,0 +1,9 @@
+//! The failures that are about to happen. These rules read no partitions, so `can-stop` runs them.
+
+use super::disks;
+use crate::advice::facts::subject::Subject;
+use crate::advice::finding::Finding;
+
+pub(crate) fn forecasts(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    disks::findings(subject).chain(disks::of_controllers(subject))
+}
