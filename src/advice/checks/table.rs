@@ -139,7 +139,7 @@ checks! {
         NotCompacted "not-compacted" [TopicSettings];
         ReplicaSkew "replica-skew" [Log];
         LeaderSkew "leader-skew" [Log];
-        LeadersNotPreferred "leaders-not-preferred" [Log];
+        LeadersNotPreferred "leaders-not-preferred" [Log Leader];
         BrokerThrottle "broker-throttle" [Log];
         TopicThrottle "topic-throttle" [Moves TopicSettings];
         Reassigning "reassigning" [Moves] => KraftReassignmentSlow;

@@ -164,7 +164,11 @@ impl Subject<'_> {
                     .values()
                     .all(|broker| broker.endpoints.len() < 2) =>
             {
-                self.at_brokers(|broker| entrance_gap(broker).and_then(|_| broker.disks.gap()))
+                self.at_brokers(|broker| {
+                    entrance_gap(broker)
+                        .and_then(|_| broker.disks.gap())
+                        .filter(|why| !matches!(why, Reason::Denied(_)))
+                })
             }
             Need::Entrance => self.at_brokers(entrance_gap),
             _ if image.partition_count() == 0 => Vec::new(),
