@@ -150,3 +150,28 @@ fn batch_of_maximum_size_dumped_loaded_and_verified() {
         "{text}"
     );
 }
+
+#[test]
+fn only_the_diagnosis_continues_past_a_newer_level() {
+    let node = Node::lived("dynamic-killed");
+    let record = FeatureLevelRecord {
+        name: "metadata.version".into(),
+        feature_level: 99,
+        ..FeatureLevelRecord::default()
+    };
+    let value = Record::from(record).at(0).encode().unwrap();
+    append(&node.log(), |batch| batch.push(None, Some(&value)));
+    for (command, words) in [
+        ("status", "[newer-kafka]"),
+        ("fsck", ": newer, 1 finding"),
+        ("state", "is newer than this release"),
+    ] {
+        let ended = output(&[command, node.root()]);
+        assert_eq!(ended.code == Some(1), command == "state", "{ended:?}");
+        let text = ended.out + &ended.err;
+        assert!(
+            text.contains(words) && !text.contains("`kraftd fsck`"),
+            "{text}"
+        );
+    }
+}

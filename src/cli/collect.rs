@@ -81,6 +81,7 @@ fn with_log(
     past: Past,
 ) -> Result<Collected, Failure> {
     facts.source.lacks_records = past.lacks_records;
+    facts.source.unknown_level = past.unknown_level;
     if let Some(path) = source.path() {
         facts.source.kind = SourceKind::Files {
             end: past.provenance.applied(),

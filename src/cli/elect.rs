@@ -149,7 +149,7 @@ fn load(fetch: &FetchArgs, wants_history: bool) -> Result<Past, Failure> {
     let past = remote::load(&fetch.open(None, wants_history)?, wants_history)?;
     match past.lacks_records {
         true => Err("records of the metadata are missing or unknown to this release".into()),
-        false => Ok(past),
+        false => past.known(),
     }
 }
 

@@ -80,6 +80,10 @@ fn verdict(report: &Report) -> (&'static str, &'static str) {
             "a crash interrupted writes, and the next start repairs them; nothing that was \
              acknowledged is lost",
         ),
+        Severity::Wrong if report.is_only_newer() => (
+            "newer",
+            "the checksums are valid, but only a later kraftd can check the records",
+        ),
         Severity::Wrong => (
             "wrong",
             "files are missing, invalid or contradict each other",
@@ -97,7 +101,12 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     sorted.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let mut advised = BTreeSet::new();
     for finding in sorted {
-        write!(out, "{:<5} ", name(finding.severity))?;
+        let label = if Report::is_newer(finding) {
+            "newer"
+        } else {
+            name(finding.severity)
+        };
+        write!(out, "{label:<5} ")?;
         // Many findings may have the same advice, so each advice is printed once.
         let is_new = finding.severity > Severity::Note && advised.insert(&finding.advice);
         match is_new {

@@ -128,7 +128,7 @@ kraftd observe --follow: a line for each change
 
 kraftd fsck --json: one object
   path                   the argument
-  verdict                sound, torn, wrong or rot
+  verdict                sound, torn, newer, wrong or rot
   inUse                  a process uses the directory
   log                    startOffset, endOffset (exclusive), epoch, segments, bytes, batches,
                          records

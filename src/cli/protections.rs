@@ -84,7 +84,7 @@ fn of_file(file: &Path, fetch: &FetchArgs) -> Result<Table, Failure> {
         )
         .into());
     }
-    let past = remote::load(&fetch.open(Some(dir), false)?, false)?;
+    let past = remote::load(&fetch.open(Some(dir), false)?, false)?.known()?;
     let cluster_id = past
         .cluster
         .as_deref()

@@ -329,7 +329,7 @@ impl SourceArgs {
 pub(super) fn load(origin: &Origin, wants_history: bool) -> Result<Past, Failure> {
     let past = match wants_history {
         true => origin.load_with_timeline(&mut phase("Reading"))?,
-        false => origin.load(None, &mut phase("Reading"))?,
+        false => origin.load_for_diagnosis(&mut phase("Reading"))?,
     };
     past.notes.iter().for_each(|note| report::note(note));
     Ok(past)

@@ -43,8 +43,10 @@ impl Facts {
             users.get_or_insert_with(|| rules.super_users.clone());
             default.get_or_insert(rules.allow_everyone_if_no_acl_found);
         }
-        let skips = self.status.incomplete.as_ref();
-        let skips = skips.map(|_| "this node has skipped records".to_owned());
+        let skips = self
+            .status
+            .lacks_content()
+            .then(|| "this node has skipped records".to_owned());
         let doubt = skips.or_else(|| self.why_not_ready());
         let mut answer = question.answer(Evidence {
             acls: self.metadata.image.acls(),
@@ -73,7 +75,7 @@ impl Facts {
         let reported = status.report_time();
         // A no-op record is often under way.
         let lags = status.high_watermark > Some(offset.next().next());
-        let doubt = if status.incomplete.is_some() {
+        let doubt = if status.lacks_content() {
             Some("This node has skipped records.")
         } else if status.source.is_some() {
             Some("Files do not show which nodes run: ask with `kraftd can-stop`.")

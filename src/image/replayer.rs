@@ -8,6 +8,7 @@ use std::fmt;
 use super::{Image, ReplayFault};
 use crate::records::Record;
 use crate::records::batch::{Batch, RawRecord};
+use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{Offset, Timestamp};
 
 /// Limit of the reasons that are kept and logged.
@@ -18,6 +19,8 @@ const REASONS_MAX: usize = 5;
 pub enum OnFault {
     /// The replay returns it as an error.
     Stop,
+    /// The replay skips a feature level that this release does not know, and otherwise stops.
+    SkipLevels,
     /// The replay counts it in [`Incomplete`] and continues, so it never returns an error.
     Skip,
 }
@@ -42,6 +45,17 @@ pub enum Cause {
 }
 
 impl BadRecord {
+    /// Whether a later release has set this feature level. Such a record changes no broker and no
+    /// partition, so a diagnosis can continue without it.
+    pub fn is_unknown_level(&self) -> bool {
+        match &self.cause {
+            Cause::Invalid(ReplayFault::FeatureLevelUnknown { name, level }) => {
+                name != METADATA_VERSION || *level > MetadataVersion::LATEST_TESTING.level()
+            }
+            _ => false,
+        }
+    }
+
     /// The text for a place that shows the offset by itself.
     pub fn without_offset(&self) -> String {
         match self.record {
@@ -72,8 +86,17 @@ impl fmt::Display for Cause {
 pub struct Incomplete {
     pub first_offset: Offset,
     pub skipped: u64,
+    /// Those of them that set an unknown feature level.
+    pub levels: u64,
     /// Why the first records were skipped.
     pub reasons: Vec<String>,
+}
+
+impl Incomplete {
+    /// Whether brokers, partitions or other content may be outdated.
+    pub const fn lacks_content(&self) -> bool {
+        self.skipped > self.levels
+    }
 }
 
 /// What a [`Visitor`] decides for a record.
@@ -207,10 +230,15 @@ impl Replayer {
             record: decoded.ok().map(Record::name),
             cause,
         };
-        if self.on_fault == OnFault::Stop {
+        if self.on_fault == OnFault::Stop
+            || (self.on_fault == OnFault::SkipLevels && !bad.is_unknown_level())
+        {
             return Err(bad);
         }
         self.count_skipped(offset, visitor.skip(&bad));
+        if let Some(known) = &mut self.incomplete {
+            known.levels += u64::from(bad.is_unknown_level());
+        }
         Ok(())
     }
 
@@ -261,6 +289,7 @@ impl Replayer {
         let known = self.incomplete.get_or_insert_with(|| Incomplete {
             first_offset: offset,
             skipped: 0,
+            levels: 0,
             reasons: Vec::new(),
         });
         known.skipped += 1;

@@ -146,7 +146,7 @@ pub(super) fn load_checkpoint(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Image, Failure> {
     let end = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
-    let mut replayer = Replayer::new(Image::empty(), end, OnFault::Stop);
+    let mut replayer = Replayer::new(Image::empty(), end, OnFault::SkipLevels);
     while let Some(batch) = replay.checkpoint_batch()? {
         let (total, done) = replay.progress();
         progress(total, done);

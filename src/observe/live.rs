@@ -203,6 +203,11 @@ impl Live {
         };
         let mut facts = ClusterFacts::new(answers, Some(node));
         doubt_voters(&mut facts);
+        let levels = status
+            .incomplete
+            .as_ref()
+            .filter(|_| !status.lacks_content());
+        facts.source.unknown_level = levels.and_then(|skipped| skipped.reasons.last().cloned());
         facts
     }
 

@@ -49,7 +49,12 @@ impl Origin {
         self.read(|path| past::load(path, at.unwrap_or_else(|| self.end()), progress))
     }
 
-    /// The image at the end, with [`Past::timeline`].
+    /// The image at the end, also if it has a [`Past::unknown_level`].
+    pub fn load_for_diagnosis(&self, progress: Progress<'_>) -> Result<Past, Failure> {
+        self.read(|path| past::load_past_levels(path, self.end(), progress))
+    }
+
+    /// The same with [`Past::timeline`].
     pub fn load_with_timeline(&self, progress: Progress<'_>) -> Result<Past, Failure> {
         self.read(|path| {
             let until = self.committed().map_or(Offset(i64::MAX), Offset::next);
@@ -57,7 +62,7 @@ impl Origin {
             let (past, guess) = std::thread::scope(|scope| {
                 let read = || timeline::read(path, until).ok();
                 let reader = std::thread::Builder::new().spawn_scoped(scope, read);
-                let past = past::load(path, self.end(), progress);
+                let past = past::load_past_levels(path, self.end(), progress);
                 (past, reader.ok().and_then(|it| it.join().ok()?))
             });
             let past = past?;

@@ -160,6 +160,8 @@ pub struct Past {
     pub cluster: Option<String>,
     /// The requested state has more records than could be read.
     pub lacks_records: bool,
+    /// A feature level that this release does not know, as a clause.
+    pub unknown_level: Option<String>,
     /// Ends at the image. Empty unless it was requested, and the log reaches that offset.
     pub timeline: Timeline,
 }
@@ -189,8 +191,41 @@ pub fn load(
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Past, Failure> {
-    load_with(path, Target::Newest, target, |replay| {
-        replay_all(path, replay, progress)
+    load_past_levels(path, At(target), progress)?.known()
+}
+
+impl Past {
+    /// For a command that copies or changes the metadata, or shows all of it.
+    ///
+    /// # Errors
+    /// A newer Kafka release has written the metadata.
+    pub fn known(self) -> Result<Self, Failure> {
+        match &self.unknown_level {
+            Some(level) => Err(FailureKind::TooNew.with(format!(
+                "The metadata is newer than this release of kraftd: {level}. Upgrade kraftd"
+            ))),
+            None => Ok(self),
+        }
+    }
+}
+
+/// [`load`] for a diagnosis, which continues past an unknown feature level.
+pub(super) fn load_past_levels(
+    path: &Path,
+    At(target): At,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Past, Failure> {
+    let mut unknown_level = None;
+    let past = load_with(path, Target::Newest, target, |replay| {
+        let replayer = replay_all(path, replay, progress)?;
+        unknown_level = replayer
+            .incomplete()
+            .and_then(|skipped| skipped.reasons.last().cloned());
+        Ok(replayer.into_image())
+    })?;
+    Ok(Past {
+        unknown_level,
+        ..past
     })
 }
 
@@ -266,6 +301,7 @@ pub(super) fn load_with(
         cluster: cluster_id(&location),
         lacks_records,
         timeline: Timeline::default(),
+        unknown_level: None,
     };
     past.add_recorded_loss(&source, target);
     Ok(past)
@@ -280,8 +316,8 @@ fn replay_all(
     path: &Path,
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Image, Failure> {
-    let mut replayer = Replayer::empty(OnFault::Stop);
+) -> Result<Replayer, Failure> {
+    let mut replayer = Replayer::empty(OnFault::SkipLevels);
     while let Some(step) = replay.next() {
         let step = step?;
         let replayed = replayer.record(&step.record.record, step.offset);
@@ -300,7 +336,7 @@ fn replay_all(
         let (total, done) = replay.progress();
         progress(total, done);
     }
-    Ok(replayer.into_image())
+    Ok(replayer)
 }
 
 const fn is_directory(source: &Source) -> bool {

@@ -3,7 +3,7 @@
 use crate::image::replayer::{OnFault, Replayer};
 use crate::records::{Record, VersionedRecord};
 use crate::storage::verify::State;
-use crate::types::Offset;
+use crate::types::{Failure, FailureKind, Offset};
 
 /// The image that the records lead to.
 #[derive(Debug)]
@@ -42,10 +42,13 @@ fn missing(one: &[(String, &'static str)], other: &[(String, &'static str)]) -> 
 }
 
 impl State for Metadata {
-    fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), String> {
+    fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), Failure> {
         self.0
             .record(record, offset)
-            .map_err(|bad| bad.cause.to_string())
+            .map_err(|bad| match bad.is_unknown_level() {
+                true => FailureKind::TooNew.with(bad.cause.to_string()),
+                false => bad.cause.to_string().into(),
+            })
     }
 
     fn check(&self) -> Result<(), String> {

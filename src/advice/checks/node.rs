@@ -191,7 +191,11 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
             advice,
         );
     }
-    if let Some(incomplete) = &status.incomplete {
+    if let Some(incomplete) = status
+        .incomplete
+        .as_ref()
+        .filter(|_| status.lacks_content())
+    {
         let text = format!(
             "This view is incomplete from offset {}, {} skipped: {}.",
             number(incomplete.first_offset),

@@ -19,6 +19,12 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         let advice = "`kraftd fsck` shows the damage. Use the directory of another node.";
         found.push(unknown(Check::Incomplete, text, advice));
     }
+    found.extend(source.unknown_level.iter().map(|level| {
+        let text = format!("The cluster is newer than this release of kraftd: {level}.");
+        let advice = "Upgrade kraftd. Until then, the answers assume the rules of the known \
+                      releases, and a kraftd controller cannot join.";
+        Finding::advice(Check::NewerKafka, text, advice)
+    }));
     let obstacle = source.obstacle.as_ref().and_then(of_obstacle);
     match &source.kind {
         SourceKind::Log => {}

@@ -168,6 +168,7 @@ checks! {
         RecentRescue "recent-rescue" [History] => KraftPartitionRescued;
         RecentComparison "recent-comparison" [History];
         InternalTopicDeleted "internal-topic-deleted" [History];
+        NewerKafka "newer-kafka" [] => KraftViewIncomplete;
         UpgradeAvailable "upgrade-available" [Log Leader];
         UpgradeBlocked "upgrade-blocked" [Log Leader];
         UpgradeUnknown "upgrade-unknown" [Log Leader];
@@ -209,7 +210,7 @@ impl Check {
     pub const fn is_upgrade(self) -> bool {
         matches!(
             self,
-            Self::UpgradeAvailable | Self::UpgradeBlocked | Self::UpgradeUnknown
+            Self::NewerKafka | Self::UpgradeAvailable | Self::UpgradeBlocked | Self::UpgradeUnknown
         )
     }
 }

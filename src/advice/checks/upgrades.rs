@@ -18,6 +18,16 @@ fn level_name(level: i16) -> String {
     known.map_or_else(|| format!("level {level}"), |it| it.name().to_owned())
 }
 
+fn with_own_limit(advice: &str, level: i16) -> String {
+    match level > MetadataVersion::LATEST_PRODUCTION.level() {
+        true => format!(
+            "Upgrade kraftd first: this release cannot run a controller at that level, and may be \
+             unable to read the log. {advice}"
+        ),
+        false => advice.to_owned(),
+    }
+}
+
 /// As in the controller, every registered node counts, also one that does not run.
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let image = subject.image();
@@ -32,7 +42,10 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     // Only a broker shows that an upgrade has begun: kraftd supports every level from the start.
     let of_brokers = nodes.iter().filter(|it| it.0 == "broker");
     let (Some(used), Some(common), Some(newest)) = (
-        image.features().metadata_version(),
+        image
+            .features()
+            .metadata_version()
+            .filter(|_| subject.facts.source.unknown_level.is_none()),
         nodes.iter().map(|(.., level)| *level).min(),
         of_brokers.map(|(.., level)| *level).max(),
     ) else {
@@ -57,6 +70,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
                  rarely be undone.",
             ),
         };
+        let advice = &with_own_limit(advice, common);
         let text = format!(
             "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
             BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
@@ -66,7 +80,11 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
                 remedies: vec![Action::UpgradeFeature(METADATA_VERSION, common).into()],
                 ..Finding::advice(check, text, advice)
             },
-            false => Finding::advice(check, text, "Wait until all brokers run."),
+            false => Finding::advice(
+                check,
+                text,
+                &with_own_limit("Wait until all brokers run.", common),
+            ),
         });
     }
     found.extend(features_behind(subject, used, are_known).filter(|_| common <= used.level()));
@@ -84,7 +102,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         let brokers = older.filter(|it| it.0 == "broker").map(|it| it.1.0);
         found.push(Finding {
             brokers: brokers.collect(),
-            ..Finding::advice(Check::UpgradeBlocked, text, advice)
+            ..Finding::advice(Check::UpgradeBlocked, text, &with_own_limit(advice, newest))
         });
     }
     found

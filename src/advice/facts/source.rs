@@ -13,6 +13,8 @@ pub struct Source {
     /// Why the log of the running cluster could not be read.
     pub obstacle: Option<Failure>,
     pub lacks_records: bool,
+    /// A feature level that this release does not know, as a clause.
+    pub unknown_level: Option<String>,
     /// Why no broker at the addresses that the user has named could be queried.
     pub broker_failure: Option<Failure>,
 }

@@ -2,6 +2,8 @@
 
 use std::fmt::{Display, Write as _};
 
+use super::unknown::Unknown;
+
 /// The text of a scrape.
 #[derive(Default)]
 pub(super) struct Text {
@@ -9,6 +11,7 @@ pub(super) struct Text {
     /// What the names of the following metrics start with.
     pub(super) prefix: &'static str,
     name: String,
+    pub(super) unknown: Unknown,
 }
 
 impl Text {
@@ -67,6 +70,9 @@ impl Text {
         labels: &[(&str, &dyn Display)],
         value: impl Display,
     ) {
+        if self.unknown.hides(&self.name, &value) {
+            return;
+        }
         let _ = write!(self.out, "{}{suffix}", self.name);
         for (at, (label, text)) in labels.iter().enumerate() {
             let text = text

@@ -128,6 +128,13 @@ pub struct SourceState {
 }
 
 impl Status {
+    /// Whether an observer has skipped more than feature levels.
+    pub fn lacks_content(&self) -> bool {
+        self.incomplete
+            .as_ref()
+            .is_some_and(Incomplete::lacks_content)
+    }
+
     pub fn is_voter(&self) -> bool {
         let is_own = |it: &Replica| {
             it.id == self.node_id

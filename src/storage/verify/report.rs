@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::records::Record;
 use crate::storage::recovery::finding::{Finding, Severity};
+use crate::types::Failure;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The state that records lead to. This module may not import the image.
@@ -12,7 +13,7 @@ pub trait State: Default {
     ///
     /// # Errors
     /// Why the record is invalid there; the state is then unchanged.
-    fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), String>;
+    fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), Failure>;
 
     /// Checks the invariants.
     fn check(&self) -> Result<(), String>;
@@ -65,6 +66,29 @@ pub struct Report {
     /// Findings above the limit, which are only counted.
     pub left_out: u64,
     pub(super) worst: Option<Severity>,
+}
+
+/// The advice for a record of a later release.
+pub(super) const NEWER: &str = "A later release may have written it, which is no damage: restore \
+    nothing. Start that release, or a kraftd that knows the record.";
+
+impl Report {
+    /// Whether the only obstacles are records or feature levels of a later release.
+    #[must_use]
+    pub fn is_only_newer(&self) -> bool {
+        let mut grave = self
+            .findings
+            .iter()
+            .filter(|found| found.severity >= Severity::Wrong)
+            .peekable();
+        grave.peek().is_some() && grave.all(Self::is_newer)
+    }
+
+    /// Whether the finding is about something of a later release.
+    #[must_use]
+    pub fn is_newer(finding: &Finding) -> bool {
+        finding.advice == NEWER
+    }
 }
 
 impl Report {

@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
+use super::report::NEWER;
 use super::{CheckedCheckpoint, Report, State};
 use crate::records::batch::Batch;
 use crate::records::control::ControlRecord;
@@ -16,6 +17,7 @@ use crate::storage::reader::{Item, MetadataFile};
 use crate::storage::recovery::Plan;
 use crate::storage::recovery::finding::{AS_WRITTEN, Finding, Severity};
 use crate::storage::recovery::log::misplaced;
+use crate::types::FailureKind;
 use crate::types::{Offset, OffsetAndEpoch};
 
 struct StateCheck<'a, S> {
@@ -271,10 +273,7 @@ fn apply<S: State>(
         Ok(decoded) => decoded.record,
         Err(fault) => {
             let advice = match fault {
-                RecordFault::UnknownType(_) | RecordFault::UnknownVersion { .. } => {
-                    "A later release may have written it: start that release, or a kraftd that \
-                     knows the record."
-                }
+                RecordFault::UnknownType(_) | RecordFault::UnknownVersion { .. } => NEWER,
                 _ => AS_WRITTEN,
             };
             return Err((format!("cannot be read: {fault}"), advice));
@@ -286,6 +285,9 @@ fn apply<S: State>(
         return Err((what, AS_WRITTEN));
     }
     match state.as_mut().map(|state| state.replay(&record, offset)) {
+        Some(Err(reason)) if reason.kind == FailureKind::TooNew => {
+            Err((format!("is newer than this release: {reason}"), NEWER))
+        }
         Some(Err(reason)) => Err((
             format!("is a {name} that is invalid there: {reason}"),
             AS_WRITTEN,
