@@ -10,6 +10,9 @@ use crate::types::reason::Reason;
 /// After a watch of this length, the rules for slow and stuck followers have their evidence.
 pub const WATCH_MS: u64 = 14_000;
 
+/// A shorter watch can have only one level of each disk.
+const RATE_MS: u64 = 2_000;
+
 /// By id.
 pub type Brokers = BTreeMap<i32, BrokerFacts>;
 
@@ -66,7 +69,8 @@ impl BrokerFacts {
         if let (Fact::Known(own), Some(theirs)) = (&mut self.disks, reported.disks.value())
             && self.watched_ms < reported.watched_ms
         {
-            own.iter_mut().for_each(|disk| add_history(disk, theirs));
+            own.iter_mut()
+                .for_each(|disk| add_history(disk, theirs, self.watched_ms > RATE_MS));
         }
         match reported.is_replication_measured() {
             true => self.replication = reported.replication,
@@ -85,13 +89,14 @@ impl BrokerFacts {
     }
 }
 
-fn add_history(disk: &mut Disk, reported: &[Disk]) {
+fn add_history(disk: &mut Disk, reported: &[Disk], has_rate: bool) {
     let Some(known) = reported.iter().find(|known| known.paths == disk.paths) else {
         return;
     };
     disk.lasting_rate = known.lasting_rate;
     // The mean of a minute is better, unless the growth has just begun or ended.
-    if known.rate == 0 && !known.topics.is_empty()
+    if !has_rate
+        || known.rate == 0 && !known.topics.is_empty()
         || (known.rate / 2..known.rate.saturating_mul(3) / 2).contains(&disk.rate)
     {
         disk.rate = known.rate;

@@ -15,6 +15,8 @@ use crate::types::reason::Reason;
 const SOON_MS: u64 = 6 * 3_600_000;
 /// Below that level, any growth is worth a mention if it fills the volume in this time.
 const BURST_MS: u64 = 10 * 60_000;
+/// A command waits for the rate of a volume that is this close to the level.
+const NEAR_PERCENT: i64 = 10;
 /// Once the growth of the topics is known, every so many queries read their sizes.
 const SIZES_EVERY: u64 = 12;
 /// The largest topics of a directory that are compared, and those that are reported.
@@ -301,7 +303,7 @@ impl Disks {
     }
 
     pub(super) fn needs_time(&self, warn_percent: i64) -> bool {
-        self.next == Instant(0) || self.is_urgent(warn_percent)
+        self.next == Instant(0) || self.is_urgent(warn_percent - NEAR_PERCENT)
     }
 
     pub(super) fn learn(
