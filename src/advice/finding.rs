@@ -56,7 +56,7 @@ pub struct Finding {
     pub brokers: Vec<i32>,
     pub controller: Option<i32>,
     pub topics: Vec<Arc<str>>,
-    /// Those of past elections; `effects` has the partitions that suffer now.
+    /// Those of past elections, and those in sync that fail clients. `effects` has the others.
     pub partitions: Vec<PartitionName>,
 }
 

@@ -154,7 +154,9 @@ impl Wait {
         loop {
             running.start_jobs(image, level);
             running.collect().await;
-            let limit = if running.meter.has_suspicion(running.now()) && !is_measured {
+            let limit = if (running.meter.has_suspicion(running.now()) && !is_measured)
+                || running.meter.doubts_coordinator()
+            {
                 LIMIT
             } else if running.meter.needs_time() {
                 SECOND_LOOK

@@ -51,6 +51,34 @@ message! {
         settings_gap: String, 0+;
         /// Their settings.
         settings: Settings, 0+;
+        /// Why their certificates are unknown.
+        certificate_gap: String, 0+;
+        /// The end of a certificate that is overdue for a renewal; -1 if it has ended, and else 0.
+        certificate_end_ms: i64, 0+;
+        /// Why their group coordinators are unknown.
+        coordinators_gap: String, 0+;
+        /// The partitions of `__consumer_offsets` that they do not serve.
+        coordinators: Vec<Stall>, 0+;
+        /// Why their open transactions are unknown.
+        transactions_gap: String, 0+;
+        /// Their partitions with a hanging transaction.
+        transactions: Vec<Stall>, 0+;
+    }
+
+    /// A partition that has a leader, but does not work for some clients.
+    pub struct Stall {
+        /// Its topic.
+        topic: String, 0+;
+        /// Its index.
+        index: i32, 0+;
+        /// Its leader epoch at the measurement.
+        leader_epoch: i32, 0+;
+        /// For how long the stall was watched.
+        ms: i64, 0+;
+        /// The first offset of an open transaction.
+        offset: i64, 0+;
+        /// The offsets from there to the high watermark.
+        blocked: i64, 0+;
     }
 
     /// What checks read of the settings of a broker.

@@ -14,6 +14,7 @@ use crate::records::readings::Settings;
 use crate::server::PeerSettings;
 use crate::server::brokers::log_ends::{Recipient, read_settings, try_connection};
 use crate::server::peer::{Connection, PeerError, explain_broker};
+use crate::types::certificate::Handshake;
 use crate::types::directory::Directory;
 use crate::types::format::{examples, form};
 use crate::types::layers::Layers;
@@ -147,6 +148,22 @@ async fn directories_of(
     )
 }
 
+/// If the first query has worked, only a certificate needs another connection.
+async fn try_twice(
+    settings: &PeerSettings,
+    to: &Recipient,
+    has_failed: bool,
+) -> Result<Handshake, Reason> {
+    if !has_failed && !settings.protocol().has_tls() {
+        return Ok(Handshake::WITHOUT_TLS);
+    }
+    if !has_failed && let Ok(seen) = Box::pin(try_connection(settings, to)).await {
+        return Ok(seen);
+    }
+    tokio::time::sleep(RETRY_PAUSE).await;
+    Box::pin(try_connection(settings, to)).await
+}
+
 /// The value in effect.
 fn value<'a>(settings: &'a Layers, key: &str) -> Option<&'a str> {
     Some(&settings.get(key)?.first()?.value)
@@ -185,28 +202,24 @@ impl Brokers {
                         port: endpoint.port,
                     };
                     let has_failed = matches!(self.settings.get(&broker)?, Err(Reason::Failed(_)));
-                    Ok(has_failed.then_some(Recipient {
-                        cluster_id,
-                        broker,
-                        address,
-                    }))
+                    Ok((
+                        has_failed,
+                        Recipient {
+                            cluster_id,
+                            broker,
+                            address,
+                        },
+                    ))
                 }
             };
             Some(async move {
                 let result = match retry {
-                    Ok(Some(to)) => {
-                        tokio::time::sleep(RETRY_PAUSE).await;
-                        Box::pin(try_connection(&settings, &to)).await
-                    }
-                    settled => settled.map(drop),
+                    Ok((has_failed, to)) => try_twice(&settings, &to, has_failed).await,
+                    Err(reason) => Err(reason),
                 };
-                (
-                    broker.0,
-                    BrokerFacts {
-                        entrance: result.into(),
-                        ..BrokerFacts::default()
-                    },
-                )
+                let mut facts = BrokerFacts::default();
+                facts.add_handshake(result, true);
+                (broker.0, facts)
             })
         });
         JoinSet::from_iter(attempts)

@@ -48,6 +48,9 @@ codes! {
     ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE";
     MessageTooLarge = 10, "MESSAGE_TOO_LARGE";
     NetworkException = 13, "NETWORK_EXCEPTION";
+    CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS";
+    CoordinatorNotAvailable = 15, "COORDINATOR_NOT_AVAILABLE";
+    NotCoordinator = 16, "NOT_COORDINATOR";
     InvalidTopicException = 17, "INVALID_TOPIC_EXCEPTION";
     RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE";
     TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED";
@@ -79,6 +82,7 @@ codes! {
     DelegationTokenAuthorizationFailed = 65, "DELEGATION_TOKEN_AUTHORIZATION_FAILED";
     DelegationTokenExpired = 66, "DELEGATION_TOKEN_EXPIRED";
     InvalidPrincipalType = 67, "INVALID_PRINCIPAL_TYPE";
+    GroupIdNotFound = 69, "GROUP_ID_NOT_FOUND";
     TopicDeletionDisabled = 73, "TOPIC_DELETION_DISABLED";
     FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH";
     UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH";

@@ -2,6 +2,7 @@
 
 mod address;
 mod broker;
+pub mod certificate;
 pub mod cleanup;
 pub mod directory;
 pub mod error_code;

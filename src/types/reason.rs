@@ -27,6 +27,7 @@ pub enum Right {
     DescribeCluster,
     DescribeConfigs,
     DescribeTopics,
+    DescribeGroups,
 }
 
 /// A failed connection or request of this process.
@@ -65,6 +66,9 @@ impl fmt::Display for Reason {
             }
             Self::Denied(Right::DescribeTopics) => "the login lacks DESCRIBE on some topics",
             Self::NoListener(name) => return write!(f, "no matching {name} listener"),
+            Self::Denied(Right::DescribeGroups) => {
+                "the login lacks DESCRIBE on the groups with the prefix kraftd-probe-"
+            }
             Self::Failed(call) => &call.error,
             Self::Unsupported => "Java and older releases of kraftd do not report these facts",
             Self::Cut => "the leader's report has no space for all of them",

@@ -39,20 +39,24 @@ pub(crate) struct Fetched {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Edge {
+pub enum Edge {
     Start,
     End,
     HighWatermark,
+    /// The end for consumers with `read_committed`.
+    Stable,
 }
 
 pub(crate) fn list_offsets(batch: &[QueriedPartition], edge: Edge) -> m::ListOffsetsRequest {
     let (replica, timestamp) = match edge {
         Edge::Start => (DEBUGGING_REPLICA, EARLIEST),
         Edge::End => (DEBUGGING_REPLICA, LATEST),
-        Edge::HighWatermark => (CONSUMER, LATEST),
+        Edge::HighWatermark | Edge::Stable => (CONSUMER, LATEST),
     };
     let times = Vec::from_iter(batch.iter().map(|partition| (partition, timestamp)));
-    list_by_time(&times).with_replica_id(replica)
+    list_by_time(&times)
+        .with_replica_id(replica)
+        .with_isolation_level(matches!(edge, Edge::Stable).into())
 }
 
 /// Asks for the first message of each partition that has at least this timestamp.

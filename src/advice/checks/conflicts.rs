@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::table::Check;
+use crate::advice::facts::meter::OFFSETS_TOPIC;
 use crate::advice::facts::settings::{HEARTBEAT, OFFSETS_REPLICAS, SESSION};
 use crate::advice::facts::subject::{Subject, brokers_have};
 use crate::advice::finding::{Finding, Severity};
@@ -11,8 +12,6 @@ use crate::image::{Broker, Endpoint};
 use crate::types::format::count;
 use crate::types::report::Stage;
 use crate::types::{Illness, NodeId, SecurityProtocol, quote};
-
-const OFFSETS: &str = "__consumer_offsets";
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let replication = listeners(subject).or_else(|| no_replication(subject));
@@ -150,7 +149,7 @@ fn offsets_topic(subject: &Subject<'_>) -> Option<Finding> {
         .map(|(_, replicas)| replicas)
         .min();
     let replicas =
-        least.filter(|least| *least > total && image.topic_by_name(OFFSETS).is_none())?;
+        least.filter(|least| *least > total && image.topic_by_name(OFFSETS_TOPIC).is_none())?;
     let text = format!(
         "No consumer group can work: the brokers have {OFFSETS_REPLICAS}={replicas}, but the \
          cluster has {}.",
@@ -158,7 +157,7 @@ fn offsets_topic(subject: &Subject<'_>) -> Option<Finding> {
     );
     let advice = "Add brokers, or lower the value in the brokers' files and restart them.";
     let is_wanted = subject.facts.refusals().any(|refusal| {
-        refusal.attempt.stage == Stage::Request && refusal.attempt.reason.contains(OFFSETS)
+        refusal.attempt.stage == Stage::Request && refusal.attempt.reason.contains(OFFSETS_TOPIC)
     });
     Some(match is_wanted {
         true => problem(Check::SettingConflict, Vec::new(), text, advice),

@@ -66,6 +66,9 @@ checks! {
         ListenerUnreachable "listener-unreachable" [Entrance] +Cause +Explains +Restarts;
         SettingConflict "setting-conflict" [Settings VoterSettings] +Cause +Explains +Restarts;
         ReplicationBroken "replication-broken" [LogEnds Samples] +Cause +Explains;
+        BrokerCertificate "broker-certificate" [Certificates] +Restarts;
+        CoordinatorFailed "coordinator-failed" [Coordinators];
+        TransactionHanging "transaction-hanging" [Transactions];
         DiskFilling "disk-filling" [Disks] => KraftDiskFilling;
         ProducerFlood "producer-flood" [History] => KraftProducerFlood;
         AuthorizerMissing "authorizer-missing" [Settings VoterSettings] +Restarts

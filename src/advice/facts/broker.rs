@@ -1,11 +1,13 @@
 //! What only a broker itself can tell. This process has measured it, or the leader has.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use super::fact::Fact;
 use super::settings::AUTHORIZER;
-use crate::records::readings::{Disk, Progress, Settings, Slowness};
-use crate::types::reason::Reason;
+use crate::records::readings::{Disk, Progress, Settings, Slowness, Stall};
+use crate::types::certificate::{EXPIRED, Handshake, Validity};
+use crate::types::reason::{CallStep, Reason};
 
 /// After a watch of this length, the rules for slow and stuck followers have their evidence.
 pub const WATCH_MS: u64 = 14_000;
@@ -24,6 +26,12 @@ pub struct BrokerFacts {
     pub directories: Option<usize>,
     /// A new connection from this process, at the listener that the user has named.
     pub entrance: Fact<()>,
+    /// At the listener that the source of these facts uses.
+    pub certificate: Fact<Validity>,
+    /// The partitions of `__consumer_offsets` that the broker leads, but does not serve.
+    pub coordinators: Fact<Vec<Stall>>,
+    /// The partitions that the broker leads, and that a transaction blocks.
+    pub transactions: Fact<Vec<Stall>>,
     pub replication: Fact<Replication>,
     pub settings: Fact<Settings>,
     /// A denied query shows an authorizer, too.
@@ -58,6 +66,22 @@ impl BrokerFacts {
         }
     }
 
+    /// Adds the result of a new connection. An expired certificate has a check of its own.
+    pub fn add_handshake(&mut self, result: Result<Handshake, Reason>, is_at_entrance: bool) {
+        let validity = match result {
+            Err(Reason::Failed(call))
+                if call.step == CallStep::Tls && call.error.contains(EXPIRED) =>
+            {
+                Ok(Validity::Ended)
+            }
+            result => result.map(|seen| seen.validity),
+        };
+        if is_at_entrance {
+            self.entrance = validity.clone().map(drop).into();
+        }
+        self.certificate = validity.into();
+    }
+
     /// Whether a further watch would not show more of the replication.
     pub const fn is_replication_measured(&self) -> bool {
         self.watched_ms >= WATCH_MS && self.replication.gap().is_none()
@@ -77,6 +101,25 @@ impl BrokerFacts {
             false => self.replication.improve(reported.replication),
         }
         self.settings.improve(reported.settings);
+        if reported.certificate.value() > self.certificate.value() {
+            self.certificate = Fact::default();
+        }
+        self.certificate.improve(reported.certificate);
+        for (own, theirs) in [
+            (&mut self.coordinators, reported.coordinators),
+            (&mut self.transactions, reported.transactions),
+        ] {
+            // A stall needs a long watch, so an empty list does not refute the other one.
+            match theirs
+                .value()
+                .map_or(0, Vec::len)
+                .cmp(&own.value().map_or(0, Vec::len))
+            {
+                Ordering::Greater => *own = theirs,
+                Ordering::Equal => own.improve(theirs),
+                Ordering::Less => {}
+            }
+        }
         self.entrance.improve(reported.entrance);
         self.directories = self.directories.or(reported.directories);
         self.disks.improve(reported.disks);

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use super::broker::BrokerFacts;
-use super::meter::BROKERS_MIN;
+use super::meter::{BROKERS_MIN, OFFSETS_TOPIC};
 use super::source::SourceKind;
 use super::subject::Subject;
 use super::survey::Scope;
 use super::voter::VoterFacts;
 use crate::controller::safeguards::Action;
-use crate::types::ErrorCode;
 use crate::types::format::count;
 use crate::types::reason::{Reason, Right};
+use crate::types::{ErrorCode, SecurityProtocol};
 
 macro_rules! needs {
     ($($need:ident $title:literal)*) => {
@@ -46,6 +46,9 @@ needs! {
     Samples "sick brokers"
     Settings "the brokers' files"
     Entrance "the clients' listener"
+    Certificates "the brokers' certificates"
+    Coordinators "group coordinators"
+    Transactions "open transactions"
 }
 
 impl Need {
@@ -121,7 +124,7 @@ impl Subject<'_> {
     }
 
     fn missing(&self, need: Need) -> Missing {
-        let (source, image) = (&self.facts.source, self.image());
+        let source = &self.facts.source;
         let view = source.broker_view();
         match need {
             Need::Leader | Need::Voters | Need::OwnViews | Need::VoterSettings | Need::Storage
@@ -156,6 +159,23 @@ impl Subject<'_> {
                 );
                 because(hidden > 0, &clause)
             }
+            _ => self.missing_at_brokers(need),
+        }
+    }
+
+    fn missing_at_brokers(&self, need: Need) -> Missing {
+        let (view, image) = (self.facts.source.broker_view(), self.image());
+        let with_tls = [SecurityProtocol::Ssl.id(), SecurityProtocol::SaslSsl.id()];
+        let mut endpoints = image
+            .brokers()
+            .values()
+            .flat_map(|broker| &broker.endpoints);
+        let has_tls = endpoints.any(|own| with_tls.contains(&own.security_protocol));
+        match need {
+            Need::Certificates if has_tls => self.at_brokers(|broker| broker.certificate.gap()),
+            Need::Coordinators if image.topic_by_name(OFFSETS_TOPIC).is_some() => {
+                self.at_brokers(|broker| broker.coordinators.gap())
+            }
             Need::Settings => self.at_brokers(|broker| broker.settings.gap()),
             // Any answer from a broker with one listener has come through that of the clients.
             Need::Entrance
@@ -172,6 +192,18 @@ impl Subject<'_> {
             }
             Need::Entrance => self.at_brokers(entrance_gap),
             _ if image.partition_count() == 0 => Vec::new(),
+            Need::Transactions => {
+                let mut missing = self.at_brokers(|broker| broker.transactions.gap());
+                for (reason, _) in missing
+                    .iter_mut()
+                    .filter(|(reason, _)| *reason == Reason::NotAsked)
+                {
+                    *reason = Reason::Other(
+                        "only a node that queries the brokers watches for long enough".to_owned(),
+                    );
+                }
+                missing
+            }
             Need::Disks => self.at_brokers(|broker| broker.disks.gap()),
             // An only broker has no follower.
             _ if image.brokers().len() < 2 => Vec::new(),
@@ -189,6 +221,7 @@ impl Subject<'_> {
                 let gap = self.facts.sampling.gap().filter(|_| is_own_task);
                 everywhere(gap.map(|reason| self.explained(reason)))
             }
+            _ => Vec::new(),
         }
     }
 

@@ -5,8 +5,9 @@ use bytes::Bytes;
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::fact::Fact;
 use crate::records::readings::{Coverage, CutOff, Disk, Gap, Readings};
-use crate::types::NodeId;
+use crate::types::certificate::Validity;
 use crate::types::reason::Reason;
+use crate::types::{NodeId, Timestamp};
 
 /// Half of what a node's own view may have.
 const BYTES_MAX: usize = 64 * 1024;
@@ -45,6 +46,8 @@ fn limited(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
     let cut = BrokerFacts {
         replication: Fact::Missing(Reason::Cut),
         settings: Fact::Missing(Reason::Cut),
+        coordinators: Fact::Missing(Reason::Cut),
+        transactions: Fact::Missing(Reason::Cut),
         ..BrokerFacts::default()
     };
     for (position, (&id, whole)) in brokers.iter().enumerate() {
@@ -61,6 +64,16 @@ fn limited(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
                 .directories
                 .and_then(|total| total.try_into().ok())
                 .unwrap_or(0),
+            certificate_gap: clause(whole.certificate.gap()),
+            certificate_end_ms: match whole.certificate.value() {
+                Some(Validity::Ends { at }) => at.0,
+                Some(Validity::Ended) => -1,
+                Some(Validity::Lasts) | None => 0,
+            },
+            coordinators_gap: clause(broker.coordinators.gap()),
+            coordinators: broker.coordinators.value().cloned().unwrap_or_default(),
+            transactions_gap: clause(broker.transactions.gap()),
+            transactions: broker.transactions.value().cloned().unwrap_or_default(),
             settings_gap: clause(broker.settings.gap()),
             settings: broker.settings.value().cloned().unwrap_or_default(),
             ..Coverage::default()
@@ -143,12 +156,19 @@ fn old_coverage(all: &Readings, id: i32) -> Coverage {
         disks_gap: gap(&all.without_disks, all.disks.len() >= OLD_DISKS_MAX),
         offsets_gap: gap(&all.without_offsets, false),
         settings_gap: Reason::Unsupported.to_string(),
+        certificate_gap: Reason::Unsupported.to_string(),
+        coordinators_gap: Reason::Unsupported.to_string(),
+        transactions_gap: Reason::Unsupported.to_string(),
         ..Coverage::default()
     }
 }
 
 fn reason(clause: &str) -> Option<Reason> {
-    (!clause.is_empty()).then(|| Reason::Other(clause.to_owned()))
+    match clause {
+        "" => None,
+        _ if clause == Reason::NotAsked.to_string() => Some(Reason::NotAsked),
+        _ => Some(Reason::Other(clause.to_owned())),
+    }
 }
 
 fn of_broker(all: &Readings, coverage: &Coverage, id: i32) -> BrokerFacts {
@@ -180,6 +200,23 @@ fn of_broker(all: &Readings, coverage: &Coverage, id: i32) -> BrokerFacts {
             .try_into()
             .ok()
             .filter(|total| *total > 0),
+        certificate: match (
+            reason(&coverage.certificate_gap),
+            coverage.certificate_end_ms,
+        ) {
+            (Some(why), _) => Fact::Missing(why),
+            (_, ..0) => Fact::Known(Validity::Ended),
+            (_, 0) => Fact::Known(Validity::Lasts),
+            (_, ms) => Fact::Known(Validity::Ends { at: Timestamp(ms) }),
+        },
+        coordinators: Fact::new(
+            coverage.coordinators.clone(),
+            reason(&coverage.coordinators_gap),
+        ),
+        transactions: Fact::new(
+            coverage.transactions.clone(),
+            reason(&coverage.transactions_gap),
+        ),
         filled: own(&all.filled),
         watched_ms: all.watched_ms.max(0).unsigned_abs(),
         ..known

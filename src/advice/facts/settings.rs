@@ -9,6 +9,7 @@ use crate::records::readings::{Overridden, Setting, Settings};
 use crate::types::layers::{Layer, Layers, Place};
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
+pub const TRANSACTION_LIMIT: &str = "transaction.max.timeout.ms";
 pub const HEARTBEAT: &str = "broker.heartbeat.interval.ms";
 pub const SESSION: &str = "broker.session.timeout.ms";
 pub const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
@@ -86,7 +87,7 @@ fn cut(value: &str) -> String {
 impl Settings {
     /// Keeps the part of a broker's description that checks read.
     pub fn of(described: &Layers) -> Self {
-        let own = [MIN_ISR, HEARTBEAT, OFFSETS_REPLICAS]
+        let own = [MIN_ISR, HEARTBEAT, OFFSETS_REPLICAS, TRANSACTION_LIMIT]
             .into_iter()
             .chain(REPLICATION);
         let values = compared_keys().chain(own).filter_map(|key| {

@@ -84,7 +84,7 @@ impl Watch {
                 self.size_queries += usize::from(*with_sizes);
                 return Outcome::Disks((model.disks)(moment(job.broker)));
             }
-            Task::Connect => return Outcome::Connected(Ok(())),
+            Task::Connect | Task::Groups(_) | Task::Stability(_) => panic!("see clients.rs"),
             Task::Settings => {
                 return Outcome::Settings(
                     model

@@ -2,6 +2,7 @@
 
 mod advice;
 mod causes;
+mod clients;
 mod comparisons;
 mod elect;
 mod logins;

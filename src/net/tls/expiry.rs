@@ -1,7 +1,12 @@
 //! When the end of a certificate deserves a warning. Certificates of a day are as normal as those
 //! of a year, so each limit is a share of the lifetime, too.
 
+use rustls::pki_types::{CertificateDer, UnixTime};
+
+use super::x509::Certificate;
+use crate::net::wall_clock;
 use crate::types::Timestamp;
+use crate::types::certificate::{Handshake, Validity};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -35,6 +40,42 @@ pub struct Expiry {
 }
 
 impl Expiry {
+    pub(super) fn new(subject: String, starts: UnixTime, ends: UnixTime) -> Self {
+        let ms = |time: UnixTime| {
+            i64::try_from(time.as_secs())
+                .unwrap_or(i64::MAX)
+                .saturating_mul(1_000)
+        };
+        Self {
+            subject,
+            end: Timestamp(ms(ends)),
+            lifetime_ms: (ms(ends) - ms(starts)).max(0),
+        }
+    }
+
+    /// For the accepted chain of a peer. An intermediate certificate can end first.
+    pub(crate) fn judge(chain: &[CertificateDer<'_>]) -> Option<Handshake> {
+        let (parsed, now) = (
+            chain
+                .iter()
+                .filter_map(|bytes| Certificate::parse(bytes).ok()),
+            wall_clock(),
+        );
+        let all = parsed
+            .map(|one| Self::new(String::new(), one.starts, one.ends))
+            .enumerate();
+        let used = all.filter(|(position, one)| *position == 0 || one.end > now);
+        let (_, first) = used.min_by_key(|(_, one)| one.end)?;
+        Some(Handshake {
+            validity: if first.is_overdue(now) {
+                Validity::Ends { at: first.end }
+            } else {
+                Validity::Lasts
+            },
+            left_ms: first.end.0.saturating_sub(now.0).max(0).unsigned_abs(),
+        })
+    }
+
     /// Whether the certificate deserves a finding.
     #[must_use]
     pub fn is_overdue(&self, now: Timestamp) -> bool {

@@ -91,15 +91,7 @@ impl OwnKey {
     }
 
     pub(super) fn expiry(&self) -> Expiry {
-        let ms = |time: UnixTime| {
-            let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
-            seconds.saturating_mul(1_000)
-        };
-        Expiry {
-            subject: self.subject.clone(),
-            end: Timestamp(ms(self.ends)),
-            lifetime_ms: (ms(self.ends) - ms(self.lifetime_starts)).max(0),
-        }
+        Expiry::new(self.subject.clone(), self.lifetime_starts, self.ends)
     }
 
     pub(super) fn algorithm(&self) -> SignatureAlgorithm {

@@ -6,6 +6,7 @@ use rustls::pki_types::UnixTime;
 use super::words::{self, Rejection, Role};
 use super::x509::Certificate;
 use super::{constraints, policies};
+use crate::types::certificate::EXPIRED;
 
 /// Bits of keyUsage.
 const DIGITAL_SIGNATURE: u8 = 0x80;
@@ -98,7 +99,7 @@ pub(super) fn check_purpose(certificate: &Certificate<'_>, role: Role) -> Result
 
 fn check_dates(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Rejection> {
     match (certificate.starts, certificate.ends) {
-        (_, end) if now > end => Err(format!("expired on {}", words::date(end)).into()),
+        (_, end) if now > end => Err(format!("{EXPIRED} {}", words::date(end)).into()),
         (start, _) if now < start => {
             Err(format!("is not valid before {}", words::date(start)).into())
         }

@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::advice::facts::meter::job::{Ends, Job, LATE_MS, Outcome, Probe, Task};
+use crate::advice::facts::meter::job::{Ends, Job, LATE_MS, Outcome, Probe, Stability, Task};
 use crate::image::{Broker, Image};
-use crate::server::brokers::Pool;
+use crate::server::brokers::{Edge, Pool};
 use crate::types::NodeId;
 use crate::types::log_end::{LogEnd, NoLogEnd};
 use crate::types::reason::Reason;
@@ -29,7 +29,7 @@ impl Runner {
     pub(super) fn new(pool: &Arc<Pool>, image: &Image, job: &Job) -> Self {
         let probes = match &job.task {
             Task::Visit(probes) | Task::CatchUp(probes) => &probes[..],
-            Task::Disks { .. } | Task::Settings | Task::Connect => &[],
+            _ => &[],
         };
         let ids = probes
             .iter()
@@ -51,9 +51,27 @@ impl Runner {
             }
             (Some(broker), Task::Settings) => Outcome::Settings(self.pool.settings(broker).await),
             (Some(broker), Task::Connect) => Outcome::Connected(self.pool.connect(broker).await),
+            (Some(broker), Task::Groups(probes)) => {
+                let names = Vec::from_iter(probes.iter().map(|probe| probe.group.as_str()));
+                Outcome::Groups(self.pool.groups(broker, &names).await)
+            }
+            (Some(broker), Task::Stability(probes)) => {
+                let watermarks = self.own_ends(broker, probes, Edge::HighWatermark).await;
+                let known = Vec::from_iter(
+                    probes
+                        .iter()
+                        .filter(|probe| watermarks.of(probe, job.broker) > Some(0))
+                        .cloned(),
+                );
+                let stable = match known.is_empty() {
+                    true => Ends::default(),
+                    false => self.own_ends(broker, &known, Edge::Stable).await,
+                };
+                Outcome::Stability(Box::new(Stability { watermarks, stable }))
+            }
             (Some(broker), Task::Visit(probes)) => Outcome::Ends(self.visit(broker, probes).await),
             (Some(broker), Task::CatchUp(probes)) => {
-                let mut ends = self.own_ends(broker, probes, false).await;
+                let mut ends = self.own_ends(broker, probes, Edge::End).await;
                 let known = Vec::from_iter(
                     probes
                         .iter()
@@ -66,9 +84,9 @@ impl Runner {
         (job, outcome)
     }
 
-    async fn own_ends(&self, broker: &Broker, probes: &[Probe], are_committed: bool) -> Ends {
+    async fn own_ends(&self, broker: &Broker, probes: &[Probe], edge: Edge) -> Ends {
         let (mut ends, start) = (Ends::default(), Instant::now());
-        let result = offsets(&self.pool, broker, probes, are_committed).await;
+        let result = offsets(&self.pool, broker, probes, edge).await;
         match &result {
             Ok(_) => ends.round_trip_ms = start.elapsed().as_millis().try_into().ok(),
             Err(failure) => ends.failure = Some(failure.clone()),
@@ -78,12 +96,15 @@ impl Runner {
     }
 
     async fn visit(&self, leader: &Broker, probes: &[Probe]) -> Ends {
-        let (mut ends, id) = (self.own_ends(leader, probes, false).await, leader.id.0);
+        let (mut ends, id) = (self.own_ends(leader, probes, Edge::End).await, leader.id.0);
         if !ends.denied.is_empty() || ends.offsets.values().all(|end| *end == 0) {
             return ends;
         }
         sleep(Duration::from_millis(LATE_MS)).await;
-        let (committed, mut delayed) = (self.own_ends(leader, probes, true).await, Vec::new());
+        let (committed, mut delayed) = (
+            self.own_ends(leader, probes, Edge::HighWatermark).await,
+            Vec::new(),
+        );
         for probe in probes {
             match ends.of(probe, id).zip(committed.of(probe, id)) {
                 Some((end, watermark)) if watermark < end => delayed.push(probe),
@@ -110,7 +131,11 @@ impl Runner {
             if !own.is_empty() {
                 let (pool, broker) = (Arc::clone(&self.pool), Arc::clone(broker));
                 queries.spawn(async move {
-                    (broker.id, offsets(&pool, &broker, &own, false).await, own)
+                    (
+                        broker.id,
+                        offsets(&pool, &broker, &own, Edge::End).await,
+                        own,
+                    )
                 });
             }
         }
@@ -120,9 +145,9 @@ impl Runner {
     }
 }
 
-async fn offsets(pool: &Pool, broker: &Broker, probes: &[Probe], are_committed: bool) -> LogEnds {
+async fn offsets(pool: &Pool, broker: &Broker, probes: &[Probe], edge: Edge) -> LogEnds {
     let partitions = Vec::from_iter(probes.iter().map(|probe| probe.partition.clone()));
-    pool.offsets(broker, &partitions, are_committed).await
+    pool.offsets(broker, &partitions, edge).await
 }
 
 fn add(ends: &mut Ends, broker: NodeId, probes: &[Probe], result: LogEnds) {

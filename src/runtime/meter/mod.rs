@@ -166,8 +166,9 @@ impl Duty {
             let running = running.get_or_insert_with(|| {
                 let status = live.status();
 
-                let meter =
-                    Meter::new(Pace::Steady, BTreeSet::new()).at_entrance(self.is_at_entrance);
+                let meter = Meter::new(Pace::Steady, BTreeSet::new())
+                    .at_entrance(self.is_at_entrance)
+                    .over_tls(self.settings.protocol().has_tls());
                 let (settings, listener) = (self.settings.clone(), self.listener.clone());
                 Measurement::new(meter, settings, status.cluster_id.clone(), listener)
             });

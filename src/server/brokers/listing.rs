@@ -16,6 +16,7 @@ use crate::server::peer::errors::PeerError;
 use crate::types::directory::Directory;
 use crate::types::ids::{DIR_LOST, DIR_UNASSIGNED};
 use crate::types::layers::{Layer, Layers, Place};
+use crate::types::reason::{Reason, Right};
 use crate::types::{ErrorCode, NodeId, Uuid};
 use crate::wire::check::Shape;
 use crate::wire::raft::client_requests::{self as apis, Api};
@@ -155,6 +156,51 @@ impl Connection {
             })
         });
         Ok(Ok(all.collect()))
+    }
+
+    /// The error code for each group. The broker logs each denied group, so the first one goes
+    /// alone.
+    pub(super) async fn describe_groups(
+        &mut self,
+        names: &[&str],
+    ) -> Result<Result<Vec<ErrorCode>, Reason>, PeerError> {
+        if !self.supports(apis::DESCRIBE_GROUPS) {
+            return Ok(Err(Reason::Other(
+                "before Kafka 4.0, a broker does not tell".to_owned(),
+            )));
+        }
+        let (mut codes, shape) = (
+            BTreeMap::new(),
+            std::slice::from_ref(&shapes::GROUPS_RESPONSE),
+        );
+        for some in <[_; 2]>::from(names.split_at(names.len().min(1)))
+            .into_iter()
+            .filter(|some| !some.is_empty())
+        {
+            let groups = some
+                .iter()
+                .map(|name| m::GroupId((*name).to_owned().into()));
+            let request = m::DescribeGroupsRequest::default().with_groups(groups.collect());
+            let response: m::DescribeGroupsResponse = self
+                .call_large(apis::DESCRIBE_GROUPS, &request, shape)
+                .await?;
+            codes.extend(
+                response
+                    .groups
+                    .iter()
+                    .map(|group| (group.group_id.to_string(), ErrorCode::of(group.error_code))),
+            );
+            if codes
+                .values()
+                .any(|code| *code == ErrorCode::GroupAuthorizationFailed)
+            {
+                return Ok(Err(Reason::Denied(Right::DescribeGroups)));
+            }
+        }
+        Ok(names
+            .iter()
+            .map(|name| codes.get(*name).copied().ok_or(Reason::Unanswered))
+            .collect())
     }
 
     /// All settings of the broker `id`; `None` without DESCRIBE_CONFIGS on the cluster.

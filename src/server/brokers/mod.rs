@@ -26,6 +26,7 @@ pub use self::probe::{closed_brokers, port_states};
 pub use self::queries::BROKER_TIMEOUT;
 pub use self::rounds::Rounds;
 pub use self::trial::Trier;
+pub use crate::wire::log_ends::Edge;
 
 /// Runs the probes and queries of the controller.
 pub struct BrokerClient {

@@ -11,11 +11,12 @@ use crate::image::Broker;
 use crate::server::limits::open_files::OpenFiles;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::{PeerSettings, lock};
+use crate::types::certificate::Handshake;
 use crate::types::directory::Directory;
 use crate::types::layers::Layers;
 use crate::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
 use crate::types::reason::{CallStep, Reason, Right};
-use crate::types::{BrokerEpoch, NodeId};
+use crate::types::{BrokerEpoch, ErrorCode, NodeId};
 use crate::wire::log_ends::Edge;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -96,7 +97,7 @@ impl Pool {
     }
 
     /// Opens a new connection, and closes it.
-    pub async fn connect(&self, broker: &Broker) -> Result<(), Reason> {
+    pub async fn connect(&self, broker: &Broker) -> Result<Handshake, Reason> {
         Box::pin(log_ends::try_connection(
             &self.settings,
             &self.recipient(broker)?,
@@ -104,19 +105,21 @@ impl Pool {
         .await
     }
 
-    /// The log ends, or the high watermarks.
+    /// What the broker's coordinator answers for each group.
+    pub async fn groups(&self, broker: &Broker, names: &[&str]) -> Result<Vec<ErrorCode>, Reason> {
+        let mut open = self.take(broker).await?;
+        let result = timeout(TIMEOUT, open.connection.describe_groups(names)).await;
+        self.finish(broker, open, result.ok())?
+    }
+
     pub async fn offsets(
         &self,
         broker: &Broker,
         partitions: &[QueriedPartition],
-        are_committed: bool,
+        edge: Edge,
     ) -> Result<Vec<Result<LogEnd, NoLogEnd>>, Reason> {
         let mut open = self.take(broker).await?;
-        let edge = if are_committed {
-            Edge::HighWatermark
-        } else {
-            Edge::End
-        };
+
         let result = timeout(
             TIMEOUT,
             log_ends::sample(&mut open.connection, partitions, edge),

@@ -17,10 +17,11 @@ use super::resolver::{self, Resolver};
 use super::shared::PeerSettings;
 use super::steps::Steps;
 use crate::config::HostPort;
-use crate::net::Stream;
+use crate::net::{Expiry, Stream};
 use crate::node::PeerAnswer;
 use crate::raft::{CallFault, PeerRequest, Request};
 use crate::types::CallId;
+use crate::types::certificate::Handshake;
 use crate::types::reason::CallStep;
 use crate::wire::check::Shape;
 use crate::wire::frame::LENGTH_BYTES;
@@ -131,6 +132,17 @@ impl Connection {
 
     pub(in crate::server) fn supports(&self, api: Api) -> bool {
         self.protocol.supports(api)
+    }
+
+    pub(in crate::server) fn handshake(&self) -> Handshake {
+        let Stream::Connected(stream, _) = &self.stream else {
+            return Handshake::WITHOUT_TLS;
+        };
+        let (_, session) = stream.get_ref();
+        session
+            .peer_certificates()
+            .and_then(Expiry::judge)
+            .unwrap_or(Handshake::WITHOUT_TLS)
     }
 
     /// Whether the login still lasts.

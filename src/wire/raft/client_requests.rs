@@ -67,7 +67,12 @@ pub(crate) const DESCRIBE_PARTITIONS: Api = api(ApiKey::DescribeTopicPartitions,
 pub(crate) const METADATA: Api = api(ApiKey::Metadata, (12, 12), 9);
 pub(crate) const DESCRIBE_DIRECTORIES: Api = api(ApiKey::DescribeLogDirs, (4, 4), 2);
 
-pub(crate) const APIS: [Api; 21] = [
+pub(crate) const DESCRIBE_GROUPS: Api = api(ApiKey::DescribeGroups, (6, 6), 5);
+pub(crate) const DESCRIBE_ACLS: Api = api(ApiKey::DescribeAcls, (3, 3), 2);
+/// From this version on, a broker also lists the fenced brokers (KIP-1073).
+pub(crate) const LIST_FENCED: Api = api(ApiKey::DescribeCluster, (2, 2), 0);
+
+pub(crate) const APIS: [Api; 24] = [
     FETCH,
     API_VERSIONS,
     IDENTIFY,
@@ -89,6 +94,9 @@ pub(crate) const APIS: [Api; 21] = [
     DESCRIBE_PARTITIONS,
     METADATA,
     DESCRIBE_DIRECTORIES,
+    DESCRIBE_GROUPS,
+    DESCRIBE_ACLS,
+    LIST_FENCED,
 ];
 
 /// The API of a request.

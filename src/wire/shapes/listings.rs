@@ -1,6 +1,6 @@
-//! Responses in which a broker lists its topics and its directories.
+//! Responses in which a broker lists topics, directories, groups and ACLs.
 
-use crate::wire::check::Kind::{Array, Bool, Int16, Int32, Int64, Str, Struct, Uuid};
+use crate::wire::check::Kind::{Array, Bool, Bytes, Int8, Int16, Int32, Int64, Str, Struct, Uuid};
 use crate::wire::check::{Field, Shape, field};
 
 static SIZED_TOPIC: [Field; 2] = [
@@ -70,6 +70,62 @@ pub(crate) static METADATA_RESPONSE: Shape = Shape {
                 field("IsInternal", Bool),
                 field("Partitions", Array(&Struct(&LISTED_PARTITION))),
                 field("TopicAuthorizedOperations", Int32),
+            ])),
+        ),
+    ],
+};
+
+static MEMBER: [Field; 6] = [
+    field("MemberId", Str),
+    field("GroupInstanceId", Str).nullable(),
+    field("ClientId", Str),
+    field("ClientHost", Str),
+    field("MemberMetadata", Bytes),
+    field("MemberAssignment", Bytes),
+];
+
+/// DescribeGroups, version 6.
+pub(crate) static GROUPS_RESPONSE: Shape = Shape {
+    flexible_from: 5,
+    fields: &[
+        field("ThrottleTimeMs", Int32),
+        field(
+            "Groups",
+            Array(&Struct(&[
+                field("ErrorCode", Int16),
+                field("ErrorMessage", Str).nullable(),
+                field("GroupId", Str),
+                field("GroupState", Str),
+                field("ProtocolType", Str),
+                field("ProtocolData", Str),
+                field("Members", Array(&Struct(&MEMBER))),
+                field("AuthorizedOperations", Int32),
+            ])),
+        ),
+    ],
+};
+
+static LISTED_ACL: [Field; 4] = [
+    field("Principal", Str),
+    field("Host", Str),
+    field("Operation", Int8),
+    field("PermissionType", Int8),
+];
+
+/// DescribeAcls, version 3.
+pub(crate) static ACLS_RESPONSE: Shape = Shape {
+    flexible_from: 2,
+    fields: &[
+        field("ThrottleTimeMs", Int32),
+        field("ErrorCode", Int16),
+        field("ErrorMessage", Str).nullable(),
+        field(
+            "Resources",
+            Array(&Struct(&[
+                field("ResourceType", Int8),
+                field("ResourceName", Str),
+                field("PatternType", Int8),
+                field("Acls", Array(&Struct(&LISTED_ACL))),
             ])),
         ),
     ],

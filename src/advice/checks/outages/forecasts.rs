@@ -1,9 +1,11 @@
 //! The failures that are about to happen. These rules read no partitions, so `can-stop` runs them.
 
-use super::disks;
+use super::{clients, disks};
 use crate::advice::facts::subject::Subject;
 use crate::advice::finding::Finding;
 
 pub(crate) fn forecasts(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    disks::findings(subject).chain(disks::of_controllers(subject))
+    disks::findings(subject)
+        .chain(disks::of_controllers(subject))
+        .chain(clients::certificates(subject))
 }

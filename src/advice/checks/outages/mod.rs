@@ -1,5 +1,6 @@
 //! Outages that leave all partitions in sync: full disks, slow brokers and floods of producers.
 
+mod clients;
 mod disks;
 mod forecasts;
 mod producers;
@@ -14,4 +15,6 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     forecasts(subject)
         .chain(slow::findings(subject))
         .chain(flood(subject))
+        .chain(clients::coordinators(subject))
+        .chain(clients::transactions(subject))
 }

@@ -1,7 +1,9 @@
-//! Whether a broker accepts a new connection. An open one outlives a wrong address or password.
+//! Whether a broker accepts a new connection. An open one outlives a wrong address, a wrong
+//! password and the end of a certificate.
 
 use crate::advice::facts::fact::Fact;
 use crate::types::Instant;
+use crate::types::certificate::Handshake;
 use crate::types::reason::{CallStep, Reason};
 
 /// Each attempt costs the broker a handshake and a login, and it logs each refusal.
@@ -11,7 +13,7 @@ const RETRY_MS: u64 = 5_000;
 #[derive(Default)]
 pub(super) struct Entrance {
     /// A failure counts from its second time in a row.
-    pub(super) result: Fact<()>,
+    pub(super) result: Option<Result<Handshake, Reason>>,
     has_failed: bool,
     next: Instant,
 }
@@ -21,7 +23,7 @@ impl Entrance {
         self.next <= now
     }
 
-    pub(super) fn learn(&mut self, result: Result<(), Reason>, now: Instant) {
+    pub(super) fn learn(&mut self, result: Result<Handshake, Reason>, now: Instant) {
         let is_first_failure =
             !std::mem::replace(&mut self.has_failed, result.is_err()) && result.is_err();
         let is_unnoticed =
@@ -29,10 +31,12 @@ impl Entrance {
         self.next = now.plus_ms(if is_first_failure || is_unnoticed {
             RETRY_MS
         } else {
-            PERIOD_MS
+            result.as_ref().map_or(PERIOD_MS, |seen| {
+                seen.left_ms.clamp(RETRY_MS / 2, PERIOD_MS)
+            })
         });
         if !is_first_failure {
-            self.result = result.into();
+            self.result = Some(result);
         }
     }
 }

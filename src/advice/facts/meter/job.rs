@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::controller::safeguards::queried;
 use crate::image::{FoundPartition, PartitionKey};
+use crate::records::readings::Stall;
+use crate::types::certificate::Handshake;
 use crate::types::directory::Directory;
 use crate::types::layers::Layers;
 use crate::types::log_end::QueriedPartition;
 use crate::types::reason::Reason;
-use crate::types::{BrokerEpoch, Uuid};
+use crate::types::{BrokerEpoch, ErrorCode, Uuid};
 
 /// The pause between two calls of [`super::Meter::due`].
 pub const TICK_MS: u64 = 250;
@@ -50,6 +52,8 @@ impl Job {
             Task::Visit(_) => 2,
             Task::CatchUp(_) => 3,
             Task::Connect => 4,
+            Task::Groups(_) => 5,
+            Task::Stability(_) => 6,
         };
         (self.broker, self.epoch, kind)
     }
@@ -68,6 +72,23 @@ pub enum Task {
     Visit(Vec<Probe>),
     /// Read the follower's log ends, and those of the peers, which are the leaders.
     CatchUp(Vec<Probe>),
+    /// Describe these groups.
+    Groups(Vec<GroupProbe>),
+    /// Read the high watermarks, and then the last stable offsets.
+    Stability(Vec<Probe>),
+}
+
+/// An invented group, and the partition of `__consumer_offsets` to which it belongs.
+#[derive(Debug)]
+pub struct GroupProbe {
+    pub group: String,
+    pub partition: Stall,
+}
+
+/// A stable offset below the earlier high watermark shows an open transaction.
+pub struct Stability {
+    pub watermarks: Ends,
+    pub stable: Ends,
 }
 
 #[derive(Clone, Debug)]
@@ -91,7 +112,9 @@ pub enum Outcome {
     Disks(Result<Vec<Directory>, Reason>),
     Settings(Result<Layers, Reason>),
     Ends(Ends),
-    Connected(Result<(), Reason>),
+    Connected(Result<Handshake, Reason>),
+    Groups(Result<Vec<ErrorCode>, Reason>),
+    Stability(Box<Stability>),
 }
 
 #[derive(Debug, Default)]

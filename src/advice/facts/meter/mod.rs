@@ -4,11 +4,13 @@
 //! [`Meter::due`] returns jobs, the shell runs them, and [`Meter::learn`] takes their results.
 
 mod catch_up;
+mod coordinators;
 mod disks;
 mod entrance;
 mod file;
 pub mod job;
 mod lateness;
+mod transactions;
 mod trend;
 mod visits;
 
@@ -16,15 +18,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::catch_up::CatchUp;
 pub(crate) use self::catch_up::STUCK_MS;
+use self::coordinators::Coordinators;
+pub(crate) use self::coordinators::OFFSETS_TOPIC;
 use self::disks::Disks;
 use self::entrance::Entrance;
 use self::file::File;
-use self::job::{Job, Outcome, Pace, Task};
+use self::job::{Ends, Job, Outcome, Pace, Task};
 use self::lateness::Lateness;
+use self::transactions::Transactions;
 pub(super) use self::visits::BROKERS_MIN;
 use self::visits::Visits;
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::fact::Fact;
+use super::settings::TRANSACTION_LIMIT;
 use crate::image::{BrokerPhase, Image};
 use crate::records::readings::Disk;
 use crate::types::reason::{Reason, Right};
@@ -47,6 +53,8 @@ struct Known {
     disks: Disks,
     file: File,
     entrance: Entrance,
+    coordinators: Coordinators,
+    transactions: Transactions,
     offsets_failure: Option<Reason>,
     /// Whether the last query of log ends has had an answer.
     has_answered: bool,
@@ -57,6 +65,7 @@ pub struct Meter {
     reads_disks: bool,
     reads_log_ends: bool,
     is_at_entrance: bool,
+    has_tls: bool,
     /// As in the last call of [`Self::due`].
     warn_percent: i64,
 
@@ -78,6 +87,7 @@ impl Meter {
             reads_disks: true,
             reads_log_ends: true,
             is_at_entrance: false,
+            has_tls: false,
             warn_percent: 100,
 
             brokers: BTreeMap::new(),
@@ -110,6 +120,13 @@ impl Meter {
         self
     }
 
+    /// Only a new connection shows the present certificate.
+    #[must_use]
+    pub const fn over_tls(mut self, has_tls: bool) -> Self {
+        self.has_tls = has_tls;
+        self
+    }
+
     /// The login may have got a right.
     pub fn forget_denials(&mut self, now: Instant) {
         (self.denials, self.hidden) = Default::default();
@@ -117,6 +134,7 @@ impl Meter {
         self.brokers.values_mut().for_each(|known| {
             known.disks.retry_by(soon);
             known.file.retry_by(soon);
+            known.coordinators.retry_by(soon);
         });
     }
 
@@ -164,13 +182,22 @@ impl Meter {
             let suspects = self.lateness.leaders_with_delays(now);
             tasks.extend(self.visits.due(image, self.pace, &suspects, &self.hidden));
             tasks.extend(self.catch_up.due(image, self.pace, &self.hidden, now));
+            tasks.extend(self.next_sweep(image, now));
         }
         let mut overdue = Vec::new();
-        for (id, known) in &self.brokers {
+        for (id, known) in &mut self.brokers {
             let is_active = known.phase == Some(BrokerPhase::Active);
+            if is_active && self.reads_log_ends {
+                tasks.extend(
+                    known
+                        .coordinators
+                        .due(image, *id, now)
+                        .map(|probes| (*id, Task::Groups(probes))),
+                );
+            }
             // A command has read the settings of the active brokers before.
             let is_read = is_active && self.pace == Pace::Steady;
-            if is_active && self.is_at_entrance && known.entrance.is_due(now) {
+            if is_active && (self.is_at_entrance || self.has_tls) && known.entrance.is_due(now) {
                 tasks.push((*id, Task::Connect));
             }
             if is_active && self.reads_disks {
@@ -193,6 +220,45 @@ impl Meter {
             (self.running.len() < RUNNING_MAX && self.running.insert(job.key())).then_some(job)
         });
         jobs.collect()
+    }
+
+    /// The longest time that any broker grants a transaction.
+    fn transaction_limit_ms(&self) -> Option<u64> {
+        let settings = self
+            .brokers
+            .values()
+            .filter_map(|known| known.file.settings.value());
+        settings
+            .filter_map(|known| known.get(TRANSACTION_LIMIT)?.parse().ok())
+            .max()
+    }
+
+    /// One query for open transactions in each tick. A command does not watch for long enough.
+    fn next_sweep(&mut self, image: &Image, now: Instant) -> Option<(i32, Task)> {
+        let limit_ms = self
+            .transaction_limit_ms()
+            .filter(|_| self.pace == Pace::Steady)?;
+        let (&broker, known) = self.brokers.iter_mut().find(|(id, known)| {
+            let job = Job {
+                broker: **id,
+                epoch: known.epoch,
+                task: Task::Stability(Vec::new()),
+            };
+            known.phase == Some(BrokerPhase::Active)
+                && known.transactions.is_due(now)
+                && !self.running.contains(&job.key())
+        })?;
+        let probes = known
+            .transactions
+            .batch(image, broker, &self.hidden, limit_ms, now);
+        (!probes.is_empty()).then_some((broker, Task::Stability(probes)))
+    }
+
+    fn note_denials(&mut self, ends: &Ends, now: Instant) {
+        if !ends.denied.is_empty() {
+            self.denials.push(now);
+            self.hidden.extend(&ends.denied);
+        }
     }
 
     pub fn learn(&mut self, job: Job, outcome: Outcome, now: Instant) {
@@ -218,10 +284,7 @@ impl Meter {
                 // A broker closes idle connections, so one failure after an answer shows nothing.
                 known.offsets_failure = ends.failure.clone().filter(|_| !known.has_answered);
                 known.has_answered = ends.failure.is_none();
-                if !ends.denied.is_empty() {
-                    self.denials.push(now);
-                    self.hidden.extend(&ends.denied);
-                }
+                self.note_denials(&ends, now);
                 match task {
                     Task::Visit(probes) => {
                         let mut late = self.visits.learn(job.broker, &probes, &ends);
@@ -235,17 +298,30 @@ impl Meter {
                             .add(job.broker, &late, ends.round_trip_ms, now);
                     }
                     Task::CatchUp(probes) => self.catch_up.learn(job.broker, &probes, &ends, now),
-                    Task::Disks { .. } | Task::Settings | Task::Connect => {}
+                    _ => {}
                 }
             }
             (_, Outcome::Connected(result)) => known.entrance.learn(result, now),
-            (_, Outcome::Disks(_)) => {}
+            (Task::Groups(probes), Outcome::Groups(result)) => {
+                known.coordinators.learn(probes, result, self.pace, now)
+            }
+            (Task::Stability(probes), Outcome::Stability(found)) => {
+                known.transactions.learn(&probes, &found, job.broker, now);
+                self.note_denials(&found.watermarks, now);
+            }
+            (_, Outcome::Disks(_) | Outcome::Groups(_) | Outcome::Stability(_)) => {}
         }
     }
 
     /// Whether a longer watch can change the findings of a command.
     pub fn has_suspicion(&self, now: Instant) -> bool {
         self.lateness.has_suspicion(now) || self.catch_up.has_suspicion()
+    }
+
+    pub fn doubts_coordinator(&self) -> bool {
+        self.brokers
+            .values()
+            .any(|known| known.coordinators.has_suspicion())
     }
 
     /// Whether a first look has left questions: about a broker, an urgent disk, or writes.
@@ -262,6 +338,9 @@ impl Meter {
 
     pub fn facts(&self, image: &Image, now: Instant) -> Brokers {
         let (slow, mut progress) = (self.lateness.slow(image, now), self.catch_up.progress(now));
+        let limit_ms = self
+            .transaction_limit_ms()
+            .filter(|_| self.pace == Pace::Steady);
         let denial = (!self.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics));
         Brokers::from_iter(self.brokers.iter().map(|(&broker, known)| {
             let filled = known.disks.filled.iter().cloned();
@@ -269,11 +348,18 @@ impl Meter {
                 cut_off: known.file.cut_off.clone(),
                 filled: filled.map(|disk| Disk { broker, ..disk }).collect(),
                 directories: known.disks.count,
-                entrance: known.entrance.result.clone(),
+                coordinators: known.coordinators.failed(),
                 watched_ms: now.0.max(1),
                 ..BrokerFacts::with_settings(known.file.settings.clone())
             };
             if known.phase == Some(BrokerPhase::Active) {
+                if let Some(result) = known.entrance.result.clone() {
+                    facts.add_handshake(result, self.is_at_entrance);
+                }
+                facts.transactions = match limit_ms {
+                    Some(ms) => known.transactions.hanging(image, ms, denial.as_ref()),
+                    None => Fact::Missing(known.file.settings.gap().cloned().unwrap_or_default()),
+                };
                 let volumes = known.disks.volumes(broker, now);
                 facts.disks = volumes
                     .map(|all| disks::with_spares(all, self.warn_percent))

@@ -16,6 +16,7 @@ use crate::server::peer::Port;
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
+use crate::types::certificate::Handshake;
 use crate::types::layers::Layers;
 use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use crate::types::quote;
@@ -65,7 +66,7 @@ pub async fn read_settings(settings: &PeerSettings, to: &Recipient) -> Result<La
 ///
 /// # Errors
 /// The step that has failed.
-pub async fn try_connection(settings: &PeerSettings, to: &Recipient) -> Result<(), Reason> {
+pub async fn try_connection(settings: &PeerSettings, to: &Recipient) -> Result<Handshake, Reason> {
     let patient = PeerSettings {
         request_timeout: CONNECT_TIMEOUT,
         ..settings.clone()
@@ -74,7 +75,12 @@ pub async fn try_connection(settings: &PeerSettings, to: &Recipient) -> Result<(
         Err(attempt) if attempt.failure != QueryFailure::Unidentified => {
             Err(attempt.into_reason(to.address.to_string()))
         }
-        _ => Ok(()),
+        Ok(broker) => Ok(broker.connection.handshake()),
+        // A client needs no proof of the id.
+        Err(_) => match Connection::open(&patient, &to.address).await {
+            Ok(connection) => Ok(connection.handshake()),
+            Err(error) => Err(error.into_reason(&to.address)),
+        },
     }
 }
 

@@ -1,0 +1,129 @@
+//! Outages that only clients notice: certificates, group coordinators and hanging transactions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::advice::checks::table::Check;
+use crate::advice::facts::broker::BrokerFacts;
+use crate::advice::facts::fact::Fact;
+use crate::advice::facts::subject::Subject;
+use crate::advice::facts::survey::PartitionName;
+use crate::advice::finding::{Finding, Severity};
+use crate::advice::remedies::Action;
+use crate::image::Broker;
+use crate::records::readings::Stall;
+use crate::types::certificate::Validity;
+use crate::types::format::{clock, count, examples, form, number, span};
+use crate::types::{NodeId, PartitionId};
+
+/// Brokers often share a certificate, and then share the finding.
+pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
+    let mut groups = BTreeMap::<Validity, Vec<i32>>::new();
+    for (id, broker) in &subject.facts.brokers {
+        let is_active = subject
+            .image()
+            .broker(NodeId(*id))
+            .is_some_and(Broker::is_active);
+        if let Some(validity) = broker.certificate.value().filter(|_| is_active) {
+            groups.entry(*validity).or_default().push(*id);
+        }
+    }
+    Vec::from_iter(groups.into_iter().filter_map(|(validity, brokers)| {
+        let (severity, state) = match validity {
+            Validity::Lasts => return None,
+            Validity::Ends { at } => (
+                Severity::Degraded,
+                format!(
+                    "ends at {}, so new connections will fail",
+                    clock(at, subject.now)
+                ),
+            ),
+            Validity::Ended => (
+                Severity::Critical,
+                "has expired, so new connections fail".to_owned(),
+            ),
+        };
+        let (noun, names) = (
+            form(brokers.len(), "broker", "brokers"),
+            examples(&brokers, brokers.len()),
+        );
+        let text = format!("The certificate of {noun} {names} {state}.");
+        let advice = "Open connections keep working, so restart no client. Replace the key store, \
+                      and restart the brokers one at a time. kraftd sees only the listener that it \
+                      uses: check the others too.";
+        Some(Finding {
+            brokers,
+            ..Finding::new(Check::BrokerCertificate, severity, text, advice)
+        })
+    }))
+}
+
+/// One finding for each broker, about the partitions that it has led since the measurement.
+fn of_stalls(
+    subject: &Subject<'_>,
+    select: fn(&BrokerFacts) -> &Fact<Vec<Stall>>,
+    describe: fn(i32, &Stall, &str) -> Finding,
+) -> Vec<Finding> {
+    Vec::from_iter(subject.facts.brokers.iter().filter_map(|(&id, broker)| {
+        let stalls = Vec::from_iter(select(broker).value()?.iter().filter(|stall| {
+            let topic = subject.image().topic_by_name(&stall.topic);
+            let state = topic.and_then(|topic| topic.partition(PartitionId(stall.index)));
+            state.is_some_and(|state| {
+                (state.leader(), state.leader_epoch()) == (id, stall.leader_epoch)
+            })
+        }));
+        let partitions = Vec::from_iter(stalls.iter().map(|stall| PartitionName {
+            topic: stall.topic.as_str().into(),
+            index: stall.index,
+        }));
+        let found = describe(
+            id,
+            stalls.first()?,
+            &examples(&partitions, partitions.len()),
+        );
+        let topics = BTreeSet::from_iter(partitions.iter().map(|name| name.topic.clone()));
+        Some(Finding {
+            brokers: vec![id],
+            topics: topics.into_iter().collect(),
+            partitions,
+            ..found
+        })
+    }))
+}
+
+pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
+    of_stalls(
+        subject,
+        |broker| &broker.coordinators,
+        |id, _, names| {
+            let text = format!("The group coordinator of broker {id} has not loaded {names}.");
+            let advice = "The consumer groups of those partitions cannot join or commit. The broker's \
+                      log says why: search for \"Failed to load\".";
+            Finding {
+                remedies: vec![Action::Inspect(id).into()],
+                ..Finding::new(Check::CoordinatorFailed, Severity::Critical, text, advice)
+            }
+        },
+    )
+}
+
+pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
+    of_stalls(
+        subject,
+        |broker| &broker.transactions,
+        |_, first, names| {
+            let text =
+                format!("An open transaction blocks consumers with read_committed in {names}.");
+            let advice = format!(
+                "In {}-{}, it has stood at offset {} for at least {}, longer than \
+             transaction.max.timeout.ms, and hides up to {}. Abort it only after a user who sees \
+             all transactions has confirmed that it hangs: see docs/guide/power-cut.md.",
+                first.topic,
+                first.index,
+                number(first.offset),
+                span(first.ms.unsigned_abs()),
+                count(first.blocked, "message")
+            );
+            Finding::new(Check::TransactionHanging, Severity::Critical, text, advice)
+        },
+    )
+}

@@ -1,0 +1,33 @@
+//! What a new handshake has shown of a broker's certificate.
+
+use super::Timestamp;
+
+/// The words in the error of a handshake with an expired certificate.
+pub const EXPIRED: &str = "expired on";
+
+/// The worst last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Validity {
+    /// Also for a listener without TLS.
+    Lasts,
+    /// The certificate is overdue for a renewal.
+    Ends {
+        at: Timestamp,
+    },
+    Ended,
+}
+
+/// The result of a new connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Handshake {
+    pub validity: Validity,
+    /// The time until the certificate ends.
+    pub left_ms: u64,
+}
+
+impl Handshake {
+    pub const WITHOUT_TLS: Self = Self {
+        validity: Validity::Lasts,
+        left_ms: u64::MAX,
+    };
+}
