@@ -166,10 +166,15 @@ impl Site {
             1,
             &["sasl.jaas.config in --broker-config"],
         );
-        self.as_reader("status", 3, &["0 topics", "lacks DESCRIBE on the cluster"]);
+        self.as_reader(
+            "status",
+            3,
+            &["0 partitions", "lacks DESCRIBE on the cluster"],
+        );
         self.allow("Describe --cluster --topic orders --topic single");
         let parts = [
-            "controller 1 leads",
+            "this login cannot see",
+            "ontroller 1 leads",
             "4 partitions",
             "DESCRIBE_CONFIGS on 2 topics",
             "as --broker-config",
@@ -181,6 +186,19 @@ impl Site {
             "status --broker-config right",
             0,
             &["Healthy"],
+        );
+        self.allow("DescribeConfigs --cluster");
+        let hidden = format!("Broker {BROKER} has 1 topic that this login cannot see");
+        self.as_reader(
+            &format!("can-stop --node {BROKER} --allow-unavoidable"),
+            3,
+            &[&hidden],
+        );
+        self.as_reader("quorum", 0, &["A broker has passed on"]);
+        self.as_reader(
+            "access --principal User:reader --topic orders --operation Describe",
+            0,
+            &["come from a broker"],
         );
     }
 
@@ -205,7 +223,7 @@ impl Site {
             .job(&["create-assigned", &self.open, "lonely", &SECOND.to_string()]);
         self.brokers[1].kill();
         let fenced = format!("broker {SECOND} is fenced");
-        self.as_reader("status", 2, &[&fenced, "3 partitions are under-replicated"]);
+        self.as_reader("status", 2, &[&fenced, "3 partitions reject acks=all"]);
         self.allow("Describe --topic lonely");
         self.as_reader(
             "status --topic lonely",
@@ -222,7 +240,7 @@ impl Site {
         self.as_reader("status --topic orders", 2, &["orders-2 rejects acks=all"]);
         self.quorum.kill(1);
         self.as_reader("status", 2, &[&fenced, "Critical: the broker at"]);
-        self.expect(&self.open, "status", 2, &[&fenced, "no active controller"]);
+        self.expect(&self.open, "status", 2, &[&fenced, "an active controller"]);
         self.as_reader(
             "plan --topic orders --replication-factor 1",
             0,

@@ -85,11 +85,12 @@ groups:
 
       - alert: KraftViewIncomplete
         expr: kraftd_view_incomplete == 1
+        for: 2m
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftviewincomplete
-          summary: 'Observer {{ $labels.instance }} cannot interpret all metadata'
-          description: Upgrade kraftd to a version that supports the cluster's Kafka release.
+          summary: 'Observer {{ $labels.instance }} does not see all metadata'
+          description: Its page says why. Until then, other alerts may stay silent.
 
       - alert: KraftBrokersFenced
         expr: max by (job) (kafka_controller_kafkacontroller_fencedbrokercount) > 0

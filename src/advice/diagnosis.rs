@@ -8,7 +8,7 @@ use super::checks::{
     agreement, causes, cluster, conflicts, listeners, moves, node, outages, quorum, second_process,
     source, topics, trouble,
 };
-use super::facts::needs::{Gap, Place};
+use super::facts::needs::{Gap, Need, Place};
 use super::facts::source::SourceKind;
 use super::facts::subject::Subject;
 use super::facts::survey::{Scope, Survey};
@@ -31,6 +31,9 @@ pub fn diagnose(subject: &Subject<'_>) -> Verdict {
     findings.retain(|found| {
         found.check != Check::NotCompacted || gaps_of(found.check).next().is_none()
     });
+    // The changes that an observer sees at the brokers lack their causes.
+    let has_log = subject.facts.source.broker_view().is_none();
+    findings.retain(|found| has_log || !found.check.needs().contains(&Need::History));
     findings.sort_by_key(rank);
     let unchecked = Check::ALL
         .iter()

@@ -220,7 +220,8 @@ pub fn why_stalled(status: &Status) -> Option<String> {
             count(voters, "voter")
         ));
     }
-    let ms = without_progress_ms(status).filter(|ms| *ms > ELECTION_MS)?;
+    let ms =
+        without_progress_ms(status).filter(|ms| *ms > ELECTION_MS && status.brokers.is_none())?;
     (!lacks_records(status)).then(|| format!("No leader has committed for {}.", duration(ms)))
 }
 
@@ -255,6 +256,9 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
     }
     if let Some(reason) = blocked(status, now, BLOCKED_MS) {
         return Some(reason);
+    }
+    if let Some(brokers) = &status.brokers {
+        return brokers.why_old.clone().or_else(|| why_stalled(status));
     }
     if let Some(source) = &status.source {
         return why_stale(source, now);

@@ -7,10 +7,14 @@ use std::process::ExitCode;
 use clap::Args;
 use clap::error::ErrorKind;
 
+use super::broker_session::BrokerSession;
 use super::remote::SourceArgs;
 use super::{quorum, report};
+use crate::advice::Timeline;
 use crate::advice::access::{self, Evidence, Intent, Operation, Question, Resource};
 use crate::advice::checks::agreement::with_authorizer;
+use crate::advice::checks::source::of_obstacle;
+use crate::image::Image;
 use crate::net::wall_clock;
 use crate::types::{Failure, Principal};
 
@@ -108,6 +112,50 @@ impl ResourceArgs {
     }
 }
 
+/// The ACLs, from the log or else from a broker.
+#[derive(Default)]
+struct Known {
+    image: Image,
+    timeline: Timeline,
+    is_of_log: bool,
+    doubt: Option<&'static str>,
+    staleness: Option<String>,
+}
+
+impl Known {
+    fn read(source: &SourceArgs) -> Result<Self, Failure> {
+        let failure = match source.load(true) {
+            Ok(past) => {
+                return Ok(Self {
+                    staleness: source.staleness(&past),
+                    doubt: past.lacks_records.then_some("the source lacks records"),
+                    is_of_log: true,
+                    image: past.image,
+                    timeline: past.timeline,
+                });
+            }
+            Err(failure) if of_obstacle(&failure).is_none() => return Err(failure),
+            Err(failure) => failure,
+        };
+        match BrokerSession::read(&source.fetch.remote)? {
+            Some(view) if view.limits.knows_acls => {
+                report::note(
+                    "the ACLs come from a broker, which tells neither their ids nor their age",
+                );
+                Ok(Self {
+                    staleness: view.limits.why_old().map(|doubt| doubt.text),
+                    image: view.image,
+                    ..Self::default()
+                })
+            }
+            Some(_) => Err(failure.kind.with(format!(
+                "A broker lists the ACLs only with DESCRIBE on the cluster. {failure}"
+            ))),
+            None => Err(failure),
+        }
+    }
+}
+
 /// Prints the answer.
 pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
     let intent = Intent {
@@ -120,7 +168,7 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
     let mut also = intent.permissions().unwrap_or_else(|why| {
         clap::Error::raw(ErrorKind::ArgumentConflict, format!("{why}\n")).exit()
     });
-    let ((operation, resource), past) = (also.remove(0), args.source.load(true)?);
+    let ((operation, resource), known) = (also.remove(0), Known::read(&args.source)?);
     let question = Question {
         principal: args.principal.clone(),
         operation,
@@ -131,18 +179,25 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
         allows_without_acl: args.allow_if_no_acl,
     };
     let mut answer = question.answer(Evidence {
-        acls: past.image.acls(),
-        added: &|id| past.timeline.acl_added(id),
+        acls: known.image.acls(),
+        added: &|id| known.timeline.acl_added(id),
         now: wall_clock(),
-        doubt: past.lacks_records.then_some("the source lacks records"),
+        doubt: known.doubt,
     });
     let remote = &args.source.fetch.remote;
     if answer.allowed == Some(false) && remote.is_given() {
-        let facts = quorum::facts(remote)?;
+        let facts = if known.is_of_log {
+            quorum::facts(remote)?
+        } else {
+            quorum::facts_of(remote, Vec::new())
+        };
         answer.doubt_denial(operation, &with_authorizer(&facts, false));
     }
-    let staleness = args.source.staleness(&past);
-    (answer.notes).extend(staleness.map(|it| format!("Assumed: the ACLs are current. {it}")));
+    answer.notes.extend(
+        known
+            .staleness
+            .map(|why| format!("Assumed: the ACLs are current. {why}")),
+    );
     let (assumed, notes): (Vec<_>, Vec<_>) = answer
         .notes
         .iter()

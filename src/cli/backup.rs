@@ -58,7 +58,8 @@ pub(super) fn run(args: &BackupArgs) -> Result<ExitCode, Failure> {
         }
     };
     check(source, file)?;
-    let origin = args.fetch.open(source.map(PathBuf::as_path), false)?;
+    let origin = args.fetch.open(source.map(PathBuf::as_path), false);
+    let origin = origin.map_err(|failure| args.fetch.remote.without_log("A backup", failure))?;
     let (cluster_id, is_stream) = (args.fetch.cluster_id.as_deref(), path::is_stream(file));
     let (cluster_id, past) = match is_stream {
         true => stream(origin, cluster_id)?,

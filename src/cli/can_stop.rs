@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use clap::{ArgGroup, Args};
 use serde_json::json;
 
+use super::broker_session::BrokerSession;
+use super::look::{Looked, look, never_known, now, sleep};
 use super::past::Past;
 use super::remote::SourceArgs;
 use super::{progress, quorum, report, watch};
@@ -24,7 +26,7 @@ pub(super) const JSON: &str = "\
 kraftd can-stop --json: the document of /api/v1/can-stop
   answer, text           yes, no or unknown; the sentences
   final                  waiting cannot turn the answer into a yes
-  offset, nodes          of the metadata; the nodes of the question
+  offset, nodes          of the metadata, or null without the log; the nodes of the question
   waitFor, silent        nodes that must return or catch up; brokers that count as gone
   outcomes               the first 100 partitions, or --all, under losesData, goesOffline,
                          stopsWrites, delaysRecovery and noReserve; unavoidable repeats some
@@ -33,13 +35,10 @@ kraftd can-stop --json: the document of /api/v1/can-stop
   waves                  with --waves, the only key: lists of node ids
 ";
 
-/// The shortest pause between two attempts of `--wait`.
 /// `--wait` ends once all awaited followers have been stuck for so long.
 const STUCK_WAIT: Duration = Duration::from_secs(60);
+/// The shortest pause between two attempts of `--wait`.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The pause between two reports for a proof, and its limit while leaders change.
-const POLL: Duration = Duration::from_millis(80);
-const PROOF_MS_MAX: u64 = 10_000;
 
 /// Arguments of `can-stop`.
 #[derive(Clone, Debug, Args)]
@@ -87,13 +86,6 @@ fn parse_time(text: &str) -> Result<Duration, &'static str> {
     time.ok_or("write a time with its unit, as in 90s, 30m or 2h")
 }
 
-/// One look at the cluster.
-struct Look {
-    past: Past,
-    facts: ClusterFacts,
-    doubt: Option<String>,
-}
-
 pub(super) fn run(args: &CanStopArgs) -> Result<ExitCode, Failure> {
     match args.waves {
         true => print_waves(args),
@@ -101,108 +93,37 @@ pub(super) fn run(args: &CanStopArgs) -> Result<ExitCode, Failure> {
     }
 }
 
-/// The inner error is the answer without metadata.
-fn look(source: &SourceArgs) -> Result<Result<Look, Box<Answer>>, Failure> {
-    let is_live = source.fetch.remote.is_given();
-    let (start, mut proof) = (now(), Proof::default());
-    let elapsed_ms = || u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-    let mut query = || {
-        let requested_ms = elapsed_ms();
-        let mut facts = quorum::facts(&source.fetch.remote)?;
-        let has_ended = proof.judge(&mut facts.quorum, requested_ms..=elapsed_ms());
-        Ok::<_, Failure>((facts, has_ended || requested_ms > PROOF_MS_MAX))
-    };
-    let facts = loop {
-        match query()? {
-            (facts, true) => break facts,
-            _ => sleep(POLL),
-        }
-    };
-    if lacks_leader(&facts) {
-        let texts = quorum::findings(&facts).into_iter().map(|it| it.text);
-        let last = "Only a leader serves the metadata.".to_owned();
-        return Ok(Err(Answer::unknown(texts.chain([last]).collect()).into()));
-    }
-    progress::restart();
-    let past = match source.load(false) {
-        Ok(past) => past,
-        Err(failure) if failure.kind == FailureKind::Hidden => return Err(failure),
-        Err(failure) => {
-            let kind = failure.kind;
-            let found = of_obstacle(&failure).ok_or(failure)?;
-            let mut answer = Answer::unknown(vec![found.text, found.advice]);
-            answer.lines.extend(denial(&quorum::findings(&facts)));
-            answer.is_final = matches!(kind, FailureKind::TooNew | FailureKind::Denied)
-                || (kind == FailureKind::Rejected && facts.controllers().hides_cluster_id());
-            return Ok(Err(Box::new(answer)));
-        }
-    };
-    if let Some(sentences) = denial(&quorum::findings(&facts)) {
-        return Ok(Err(Box::new(never_known(sentences))));
-    }
-    // A node may have died during the copy.
-    let (facts, _) = query()?;
-    let findings = quorum::findings(&facts);
-    let unknown = findings.iter().find(|it| it.severity == Severity::Unknown);
-    let doubt = if !is_live {
-        Some("Files show neither the quorum nor later changes; use --bootstrap-controller.")
-    } else if past.lacks_records {
-        Some("Records are missing or unknown to this release.")
-    } else if facts.quorum.leader.is_none() {
-        Some(unknown.map_or("The leader did not list its replicas.", |it| &it.text))
-    } else {
-        None
-    };
-    Ok(Ok(Look {
-        doubt: doubt.map(str::to_owned),
-        facts,
-        past,
-    }))
-}
-
-/// The permission that the report of the leader needs, if the user lacks it.
-fn denial(findings: &[Finding]) -> Option<String> {
-    let found = findings.iter().find(|it| it.check == Check::Denied)?;
-    Some(format!("{} {}", found.text, found.advice))
-}
-
-/// An answer that `--wait` cannot change.
-fn never_known(why: String) -> Answer {
-    let mut answer = Answer::unknown(vec![why]);
-    answer.is_final = true;
-    answer
-}
-
 /// A look with the sick brokers and the progress that the leader does not report.
 fn look_and_watch(
     source: &SourceArgs,
     question: &Question<'_>,
-) -> Result<Result<Look, Box<Answer>>, Failure> {
-    let mut seen = look(source)?;
+    session: &mut Option<BrokerSession>,
+) -> Looked {
+    let mut seen = look(source, session)?;
     let Ok(first) = &seen else {
         return Ok(seen);
     };
     let answer = question.answer(first.evidence())?;
-    let lacks = |is_known| !first.facts.all_active(&first.past.image, is_known);
+    let lacks = |is_known| !first.facts.all_active(&first.image, is_known);
     let extent = watch::Extent {
-        sick_brokers: true,
+        sick_brokers: first.facts.source.broker_view().is_none(),
         log_ends: answer.waits_for_nodes() && lacks(BrokerFacts::is_replication_measured),
         disks: answer.reply == Reply::Yes && lacks(|broker| broker.disks.value().is_some()),
         entrances: false,
     };
-    let (remote, image) = (&source.fetch.remote, &first.past.image);
+    let (remote, image) = (&source.fetch.remote, &first.image);
     let watched = watch::watch(remote, &first.facts, image, extent)?;
     if watched.took_long {
         drop(seen);
-        seen = look(source)?;
+        seen = look(source, session)?;
     }
     if let Ok(it) = &mut seen {
-        watched.add_to(&mut it.facts, &it.past.image);
+        watched.add_to(&mut it.facts, &it.image);
     }
     Ok(seen)
 }
 
-fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
+fn answer(args: &CanStopArgs, session: &mut Option<BrokerSession>) -> Result<Answer, Failure> {
     let question = Question {
         nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&args.node), Nodes::Rack),
         removes: args.remove,
@@ -210,7 +131,7 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
         min_isr: args.source.min_isr(args.min_isr),
         lists_all: args.all,
     };
-    let mut look = match look_and_watch(&args.source, &question)? {
+    let mut look = match look_and_watch(&args.source, &question, session)? {
         Ok(look) => look,
         Err(answer) => return Ok(*answer),
     };
@@ -219,13 +140,13 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
         return Ok(answer);
     }
     if let Some(failure) = args.source.fetch.remote.broker_failure()
-        && look.facts.quorum.needs_outside_watch(&look.past.image)
+        && look.facts.quorum.needs_outside_watch(&look.image)
     {
         return Ok(never_known(format!(
             "A sick broker may go unnoticed. {failure}."
         )));
     }
-    let closed = super::network::block_on(closed_brokers(&look.past.image))?;
+    let closed = super::network::block_on(closed_brokers(&look.image))?;
     if closed.is_empty() {
         return Ok(answer);
     }
@@ -233,36 +154,15 @@ fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
     question.answer(look.evidence())
 }
 
-impl Look {
-    fn evidence(&self) -> Evidence<'_> {
-        Evidence {
-            image: &self.past.image,
-            offset: self.past.provenance.offset,
-            facts: &self.facts,
-            doubt: self.doubt.as_deref(),
-        }
-    }
-}
-
-#[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
-fn now() -> Instant {
-    Instant::now()
-}
-
-#[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
-fn sleep(time: Duration) {
-    std::thread::sleep(time);
-}
-
 fn print_answer(mut args: CanStopArgs) -> Result<ExitCode, Failure> {
     let (start, mut printed) = (now(), Vec::new());
     let limit = args
         .wait
         .map_or(Duration::ZERO, |it| it.unwrap_or(Duration::MAX));
-    let mut stuck_since = None;
+    let (mut stuck_since, mut session) = (None, None);
     let answer = loop {
         let attempt = now();
-        let answer = answer(&args)?;
+        let answer = answer(&args, &mut session)?;
         stuck_since = answer.is_stuck.then(|| stuck_since.unwrap_or(attempt));
         let is_in_vain = stuck_since.is_some_and(|since| since.elapsed() > STUCK_WAIT);
         // The broker of --bootstrap-server may be the one that the command has waited for.
@@ -295,12 +195,17 @@ fn print_answer(mut args: CanStopArgs) -> Result<ExitCode, Failure> {
 
 fn print_waves(args: &CanStopArgs) -> Result<ExitCode, Failure> {
     let unknown = |sentence: &str| FailureKind::Unreachable.with(sentence);
-    let look = look(&args.source)?.map_err(|it| unknown(&it.lines.join(" ")))?;
-    if let Some(doubt) = &look.doubt {
+    let look = look(&args.source, &mut None)?.map_err(|it| unknown(&it.lines.join(" ")))?;
+    let hidden = look
+        .facts
+        .source
+        .broker_view()
+        .and_then(|view| view.doubt(&look.image));
+    if let Some(doubt) = &look.doubt.or_else(|| Some(hidden?.text)) {
         return Err(unknown(doubt));
     }
     let max = args.max.map_or(usize::MAX, usize::from);
-    let waves = waves(&look.past.image, &look.facts.quorum, max);
+    let waves = waves(&look.image, &look.facts.quorum, max);
     let text = match args.json {
         true => format!("{}\n", json!({"waves": waves})),
         false => waves

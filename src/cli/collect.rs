@@ -1,11 +1,13 @@
 //! Collects the facts for a command: from the controllers and their log, or else from the brokers.
 
+use super::broker_session::BrokerSession;
 use super::past::Past;
 use super::quorum;
 use super::remote::{RemoteArgs, SourceArgs};
 use super::watch::{self, Extent};
 use crate::advice::checks::quorum::lacks_leader;
 use crate::advice::checks::source::of_obstacle;
+use crate::advice::facts::source::Source;
 use crate::advice::facts::source::SourceKind;
 use crate::advice::{ClusterFacts, Timeline};
 use crate::image::Image;
@@ -111,16 +113,20 @@ fn without_log(
         ..Collected::default()
     };
     all.facts.source.kind = SourceKind::Nothing;
-    let view = remote.client_view();
+    let view = BrokerSession::read(remote).transpose();
     all.facts.source.broker_failure = view.as_ref().and_then(|read| read.as_ref().err().cloned());
     if let Some(Ok(view)) = view {
-        if let Some(forwarded) = view.leader.filter(|_| all.facts.quorum.leader.is_none()) {
+        if let Some(forwarded) = view
+            .limits
+            .leader()
+            .filter(|_| all.facts.quorum.leader.is_none())
+        {
             let direct = quorum::findings(&all.facts).pop();
             obstacle = obstacle.or_else(|| Some(FailureKind::Unreachable.with(direct?.text)));
             all.facts = quorum::facts_of(remote, vec![forwarded]);
         }
-        (all.image, all.facts.source.kind) = (view.image, SourceKind::Brokers(view.limits));
-        all.cluster_id = remote.brokers()?.map(|brokers| brokers.cluster_id.clone());
+        (all.image, all.facts.source) = (view.image, Source::of_brokers(view.limits));
+        all.cluster_id = Some(view.cluster_id);
     }
     all.facts.source.obstacle = obstacle;
     Ok(all)

@@ -63,7 +63,10 @@ pub(super) struct HistoryArgs {
 pub(super) fn run(args: &HistoryArgs) -> Result<ExitCode, Failure> {
     let report = Report {
         args,
-        origin: args.source.open(true)?,
+        origin: args
+            .source
+            .open(true)
+            .map_err(|failure| args.source.fetch.remote.without_log("The history", failure))?,
         filter: Filter {
             topic: args.topic.clone(),
             broker: args.broker,

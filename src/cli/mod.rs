@@ -7,6 +7,7 @@
 
 mod access;
 mod backup;
+mod broker_session;
 mod can_stop;
 pub mod check_config;
 mod collect;
@@ -15,6 +16,7 @@ mod container;
 mod diff;
 mod dump;
 mod elect;
+mod look;
 
 pub mod fsck;
 mod health;

@@ -2,30 +2,66 @@
 
 use std::time::Duration;
 
+use tokio::runtime::{Builder, Runtime};
+
 use crate::runtime::Client;
 use crate::types::Failure;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) struct Network {
+    /// `None` only while it is dropped.
+    runtime: Option<Runtime>,
+}
+
+impl Network {
+    pub(super) fn new() -> Result<Self, Failure> {
+        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime =
+            runtime.map_err(|error| format!("cannot start the network client: {error}"))?;
+        Ok(Self {
+            runtime: Some(runtime),
+        })
+    }
+
+    /// Sets the timeout of the client, and prepares its login.
+    pub(super) fn start(
+        &self,
+        client: &mut Client,
+        timeout: Option<Duration>,
+    ) -> Result<(), Failure> {
+        let of_file = Some(client.settings.request_timeout).filter(|_| client.has_timeout);
+        client.settings.request_timeout = timeout.or(of_file).unwrap_or(TIMEOUT);
+        Ok(self.block_on(client.start())?)
+    }
+
+    pub(super) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
+        self.runtime
+            .as_ref()
+            .expect("only the drop takes the runtime")
+            .block_on(work)
+    }
+}
+
+impl Drop for Network {
+    fn drop(&mut self) {
+        // A name lookup may still hang.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
 
 pub(super) fn with_client<T>(
     mut client: Client,
     timeout: Option<Duration>,
     work: impl AsyncFnOnce(&Client) -> T,
 ) -> Result<T, Failure> {
-    let of_file = Some(client.settings.request_timeout).filter(|_| client.has_timeout);
-    client.settings.request_timeout = timeout.or(of_file).unwrap_or(TIMEOUT);
-    block_on(async {
-        client.start().await?;
-        Ok(work(&client).await)
-    })?
+    let network = Network::new()?;
+    network.start(&mut client, timeout)?;
+    Ok(network.block_on(work(&client)))
 }
 
 pub(super) fn block_on<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    let runtime = builder.enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start the network client: {error}"))?;
-    let result = runtime.block_on(work);
-    // A name lookup may still hang.
-    runtime.shutdown_background();
-    Ok(result)
+    Ok(Network::new()?.block_on(work))
 }

@@ -13,6 +13,7 @@ use crate::runtime::observer::{Entrance, Follow, Observer};
 use crate::runtime::{self, ClientOptions};
 use crate::server::brokers::BROKER_TIMEOUT;
 use crate::types::Failure;
+use crate::types::FailureKind;
 
 pub(super) const HTTP_DEFAULT: &str = "127.0.0.1:9404";
 
@@ -20,6 +21,7 @@ pub(super) const HTTP_DEFAULT: &str = "127.0.0.1:9404";
 #[derive(Debug, Args)]
 #[command(
     override_usage = "kraftd observe --bootstrap-controller HOST:PORT [OPTIONS]
+       kraftd observe --bootstrap-server HOST:PORT [OPTIONS]
        kraftd observe FILE [OPTIONS]
        kraftd observe --source DIR [FILE] [OPTIONS]"
 )]
@@ -87,14 +89,20 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
     let min_isr = args.min_isr.map(usize::from).or(of_brokers);
     let min_isr = min_isr.map(|it| format!("min.insync.replicas={it}"));
     let overrides = Vec::from_iter(min_isr.into_iter().chain(args.overrides.iter().cloned()));
-    let client = args.fetch.remote.client_with(ClientOptions {
-        file: args.file.as_deref(),
-        overrides: &overrides,
-        is_offline: args.source.is_some(),
-        http: args.http.as_deref(),
-        default_http: (args.http.as_deref() != Some("off")).then_some(HTTP_DEFAULT),
-        ..ClientOptions::default()
-    })?;
+    let client_with = |is_offline| {
+        args.fetch.remote.client_with(ClientOptions {
+            file: args.file.as_deref(),
+            overrides: &overrides,
+            is_offline,
+            http: args.http.as_deref(),
+            default_http: (args.http.as_deref() != Some("off")).then_some(HTTP_DEFAULT),
+            ..ClientOptions::default()
+        })
+    };
+    let (client, why_hidden) = match client_with(args.source.is_some()) {
+        Err(failure) if failure.kind == FailureKind::Hidden => (client_with(true)?, Some(failure)),
+        result => (result?, None),
+    };
     for warning in &client.warnings {
         tracing::warn!("{warning}");
     }
@@ -113,7 +121,11 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
         if !client.has_timeout {
             client.settings.request_timeout = BROKER_TIMEOUT;
         }
-        Ok::<_, String>(Entrance { client, addresses })
+        Ok::<_, String>(Entrance {
+            client,
+            addresses,
+            why_hidden,
+        })
     });
     let observer = Observer {
         client,
@@ -131,7 +143,14 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
         copies_once: false,
         wants_history: true,
     };
-    observer.run()?;
+    let what = if args.follow {
+        "--follow"
+    } else {
+        "This observer"
+    };
+    observer
+        .run()
+        .map_err(|failure| remote.without_log(what, failure))?;
     tracing::info!("kraftd stopped");
     Ok(())
 }

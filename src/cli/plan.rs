@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Args};
 use regex::Regex;
 
+use super::broker_session::BrokerSession;
 use super::remote::SourceArgs;
 use super::{network, path, quorum, report};
 use crate::advice::QuorumView;
@@ -90,8 +91,8 @@ fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
         Err(failure) if failure.kind == FailureKind::Invalid => return Err(failure),
         Err(failure) => failure,
     };
-    let view = remote
-        .client_view()
+    let view = BrokerSession::read(remote)
+        .transpose()
         .map(|read| read.inspect_err(|why| report::note(&why.text)));
     let Some(Ok(view)) = view else {
         return Err(failure);
@@ -108,7 +109,7 @@ fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
     Ok(Basis {
         hides_reassignments: view.limits.refusal.is_some(),
         image: view.image,
-        quorum: quorum::facts_of(remote, Vec::from_iter(view.leader)).quorum,
+        quorum: quorum::facts_of(remote, Vec::from_iter(view.limits.leader())).quorum,
         min_isr: args.min_isr.map(usize::from),
         warnings,
     })

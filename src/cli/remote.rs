@@ -54,6 +54,17 @@ impl RemoteArgs {
         self.bootstrap_server.is_some()
     }
 
+    /// Adds to a failure to get the log that the brokers cannot replace the log.
+    pub(super) fn without_log(&self, what: &str, failure: Failure) -> Failure {
+        use FailureKind::{Denied, Hidden, Unreachable};
+        if !self.names_brokers() || !matches!(failure.kind, Denied | Hidden | Unreachable) {
+            return failure;
+        }
+        failure.kind.with(format!(
+            "{what} needs the metadata log, which only the controllers serve. {failure}"
+        ))
+    }
+
     /// For the commands that an answer prints.
     pub(super) fn connection(&self) -> Connection {
         let [controller_login, broker_login] =
@@ -147,19 +158,10 @@ impl RemoteArgs {
         self.broker_failure().is_some() && self.brokers.take().is_some()
     }
 
-    /// The substitute for the metadata log, if a broker has responded.
-    pub(super) fn client_view(&self) -> Option<Result<ClientView, Failure>> {
-        let brokers = self.brokers().ok()??;
-        let read = || {
-            let work = async |it: &Client| ClientView::read(&it.settings, brokers).await;
-            network::with_client(self.broker_client()?, None, work)?
-        };
-        Some(read())
-    }
-
     fn controllers(&self) -> Result<Option<&str>, Failure> {
         match (&self.bootstrap_controller, self.brokers()?) {
-            (None, Some(brokers)) if brokers.controllers.is_empty() => Err(FailureKind::Hidden.with(
+            (None, Some(brokers)) if brokers.has_zookeeper && brokers.controllers.is_empty() => Err(FailureKind::Hidden.with("The cluster uses ZooKeeper, so it has no KRaft controllers")),
+(None, Some(brokers)) if brokers.controllers.is_empty() => Err(FailureKind::Hidden.with(
                 "The brokers do not tell where the controllers are: add --bootstrap-controller, or \
                  use a user with DESCRIBE_CONFIGS on the cluster",
             )),
@@ -183,7 +185,11 @@ impl RemoteArgs {
         let config = ClientConfig::read(&ClientOptions {
             file: options.file.or(self.command_config.as_deref()),
             is_argument: options.file.is_some(),
-            servers: self.controllers()?,
+            servers: if options.is_offline {
+                None
+            } else {
+                self.controllers()?
+            },
             ..options
         })?;
         #[cfg(feature = "gssapi")]

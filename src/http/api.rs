@@ -70,8 +70,8 @@ pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Resul
         "started": iso_time(status.started),
         "state": status.role.as_str(),
         "ready": facts.why_not_ready().is_none(),
-        "complete": status.incomplete.is_none(),
-        "provenance": Leaf::Provenance(provenance).json(false),
+        "complete": status.incomplete.is_none() && status.brokers.is_none(),
+        "provenance": status.brokers.is_none().then(|| Leaf::Provenance(provenance).json(false)),
     });
     let (verdict, counts) = (diagnose(&subject), Arc::clone(&facts.metadata.counts));
     document::respond(downloads, move |out| {
@@ -97,8 +97,8 @@ pub(super) fn quorum(status: &Status) -> Value {
         "lastElection": election,
         "kraftVersion": status.kraft_version,
         "highWatermark": status.high_watermark.map(|it| it.0),
-        "logStartOffset": status.log_start.0,
-        "logEndOffset": status.log_end.0,
+        "logStartOffset": status.brokers.is_none().then_some(status.log_start.0),
+        "logEndOffset": status.brokers.is_none().then_some(status.log_end.0),
         "voters": replicas(&status.voters),
         "observers": replicas(&status.observers),
     })

@@ -22,6 +22,8 @@ const POLL: Duration = Duration::from_millis(25);
 /// A follower gets a report every second, and a proof needs up to four.
 const PROOF_MS_MAX: u64 = 6_000;
 
+const RENEWAL_TIME: Duration = Duration::from_secs(30);
+
 pub(super) const PARAMETERS: [&str; 6] = [
     "node",
     "rack",
@@ -72,6 +74,21 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
             sleep(POLL).await;
         }
     };
+    if live.status().brokers.is_some() {
+        let (closed, mut report) = tokio::join!(closed, reports);
+        // The metadata and the answers of the brokers must be newer than the proof.
+        let renewal = timeout(RENEWAL_TIME, live.source().renew_after(Instant::now())).await;
+        let last = live.quorum_facts(&live.status()).quorum;
+        report.unproven.extend(closed);
+        let leader = last
+            .leader
+            .filter(|_| renewal.is_ok() && report.leader == last.leader);
+        return QuorumView {
+            leader,
+            unproven: report.unproven,
+            ..last
+        };
+    }
     let views = async {
         let renewal = timeout(
             Duration::from_millis(PROOF_MS_MAX),

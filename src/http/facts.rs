@@ -10,6 +10,7 @@ use crate::advice::{ClusterFacts, Scope, Subject, stop};
 use crate::controller::Settings;
 use crate::net::Expiry;
 use crate::node::Status;
+use crate::types::FailureKind;
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{Failure, NodeId, Timestamp};
@@ -26,6 +27,21 @@ pub(super) struct Facts {
 impl Facts {
     pub(super) fn why_not_ready(&self) -> Option<String> {
         health::why_not_ready(&self.status, self.metadata.provenance.applied(), self.now)
+    }
+
+    /// Whether this node has understood all metadata, and the brokers hide no topic.
+    pub(super) fn is_complete(&self) -> bool {
+        let source = &self.cluster.source;
+        let is_too_new = source
+            .obstacle
+            .as_ref()
+            .is_some_and(|why| why.kind == FailureKind::TooNew);
+        self.status.incomplete.is_none()
+            && source.unknown_level.is_none()
+            && !is_too_new
+            && source
+                .broker_view()
+                .is_none_or(|view| view.doubt(&self.metadata.image).is_none())
     }
 
     /// `kraftd` or `Java`.
@@ -47,7 +63,13 @@ impl Facts {
             .status
             .lacks_content()
             .then(|| "this node has skipped records".to_owned());
-        let doubt = skips.or_else(|| self.why_not_ready());
+        let hidden = self
+            .cluster
+            .source
+            .broker_view()
+            .filter(|view| !view.knows_acls)
+            .map(|_| "the brokers do not list the ACLs".to_owned());
+        let doubt = skips.or(hidden).or_else(|| self.why_not_ready());
         let mut answer = question.answer(Evidence {
             acls: self.metadata.image.acls(),
             added: &|id| self.metadata.timeline.acl_added(id),
@@ -73,14 +95,15 @@ impl Facts {
             .or_else(|| self.metadata.counts.default_min_isr.stated());
         let (status, offset) = (&self.status, self.metadata.provenance.offset);
         let reported = status.report_time();
+        let has_log = status.brokers.is_none();
         // A no-op record is often under way.
-        let lags = status.high_watermark > Some(offset.next().next());
+        let lags = has_log && status.high_watermark > Some(offset.next().next());
         let doubt = if status.lacks_content() {
             Some("This node has skipped records.")
         } else if status.source.is_some() {
             Some("Files do not show which nodes run: ask with `kraftd can-stop`.")
         } else if self.cluster.quorum.leader.is_none()
-            || age_ms(reported, self.now) > STOP_EVIDENCE_MS
+            || (has_log && age_ms(reported, self.now) > STOP_EVIDENCE_MS)
         {
             Some("This node has no current report from the leader.")
         } else {

@@ -24,6 +24,7 @@ mod reader;
 mod response;
 mod routes;
 mod settings;
+mod substitute;
 mod workers;
 
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use crate::server::security::Security;
 pub use self::probe::Probe;
 pub use self::reader::Sources;
 pub use self::settings::{LISTENER, Settings};
+pub use self::substitute::{Shown, Substitute};
 
 /// The running HTTP server. Dropping it closes all connections.
 pub struct Server {
@@ -88,6 +90,13 @@ impl Server {
         self.service.obstacle.store(why);
     }
 
+    pub fn substitute(&self) -> Option<Substitute> {
+        Some(Substitute {
+            service: Arc::clone(&self.service),
+            runtime: self.runtime.as_ref()?.handle().clone(),
+        })
+    }
+
     /// Serves the state of the loaded node from now on, in place of an earlier one.
     pub fn attach(&self, sources: Sources) {
         let reader = Arc::new(Reader::new(sources));
@@ -96,11 +105,7 @@ impl Server {
             old.live.recent().close();
         }
         if let Some(runtime) = &self.runtime {
-            let task = runtime
-                .spawn(async move {
-                    tokio::join!(Arc::clone(&reader).maintain(), reader.maintain_series())
-                })
-                .abort_handle();
+            let task = runtime.spawn(reader.maintain()).abort_handle();
             let old = self.maintenance.swap(Some(Arc::new(task)));
             old.inspect(|it| it.abort());
         }

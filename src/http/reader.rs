@@ -133,7 +133,7 @@ impl Reader {
     }
 
     /// Reads the older log for the series, and then keeps the series close to the end.
-    pub(super) async fn maintain_series(self: Arc<Self>) {
+    async fn maintain_series(self: Arc<Self>) {
         let worker = Workers::new(1);
         loop {
             let reader = Arc::clone(&self);
@@ -204,8 +204,13 @@ impl Reader {
         }
     }
 
-    /// Keeps counts and timeline fresh, so that the first request is fast, and releases old images.
+    /// Works ahead of the requests, until the task is aborted.
     pub(super) async fn maintain(self: Arc<Self>) {
+        tokio::join!(Arc::clone(&self).maintain_counts(), self.maintain_series());
+    }
+
+    /// Keeps counts and timeline fresh, so that the first request is fast, and releases old images.
+    async fn maintain_counts(self: Arc<Self>) {
         let (worker, mut commits) = (Workers::new(1), self.live.commits());
         loop {
             let reader = Arc::clone(&self);

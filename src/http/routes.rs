@@ -20,6 +20,7 @@ use super::workers::Workers;
 use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::advice::QuorumView;
 use crate::advice::stop::Reply;
+use crate::controller::security::authorize::AuthorizerRules;
 use crate::observe::json;
 use crate::observe::past::{parse_after, parse_at};
 use crate::raft::RoleName;
@@ -27,6 +28,10 @@ use crate::types::{Offset, quote};
 
 /// The search for similar names takes time for each byte of a selector.
 const SELECTOR_BYTES_MAX: usize = 1024;
+
+/// Their documents have the offsets of the metadata log.
+const LOG_ROUTES: [&str; 3] = ["/api/v1/changes", "/api/v1/diff", "/api/v1/image"];
+const NEEDS_LOG: &str = "This route needs the metadata log, which only the controllers serve.";
 
 const LOADING: &str = "it reads its log and snapshot";
 const HIDDEN: &str = "it waits for the cluster, and its log has the details";
@@ -36,6 +41,8 @@ pub(super) struct Service {
     pub(super) access: Access,
     /// Set once the node is loaded.
     pub(super) reader: ArcSwapOption<Reader>,
+    /// Set while the node cannot follow the log, and has a view from the brokers.
+    pub(super) substitute: ArcSwapOption<Reader>,
     /// Why an observer has no metadata yet, without a full stop.
     pub(super) obstacle: ArcSwapOption<String>,
     monitoring: Workers,
@@ -51,6 +58,7 @@ impl Service {
         Self {
             access,
             reader: ArcSwapOption::empty(),
+            substitute: ArcSwapOption::empty(),
             obstacle: ArcSwapOption::empty(),
             monitoring: Workers::new(1),
             pages: Workers::new(1),
@@ -99,10 +107,12 @@ impl Service {
             return Ok(asset);
         }
         // The core thread publishes the first status.
-        let reader = self.reader.load_full();
-        let reader = reader
-            .as_ref()
-            .filter(|it| it.live.status().role != RoleName::Unreported);
+        let own = self
+            .reader
+            .load_full()
+            .filter(|own| own.live.status().role != RoleName::Unreported);
+        let substitute = self.substitute.load_full();
+        let reader = substitute.as_ref().or(own.as_ref());
         let level = match request.uri.path() {
             "/livez" => return Ok(api::live(reader.map(Arc::as_ref))),
             "/readyz" => return Ok(api::ready(reader.map(Arc::as_ref), self.why_starting())),
@@ -110,14 +120,40 @@ impl Service {
             _ => Level::All,
         };
         let reader = reader.ok_or_else(|| Error::unavailable(self.why_starting()))?;
-        let (published, rules) = (reader.live.published(), reader.settings.authorizer.as_ref());
-        let assumed = &self.access.settings.assumed_rules;
-        let rules = rules.or_else(|| reader.live.status().only_observes.then_some(assumed));
+        // Only the log has the SCRAM users.
+        let own = own
+            .as_ref()
+            .filter(|own| substitute.is_none() || own.live.published().is_current);
+        let judge = own.unwrap_or(reader);
         self.access
-            .check(level, &request.headers, client, published, rules)
+            .check(
+                level,
+                &request.headers,
+                client,
+                judge.live.published(),
+                self.rules(judge).as_ref(),
+            )
             .await?;
         client.is_admitted.store(true, Relaxed);
+        let reader = match LOG_ROUTES
+            .iter()
+            .any(|route| request.uri.path().starts_with(route))
+        {
+            true => own.ok_or_else(|| Error::unavailable(NEEDS_LOG))?,
+            false => reader,
+        };
         self.route(request, Arc::clone(reader)).await
+    }
+
+    fn rules(&self, reader: &Reader) -> Option<AuthorizerRules> {
+        let status = reader.live.status();
+        let assumed = status
+            .only_observes
+            .then_some(&self.access.settings.assumed_rules);
+        let mut rules = reader.settings.authorizer.as_ref().or(assumed)?.clone();
+        // The brokers may have hidden their ACLs.
+        rules.allow_everyone_if_no_acl_found &= status.brokers.is_none();
+        Some(rules)
     }
 
     async fn route(&self, request: &Parts, reader: Arc<Reader>) -> Result<Response, Error> {

@@ -48,7 +48,7 @@ pub(crate) use responses::validate;
 pub use snapshots::retention::{RetentionRules, StoredFiles};
 pub use snapshots::snapshot_state::SnapshotRules;
 pub use status::counters::{Counters, Series};
-pub use status::{Connection, Election, Reachability, Replica, SourceState, Status};
+pub use status::{BrokersState, Connection, Election, Reachability, Replica, SourceState, Status};
 
 /// The target of the logger `kraftd.node.load`: how committed records and snapshots become the
 /// published image.

@@ -17,6 +17,7 @@ use crate::advice::Fact;
 use crate::advice::checks::quorum::doubt_voters;
 use crate::advice::facts::broker::Brokers;
 use crate::advice::facts::node::{Heard, OwnNode, answers};
+use crate::advice::facts::source::Source;
 use crate::advice::health::Applied;
 use crate::controller::rehearsal::Counts;
 use crate::node::{Published, Status};
@@ -51,6 +52,7 @@ pub struct Live {
     measured: ArcSwapOption<Measured>,
     report: ArcSwap<NodeReport>,
     voters: Refreshed<BTreeMap<NodeId, Heard>>,
+    source: Refreshed<Source>,
     protections: ArcSwapOption<Arc<[Standing]>>,
 }
 
@@ -70,6 +72,7 @@ impl Live {
             measured: ArcSwapOption::empty(),
             report: ArcSwap::default(),
             voters: Refreshed::default(),
+            source: Refreshed::default(),
             protections: ArcSwapOption::empty(),
         }
     }
@@ -172,6 +175,11 @@ impl Live {
         &self.voters
     }
 
+    /// Changes only if the image comes from the brokers.
+    pub const fn source(&self) -> &Refreshed<Source> {
+        &self.source
+    }
+
     fn measured(&self) -> Option<Arc<Measured>> {
         let last = self.measured.load_full();
         last.filter(|measured| measured.at.elapsed() < MEASURED_FOR)
@@ -186,6 +194,15 @@ impl Live {
 
     /// What this node knows of the controllers at the time of `status`.
     pub fn quorum_facts(&self, status: &Arc<Status>) -> ClusterFacts {
+        let source = self.source.get();
+        if let Some(view) = source.broker_view() {
+            let mut facts = ClusterFacts::new(Vec::from_iter(view.leader()), None);
+            doubt_voters(&mut facts);
+            return ClusterFacts {
+                source: Source::clone(&source),
+                ..facts
+            };
+        }
         let published = self.published();
         let answers = answers(
             status,

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::time::Duration;
 
 use super::peers;
@@ -96,6 +97,7 @@ pub struct ClientConfig {
 /// Everything that connections to a quorum need.
 #[derive(Debug)]
 pub struct Client {
+    started: Once,
     pub servers: Vec<HostPort>,
     pub settings: PeerSettings,
     pub warnings: Vec<String>,
@@ -329,6 +331,7 @@ impl ClientConfig {
         }
         let servers = self.config.quorum.bootstrap_servers.clone();
         Ok(Client {
+            started: Once::new(),
             settings: PeerSettings {
                 entrances: servers.clone(),
                 ..peers::settings(&self.config, &HashMap::new(), secured.security.clone())
@@ -378,7 +381,8 @@ impl Client {
             let renewed = renewed.map_err(late).flatten();
             renewed.map_err(|reason| format!("Cannot get an OAUTHBEARER token: {reason}"))?;
         }
-        self.secured.keep_current(&self.config);
+        self.started
+            .call_once(|| self.secured.keep_current(&self.config));
         Ok(())
     }
 

@@ -31,6 +31,11 @@ impl Monitor {
         }
     }
 
+    /// `None` without HTTP.
+    pub(super) fn substitute(&self) -> Option<http::Substitute> {
+        self.0.as_ref()?.substitute()
+    }
+
     /// Serves a node that is about to run. Its tasks end when the result is dropped.
     pub(super) fn attach(
         &self,

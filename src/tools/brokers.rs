@@ -33,7 +33,8 @@ pub(crate) struct Brokers {
     /// The active brokers, on the listener of the bootstrap address.
     pub(crate) addresses: BTreeMap<NodeId, HostPort>,
     /// The bootstrap address that has responded.
-    pub(super) entrance: HostPort,
+    pub(crate) entrance: HostPort,
+    pub(crate) has_zookeeper: bool,
     pub(crate) settings: BTreeMap<NodeId, Result<Layers, Reason>>,
     /// As for `--bootstrap-controller`; empty if the brokers do not tell.
     pub(crate) controllers: String,
@@ -74,7 +75,13 @@ async fn query_at(
             "is a controller: pass it with --bootstrap-controller".to_owned()
         ));
     }
-    let cluster = match connection.describe_cluster().await? {
+    let cluster = connection.describe_cluster().await;
+    if cluster.is_err() && connection.has_zookeeper() {
+        return Ok(Err(
+            "belongs to a cluster that uses ZooKeeper, not KRaft".to_owned()
+        ));
+    }
+    let cluster = match cluster? {
         Ok(cluster) => cluster,
         Err(code) => return Ok(Err(format!("does not list the brokers: {code}"))),
     };
@@ -100,6 +107,7 @@ async fn query_at(
         cluster_id: cluster.id,
         addresses: cluster.controllers,
         entrance: address.clone(),
+        has_zookeeper: connection.has_zookeeper(),
         controllers: controllers(&mut connection, &all).await.unwrap_or_default(),
         settings: all,
         min_isr: values.last().copied().filter(|_| silent.is_none()),
@@ -275,12 +283,12 @@ impl Brokers {
                 .list_topics()
                 .await
         };
-        let visible = listed.await.ok().flatten();
-        let is_hidden = |name: &str| {
-            visible
-                .as_ref()
-                .is_some_and(|names| names.binary_search_by_key(&name, String::as_str).is_err())
-        };
+        let visible = listed
+            .await
+            .ok()
+            .flatten()
+            .map(|topics| BTreeSet::from_iter(topics.map(|topic| topic.name)));
+        let is_hidden = |name: &str| visible.as_ref().is_some_and(|names| !names.contains(name));
         image
             .topics_unordered()
             .filter(|topic| is_hidden(topic.name()))

@@ -171,6 +171,7 @@ impl Scene {
             let is_sure = answer["silent"] == json!([]) && answer["answer"] != "unknown";
             is_sure.then_some(()).ok_or(ended.out)
         });
+        println!("forecast: {answer}");
         let mut wanted = before.clone();
         for change in answer["changes"].as_array().expect("a list") {
             let name = change["partition"].as_str().expect("a name");

@@ -2,8 +2,10 @@
 
 use super::strays;
 use super::table::Check;
-use crate::advice::facts::source::{BrokerView, SourceKind, files_end};
+use crate::advice::facts::broker_view::BrokerView;
+use crate::advice::facts::source::{SourceKind, files_end};
 use crate::advice::facts::subject::Subject;
+use crate::advice::facts::survey::Scope;
 use crate::advice::finding::{Finding, Severity};
 use crate::types::{ErrorCode, Failure, FailureKind};
 
@@ -31,15 +33,29 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         SourceKind::Nothing => found.extend(obstacle),
         SourceKind::Brokers(view) => {
             found.extend(isolation(subject, view));
-            let advice = "A broker that clients do not see counts as fenced.".to_owned();
-            let advice = obstacle
-                .iter()
-                .fold(advice, |text, why| format!("{text} {}", why.advice));
-            found.push(unknown(
-                Check::PartialView,
-                view.origin(subject.image()),
-                advice,
-            ));
+            // No hidden topic changes the state of a topic that the user has named.
+            let doubt = match subject.scope {
+                Scope::Cluster => view.doubt(subject.image()),
+                Scope::Topic(_) => view.why_old(),
+                Scope::Broker(id) => view.why_old().or_else(|| view.why_hidden(id)),
+            };
+            found.extend(
+                doubt
+                    .filter(|_| !view.is_isolated())
+                    .map(|doubt| unknown(Check::PartialView, doubt.text, doubt.advice)),
+            );
+            if source
+                .obstacle
+                .as_ref()
+                .is_some_and(|why| why.kind == FailureKind::TooNew)
+                && source.unknown_level.is_none()
+            {
+                found.push(Finding::advice(
+                    Check::NewerKafka,
+                    "The metadata log has records that this release cannot read.".to_owned(),
+                    "Upgrade kraftd. Until then, the answers come from the brokers.",
+                ));
+            }
         }
         SourceKind::Files { end, strays } => {
             let end = files_end(*end, subject.now);
@@ -99,8 +115,9 @@ fn first_commit(subject: &Subject<'_>) -> Option<Finding> {
 /// The broker could pass no request on to a controller. Unless a leader has answered this process,
 /// the whole quorum may be down.
 fn isolation(subject: &Subject<'_>, view: &BrokerView) -> Option<Finding> {
-    view.refusal
-        .filter(|code| *code != ErrorCode::ClusterAuthorizationFailed && !view.has_leader)?;
+    if !view.is_isolated() {
+        return None;
+    }
     let text = format!(
         "The broker at {} gets no answer from an active controller.",
         view.address

@@ -91,7 +91,7 @@ checks! {
             => KraftPartitionsBelowMinIsr;
         Stale "stale" [] => KraftNodeNotReady;
         Incomplete "incomplete" [] => KraftViewIncomplete;
-        PartialView "partial-view" [];
+        PartialView "partial-view" [] => KraftViewIncomplete;
         NotReady "not-ready" [OwnViews] => KraftNodeNotReady;
         MetadataLost "metadata-lost" [OwnViews];
         Certificate "certificate" [OwnViews] => KraftCertificateExpires;

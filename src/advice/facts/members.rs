@@ -142,10 +142,14 @@ impl<'a> Quorum<'a> {
     /// Where the leader has responded directly.
     pub fn leader_address(&self) -> Option<&'a HostPort> {
         let (address, _) = self.leader().and_then(|_| self.views.first())?;
+        (!self.is_forwarded()).then_some(address)
+    }
+
+    /// Whether a broker has passed on the leader's report.
+    pub fn is_forwarded(&self) -> bool {
         self.answers
             .iter()
-            .all(|answer| answer.way != Way::Forwarded)
-            .then_some(address)
+            .any(|answer| answer.way == Way::Forwarded)
     }
 
     /// Whether the metadata.version is too low for the controllers to tell the id of the cluster.

@@ -1,6 +1,7 @@
 //! What is known of a cluster: its metadata and history, its quorum, and measurements at brokers.
 
 pub mod broker;
+pub mod broker_view;
 pub(super) mod cluster;
 pub(super) mod condition;
 pub(super) mod counts;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::broker::BrokerFacts;
+use super::broker_view::BrokerView;
 use super::meter::{BROKERS_MIN, OFFSETS_TOPIC};
 use super::source::SourceKind;
 use super::subject::Subject;
@@ -141,16 +142,13 @@ impl Subject<'_> {
             Need::VoterSettings => self.at_voters(VoterFacts::settings_gap),
             _ if matches!(source.kind, SourceKind::Nothing) => because(true, "no metadata"),
             Need::Metadata => Vec::new(),
-            Need::Log | Need::History if view.is_some() => because(true, ONLY_BROKERS),
+            Need::Log | Need::History if view.is_some() => self.only_brokers(),
             Need::Log => Vec::new(),
             Need::History => because(
                 self.timeline.start().is_none(),
                 "no older records were read",
             ),
-            Need::Moves => everywhere(view.and_then(|view| view.refusal).map(|code| match code {
-                ErrorCode::ClusterAuthorizationFailed => Reason::Denied(Right::DescribeCluster),
-                _ => Reason::Other(format!("no active controller answers the broker ({code})")),
-            })),
+            Need::Moves => everywhere(view.and_then(BrokerView::why_refused).map(Reason::Other)),
             Need::TopicSettings => {
                 let hidden = view.map_or(0, |view| view.topics_without_settings);
                 let clause = format!(
@@ -211,7 +209,7 @@ impl Subject<'_> {
                 because(true, &format!("a comparison needs {BROKERS_MIN} brokers"))
             }
             Need::LogEnds | Need::Delays => self.at_brokers(|broker| broker.replication.gap()),
-            Need::Samples if view.is_some() => because(true, ONLY_BROKERS),
+            Need::Samples if view.is_some() => self.only_brokers(),
             Need::Samples if self.policy().sick_action() == Action::Off => {
                 everywhere(Some(Reason::TurnedOff))
             }
@@ -223,6 +221,17 @@ impl Subject<'_> {
             }
             _ => Vec::new(),
         }
+    }
+
+    fn only_brokers(&self) -> Missing {
+        let obstacle = self.facts.source.obstacle.as_ref();
+        let why = obstacle
+            .map(|why| format!(". {}", why.text.trim_end_matches('.')))
+            .unwrap_or_default();
+        because(
+            true,
+            &format!("this view has only what the brokers tell{why}"),
+        )
     }
 
     /// A node does not ask the brokers if a key forbids that.
@@ -256,7 +265,7 @@ impl Subject<'_> {
     fn at_voters(&self, gap: fn(&VoterFacts) -> Option<Reason>) -> Missing {
         let quorum = self.facts.controllers();
         if self.facts.source.broker_view().is_some() && quorum.leader_address().is_none() {
-            return because(true, ONLY_BROKERS);
+            return self.only_brokers();
         }
         let missing = self.quorum().voter_ids().filter_map(|id| {
             let member = quorum.members.iter().find(|member| member.id == id);
@@ -275,5 +284,3 @@ impl Subject<'_> {
         grouped(missing, Place::Controllers)
     }
 }
-
-const ONLY_BROKERS: &str = "this view has only what the brokers tell";

@@ -1,5 +1,6 @@
 //! Where the metadata of a diagnosis comes from.
 
+use super::broker_view::BrokerView;
 use crate::advice::health::Applied;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::image::Image;
@@ -34,18 +35,15 @@ pub enum SourceKind {
     Nothing,
 }
 
-/// The limits of an image that consists of what a broker tells its clients.
-#[derive(Clone, Debug, Default)]
-pub struct BrokerView {
-    pub address: HostPort,
-    /// The broker has passed on a report of the quorum's leader.
-    pub has_leader: bool,
-    /// Why reassignments are unknown.
-    pub refusal: Option<ErrorCode>,
-    pub topics_without_settings: usize,
-}
-
 impl Source {
+    pub fn of_brokers(view: BrokerView) -> Self {
+        Self {
+            unknown_level: view.unknown_level.clone(),
+            kind: SourceKind::Brokers(view),
+            ..Self::default()
+        }
+    }
+
     pub const fn broker_view(&self) -> Option<&BrokerView> {
         match &self.kind {
             SourceKind::Brokers(view) => Some(view),
@@ -67,50 +65,5 @@ pub fn files_end(end: Applied, now: Timestamp) -> String {
             number(end.offset)
         ),
         false => "The files have no time".to_owned(),
-    }
-}
-
-impl BrokerView {
-    /// Where the view comes from.
-    pub fn origin(&self, image: &Image) -> String {
-        format!(
-            "This answer has only what the broker at {} tells this user: {}. Topics on which the \
-             user lacks DESCRIBE are missing.",
-            self.address,
-            count(image.topic_count(), "topic")
-        )
-    }
-
-    /// What a client can know, but this one does not: sentences with the cause.
-    pub fn gaps(&self) -> Vec<String> {
-        let what = match self.has_leader {
-            true => "Running reassignments",
-            false => "The quorum and running reassignments",
-        };
-        let moves = self.refusal.map(|code| match code {
-            ErrorCode::ClusterAuthorizationFailed => {
-                format!("{what} are unknown: the user lacks DESCRIBE on the cluster.")
-            }
-            _ => format!(
-                "{what} are unknown: no active controller answers the broker ({code}). So the \
-                 broker may show dead brokers as running."
-            ),
-        });
-        let quorum = (!self.has_leader && moves.is_none())
-            .then(|| "The quorum is unknown: the broker got no report from a leader.".to_owned());
-        let settings = (self.topics_without_settings > 0).then(|| {
-            format!(
-                "The user lacks DESCRIBE_CONFIGS on {}, so a partition may be below its \
-                 {MIN_ISR} unnoticed.",
-                count(self.topics_without_settings, "topic")
-            )
-        });
-        let target = self.refusal.is_some().then(|| {
-            "A replica that is not in sync may be the target of a reassignment.".to_owned()
-        });
-        [moves, target, quorum, settings]
-            .into_iter()
-            .flatten()
-            .collect()
     }
 }

@@ -3,6 +3,7 @@
 //! A wrong "yes" is the worst result, so a node counts only with evidence that it runs.
 
 mod forecast;
+mod limits;
 mod proof;
 mod question;
 mod text;
@@ -87,7 +88,8 @@ impl Question<'_> {
         } else {
             LISTED_MAX
         };
-        let (silent, unseen) = absent(image, evidence.quorum(), &nodes);
+        let (silent, mut unseen) = absent(image, evidence.quorum(), &nodes);
+        unseen.extend(limits::unanswered(evidence, &nodes));
         let starting = starting(evidence);
         let sick = Vec::from_iter(evidence.quorum().diagnoses().into_values());
         let without = |silent: &BTreeSet<i32>, limit| {
@@ -114,7 +116,9 @@ impl Question<'_> {
         let claimed = text::claimed_id(evidence, &nodes).into_iter();
         let mut objections = Vec::from_iter(claimed.chain(left).chain(voters).chain(of_partitions));
         if objections.is_empty() {
-            objections.extend(text::assumed_min_isr(&forecast));
+            objections.extend(
+                limits::objection(evidence, &nodes).or_else(|| text::assumed_min_isr(&forecast)),
+            );
             if !unseen.is_empty() {
                 let worst = without(&(&silent | &unseen), 0);
                 objections.extend(text::unseen(&worst, &unseen));
@@ -127,21 +131,30 @@ impl Question<'_> {
             is_final: objections.iter().any(|it| it.is_final),
             is_stuck: !wait_for.is_empty() && wait_for.iter().all(is_stuck),
             lines: Vec::from_iter(objections.into_iter().flat_map(|it| it.lines)),
-            offset: Some(evidence.offset),
+            offset: Some(evidence.offset).filter(|_| evidence.facts.source.broker_view().is_none()),
             nodes,
             silent,
             wait_for,
             forecast,
         };
         if answer.reply == Reply::Yes {
-            answer.lines = text::yes(evidence.quorum(), &answer.nodes, &answer.forecast, self);
-            answer
-                .lines
-                .extend(text::starting(&(&starting & &answer.nodes)));
-            answer.lines.extend(text::warnings(evidence, &answer.nodes));
+            answer.lines = self.yes(evidence, &answer, &starting);
         }
         answer.add_doubt(evidence);
         Ok(answer)
+    }
+
+    fn yes(
+        &self,
+        evidence: Evidence<'_>,
+        answer: &Answer,
+        starting: &BTreeSet<i32>,
+    ) -> Vec<String> {
+        let mut lines = text::yes(evidence.quorum(), &answer.nodes, &answer.forecast, self);
+        lines.extend(text::starting(&(starting & &answer.nodes)));
+        lines.extend(text::warnings(evidence, &answer.nodes));
+        lines.extend(limits::warning(evidence));
+        lines
     }
 
     fn ids(&self, evidence: Evidence<'_>) -> Result<BTreeSet<i32>, String> {

@@ -2,7 +2,8 @@
 //! repeated without each kind of fact.
 
 use super::*;
-use crate::advice::facts::source::{BrokerView, SourceKind};
+use crate::advice::facts::broker_view::BrokerView;
+use crate::advice::facts::source::SourceKind;
 use crate::types::ErrorCode;
 
 type Removal = fn(&mut ClusterFacts, &mut Timeline);

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::broker_session::BrokerSession;
+use super::network::Network;
 use super::network::with_client;
 use super::remote::RemoteArgs;
 use super::report;
@@ -17,11 +19,13 @@ use crate::advice::Finding;
 use crate::advice::checks;
 use crate::advice::checks::quorum::{contradictions, doubt_voters};
 use crate::advice::facts::members::Quorum;
+use crate::advice::facts::voter::Way;
 use crate::advice::facts::voter::{Answer, Target};
 use crate::advice::remedies::Bootstrap;
 use crate::runtime::{Client, ClientOptions};
 use crate::tools::quorum::survey;
 use crate::types::Failure;
+use crate::types::FailureKind;
 use crate::types::reason::Reason;
 
 /// The pause between two reports of `--watch`.
@@ -55,8 +59,38 @@ fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(super) fn run(args: &QuorumArgs) -> Result<ExitCode, Failure> {
-    let show = async |client: &Client| show(args, client).await;
-    with_client(args.remote.client(&[])?, args.timeout, show)
+    let network = Network::new()?;
+    let direct = args.remote.client(&[]).and_then(|mut client| {
+        network.start(&mut client, args.timeout)?;
+        Ok((network.block_on(query(&client, &[])), client))
+    });
+    let lacks_report = match &direct {
+        Ok((answers, _)) => Quorum::new(answers)
+            .leader()
+            .is_none_or(|view| view.replication.is_none()),
+        Err(failure) => failure.kind == FailureKind::Hidden,
+    };
+    if lacks_report
+        && let Some(mut session) = BrokerSession::open(&args.remote)?
+        && let Some(first) = session.report()
+    {
+        let none = Answer {
+            view: Err(Reason::Other(
+                "the broker has passed on no report".to_owned(),
+            )),
+            way: Way::Given,
+            ..first.clone()
+        };
+        let next =
+            async |_: &[Target]| vec![session.view.report().await.unwrap_or_else(|| none.clone())];
+        return Ok(session.network.block_on(show(args, vec![first], next)));
+    }
+    let (first, client) = direct?;
+    Ok(
+        network.block_on(show(args, first, async |known: &[Target]| {
+            query(&client, known).await
+        })),
+    )
 }
 
 /// Queries all controllers once; empty if no cluster is named.
@@ -93,13 +127,17 @@ async fn query(client: &Client, known: &[Target]) -> Vec<Answer> {
     answers
 }
 
-async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
+/// `next` gets the further answers for `--watch`.
+async fn show(
+    args: &QuorumArgs,
+    mut answers: Vec<Answer>,
+    mut next: impl AsyncFnMut(&[Target]) -> Vec<Answer>,
+) -> ExitCode {
     let clears = args.watch && !args.json && io::stdout().is_terminal();
     let connection = args.remote.connection();
     let at = Bootstrap::In(None, &connection);
     let mut known = Vec::new();
     loop {
-        let answers = query(client, &known).await;
         let quorum = Quorum::new(&answers);
         let findings = contradictions(&quorum, None);
         let now = jiff::Timestamp::now().as_millisecond();
@@ -127,6 +165,7 @@ async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
             known = addressed.collect();
         }
         tokio::time::sleep(WATCH_PAUSE).await;
+        answers = next(&known).await;
     }
 }
 

@@ -85,7 +85,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
         "isVoter": (!quorum.voters.is_empty()).then_some(member.voter.is_some()),
         "error": member.error,
         "role": view.map_or(unreachable, |_| role.as_ref().map(RoleName::as_str)),
-        "implementation": view.and_then(VoterFacts::implementation),
+        "implementation": view.and_then(VoterFacts::implementation).filter(|_| !quorum.is_forwarded()),
         "epoch": view.and_then(VoterFacts::epoch),
         "leaderId": view.and_then(VoterFacts::leader).map(|id| id.0),
         "highWatermark": view.and_then(VoterFacts::high_watermark),
@@ -155,7 +155,10 @@ pub(super) fn text(
         (true, true) => lines.push("The leader reports that all voters fetch.".to_owned()),
         (false, _) => {}
     }
-    if quorum.is_outside {
+    if quorum.is_forwarded() {
+        lines
+            .push("Not checked: the voters' views. A broker has passed on this report.".to_owned());
+    } else if quorum.is_outside {
         let addresses = quorum.members.iter().filter_map(|it| it.address.as_ref());
         lines.push(format!(
             "The report is incomplete: no advertised address works from here ({}). That is normal \

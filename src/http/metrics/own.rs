@@ -76,8 +76,8 @@ fn node(out: &mut Text, facts: &Facts) {
         .set(u8::from(facts.why_not_ready().is_none()));
     out.metric("commits_stalled", "1 if the quorum cannot commit")
         .set(u8::from(health::why_stalled(status).is_some()));
-    out.metric("view_incomplete", "1 if an observer skipped metadata")
-        .set(u8::from(status.incomplete.is_some()));
+    out.metric("view_incomplete", "1 if an observer lacks metadata")
+        .set(u8::from(!facts.is_complete()));
     out.metric("log_start_offset", "The start of this node's log")
         .set(status.log_start);
     out.metric("log_size_bytes", "The size of this node's log")

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use crate::http::facts::Facts;
 
-/// The ends of the names that count brokers and partitions.
+/// Parts of the names that count brokers and partitions.
 const COUNTS: [&str; 9] = [
     "kraftd_partitions",
     "_activebrokercount",
@@ -17,20 +17,61 @@ const COUNTS: [&str; 9] = [
     "_preferredreplicaimbalancecount",
 ];
 
+/// Parts of the names that need the metadata log.
+const OF_LOG: [&str; 9] = [
+    "kraftd_log_",
+    "kraftd_sick_brokers",
+    "kraftd_demoted_brokers",
+    "_log_end_",
+    "_lastapplied",
+    "_lastcommitted",
+    "_controlledshutdownbrokercount",
+    "_controllerstats_",
+    "_snapshotemitter_",
+];
+/// Parts of the names that need a report of the leader.
+const OF_REPORT: [&str; 4] = [
+    "kraftd_commits_stalled",
+    "_current_epoch",
+    "_high_watermark",
+    "_number_of_",
+];
+const OF_LEADER: [&str; 2] = ["_current_leader", "_currentcontrollerid"];
+
 #[derive(Default)]
 pub(super) struct Unknown {
-    /// The metadata lacks changes.
-    counts: bool,
+    absent: Vec<&'static str>,
+    /// These metrics are lower bounds, so only a value above 0 says something.
+    bounds: Vec<&'static str>,
 }
 
 impl Unknown {
     pub(super) fn of(facts: &Facts) -> Self {
-        Self {
-            counts: facts.status.lacks_content(),
+        let mut unknown = Self::default();
+        if facts.status.lacks_content() {
+            unknown.absent.extend(COUNTS);
         }
+        let Some(view) = facts.cluster.source.broker_view() else {
+            return unknown;
+        };
+        unknown.absent.extend(OF_LOG);
+        unknown.bounds.push("_currentmetadataversion");
+        if view.report.is_none() {
+            unknown.absent.extend(OF_REPORT);
+            unknown
+                .absent
+                .extend(OF_LEADER.iter().filter(|_| !view.is_isolated()));
+        }
+        if view.doubt(&facts.metadata.image).is_some() {
+            unknown.bounds.extend(COUNTS);
+        } else if view.topics_without_settings > 0 {
+            unknown.bounds.push("kraftd_partitions");
+        }
+        unknown
     }
 
-    pub(super) fn hides(&self, name: &str, _value: &impl Display) -> bool {
-        self.counts && COUNTS.iter().any(|end| name.ends_with(end))
+    pub(super) fn hides(&self, name: &str, value: &impl Display) -> bool {
+        let is_in = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
+        is_in(&self.absent) || (is_in(&self.bounds) && value.to_string() == "0")
     }
 }

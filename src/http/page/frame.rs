@@ -122,6 +122,7 @@ fn header(page: &Page<'_>) -> Markup {
                 }
                 span.dim {
                     @if status.source.is_some() { "read from a node's files" }
+                    @else if status.brokers.is_some() { "seen through the brokers" }
                     @else if status.only_observes { "seen by an observer" }
                     @else { "seen by controller " (status.node_id.0) ", " (status.role.as_str()) }
                     @if let Some(id) = leader {

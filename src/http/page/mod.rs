@@ -120,7 +120,15 @@ pub(super) fn respond(
 
 fn view(page: &Page<'_>) -> Result<Markup, Error> {
     page.query.read("period", timeline::parse_period)?;
+    let brokers = page.facts.cluster.source.broker_view();
     Ok(match page.view() {
+        "configs" | "quotas" | "users" | "tokens" if brokers.is_some() => html! {
+            p.empty { "This list needs the metadata log, which only the controllers serve." }
+        },
+        "acls" if brokers.is_some_and(|view| !view.knows_acls) => html! {
+            p.empty { "A broker lists the ACLs only with DESCRIBE on the cluster." }
+        },
+        "quorum" if brokers.is_some() => nodes::quorum(page, Size::Full),
         "" => overview(page),
         "search" => search(page),
         "quorum" => html! { (nodes::quorum(page, Size::Full)) (nodes::controllers(page)) },

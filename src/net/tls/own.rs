@@ -14,7 +14,7 @@ use super::expiry::Expiry;
 use super::x509::{Certificate, Name, PublicKey};
 use super::{host, signature, words};
 use crate::auth::pkcs::der::Value;
-use crate::types::{Timestamp, quote};
+use crate::types::quote;
 
 const USABLE: &str =
     "usable types are RSA from 2048 bits, EC on P-256, P-384 or P-521, and Ed25519";

@@ -112,8 +112,16 @@ pub struct Status {
     /// Of an observer that reads the files of another node. It knows nothing else of the quorum
     /// than `leader`, `epoch` and `kraft_version`.
     pub source: Option<SourceState>,
+    /// Of an observer that has only what the brokers tell. Its log is a journal of its own.
+    pub brokers: Option<BrokersState>,
     /// Of an observer that rehearses.
     pub rehearsed: Option<crate::controller::rehearsal::Counts>,
+}
+
+#[derive(Clone, Debug)]
+pub struct BrokersState {
+    /// Why the metadata may be outdated, as a sentence.
+    pub why_old: Option<String>,
 }
 
 /// The files that an observer follows.

@@ -1,12 +1,24 @@
 //! Queries the bootstrap servers for the id and the controllers of their cluster.
 
-use tokio::task::JoinSet;
+use std::time::Duration;
 
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::fallback::Standby;
+use super::home::Home;
+use super::{Observer, PAUSE};
 use crate::config::HostPort;
 use crate::raft::CallFault;
+use crate::runtime::monitor::Monitor;
 use crate::server::PeerSettings;
 use crate::server::peer::{Cluster, Connection, PeerError, visit};
 use crate::types::ErrorCode;
+use crate::types::{Failure, FailureKind};
+
+/// The longest pauses between two attempts: the controllers log each failed login.
+const PAUSE_MAX: Duration = Duration::from_secs(8);
+const STANDBY_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// How far a request came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,4 +104,104 @@ async fn describe(
             format!("DescribeCluster failed with {code}; check the quorum with `kraftd quorum`"),
         ),
     }))
+}
+
+impl Observer {
+    /// Returns the cluster id, and adds the cluster's other controllers to the bootstrap servers:
+    /// the log of a static quorum does not have its voters.
+    pub(super) async fn find_cluster(
+        &mut self,
+        home: &Home<'_>,
+        monitor: &Monitor,
+        standby: Option<&Standby>,
+        why_hidden: Option<Failure>,
+    ) -> Result<String, Failure> {
+        if let Some(why) = why_hidden {
+            standby.ok_or_else(|| why.clone())?.set_obstacle(&why.text);
+            monitor.set_obstacle(Some("It waits for the response of a broker"));
+            return std::future::pending().await;
+        }
+        let stored = home.identity()?.and_then(|identity| identity.cluster_id);
+        monitor.set_obstacle(Some("It waits for the response of a controller"));
+        self.client.start().await?;
+        let (id, controllers) = self
+            .await_controller(home, stored.as_ref(), monitor, standby)
+            .await?;
+        if let Some(other) = self.cluster_id.as_ref().filter(|given| **given != id) {
+            return Err(format!(
+                "The controllers are of cluster {id}, but --cluster-id is {other}"
+            )
+            .into());
+        }
+        self.check_copy(stored.as_ref(), &id)?;
+        let servers = &mut self.client.config.quorum.bootstrap_servers;
+        servers.extend(controllers);
+        servers.sort();
+        servers.dedup();
+        Ok(id)
+    }
+
+    /// With a `standby`, closed controllers do not end the observer.
+    async fn await_controller(
+        &mut self,
+        home: &Home<'_>,
+        stored: Option<&String>,
+        monitor: &Monitor,
+        standby: Option<&Standby>,
+    ) -> Result<(String, Vec<HostPort>), Failure> {
+        let known = self.cluster_id.as_ref().or(stored);
+        let must_fetch = self.copies_once || (standby.is_some() && known.is_some());
+        let (mut attempts, mut pause) = (0_u64, PAUSE);
+        loop {
+            let client = &mut self.client;
+            let found = discover(
+                &client.settings,
+                &client.servers,
+                must_fetch,
+                known.is_some(),
+            );
+            let (obstacle, why) = match found.await {
+                Ok(cluster) => {
+                    let advertised = Vec::from_iter(cluster.controllers.into_values());
+                    let entrances = &mut client.settings.entrances;
+                    entrances.retain(|address| !advertised.contains(address));
+                    return Ok((cluster.id, advertised));
+                }
+                Err((obstacle, why)) => (obstacle, client.reword(&why)),
+            };
+            // A stored copy shows the last state during an outage of the controllers.
+            let is_closed = obstacle <= Obstacle::FetchDenied
+                && (obstacle != Obstacle::NoResponse || stored.is_none());
+            let standby = standby.filter(|_| is_closed && known.is_some());
+            standby.inspect(|standby| standby.set_obstacle(&why));
+            match (obstacle, known) {
+                _ if standby.is_some() && attempts == 0 => tracing::info!("{why}; trying again"),
+                _ if standby.is_some() => {}
+                (Obstacle::WrongPort, _) => return Err(FailureKind::Unreachable.with(why)),
+                (Obstacle::NoResponse, _) | (Obstacle::Rejected, None) if self.copies_once => {
+                    return Err(FailureKind::Unreachable.with(why));
+                }
+                (Obstacle::Unsupported, None) if self.copies_once => {
+                    return Err(FailureKind::Rejected.with(why));
+                }
+                (Obstacle::FetchDenied, _) => return Err(FailureKind::Denied.with(why)),
+                (Obstacle::Denied, None) => return Err(FailureKind::Hidden.with(why)),
+                (_, Some(id)) => {
+                    tracing::info!("{why}; continuing with the id {id}");
+                    if is_closed && self.follow.is_some() {
+                        tracing::warn!("--follow needs the log, which only the controllers serve");
+                    }
+                    return Ok((id.clone(), home.controllers()));
+                }
+                (_, None) if attempts.is_multiple_of(10) => tracing::warn!("{why}; trying again"),
+                (_, None) => {}
+            }
+            monitor.set_obstacle(Some(&why));
+            attempts += 1;
+            sleep(pause).await;
+            pause = standby
+                .map_or(PAUSE_MAX, |_| STANDBY_PAUSE_MAX)
+                .min(pause * 2);
+        }
+    }
 }

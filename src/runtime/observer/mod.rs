@@ -3,8 +3,10 @@
 
 mod discovery;
 mod download;
+mod fallback;
 mod follow;
 mod home;
+mod journal;
 pub mod mirror;
 mod rehearse;
 mod sickness;
@@ -48,8 +50,7 @@ pub use self::sickness::Entrance;
 /// The first pause between two attempts to find the cluster, and the time between two checks of the
 /// directory.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause between two attempts: the controllers log each failed login.
-const PAUSE_MAX: Duration = Duration::from_secs(8);
+
 /// How long a stop waits for the reader of stdout.
 const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -108,7 +109,7 @@ impl Observer {
             return self.mirror(path, shell).await.map(|()| None);
         }
         let dir = self.dir.clone();
-        let mut home = Home::check(&dir, &self.client.foreign_dirs)?;
+        let home = Home::check(&dir, &self.client.foreign_dirs)?;
         if home.is_of_source() {
             follow::forget_source(&dir, self.follow.as_ref())?;
         }
@@ -121,23 +122,38 @@ impl Observer {
         let monitor = Monitor::start(&self.client.secured)?;
         let published = Arc::clone(&self.client.secured.published);
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
+        let standby = self.start_fallback(&live, &monitor, shell.clock).await?;
+        let why_hidden = self
+            .brokers
+            .as_mut()
+            .and_then(|entrance| entrance.why_hidden.take());
         sickness::spawn(&self.client, self.brokers.take(), &live);
         let cluster_id = tokio::select! {
             () = shell.signals.stop.received() => return Ok(None),
-            found = self.find_cluster(&home, &monitor) => found?,
+            found = self.find_cluster(&home, &monitor, standby.as_ref(), why_hidden) => found?,
         };
+        self.follow_log(home, shell, &live, &monitor, &cluster_id)
+            .await
+    }
+
+    /// Runs the node, and another one after the deletion of its directory.
+    async fn follow_log<'a>(
+        &'a self,
+        mut home: Home<'a>,
+        mut shell: Shell,
+        live: &Arc<Live>,
+        monitor: &Monitor,
+        cluster_id: &str,
+    ) -> Result<Option<Offset>, Failure> {
+        let dir = &self.dir;
         loop {
             let config = &self.client.config;
-            home.prepare(
-                &cluster_id,
-                config.node_id,
-                &config.quorum.bootstrap_servers,
-            )?;
+            home.prepare(cluster_id, config.node_id, &config.quorum.bootstrap_servers)?;
             if self.wants_history && home.is_empty() {
                 monitor.set_obstacle(Some("It looks for the leader and copies its log"));
                 let copied = tokio::select! {
                     () = shell.signals.stop.received() => return Ok(None),
-                    copied = self.download(&home, &cluster_id) => copied,
+                    copied = self.download(&home, cluster_id) => copied,
                 };
                 match copied {
                     Ok(end) if self.copies_once => return Ok(Some(end.prev())),
@@ -147,17 +163,17 @@ impl Observer {
                 }
             }
             monitor.set_obstacle(None);
-            let running = self.start(&home, &shell, &live, &monitor).await?;
+            let running = self.start(&home, &shell, live, monitor).await?;
             monitor.set_obstacle(Some("It waits for a leader to send the metadata log"));
             match self
-                .supervise(running, &home, &mut shell, &live, &monitor)
+                .supervise(running, &home, &mut shell, live, monitor)
                 .await?
             {
                 Cause::Stopped => return Ok(None),
                 Cause::Copied => {
                     let mut end = live.published().end;
                     if self.wants_history && live.published().log_start > Offset::ZERO {
-                        match self.download(&home, &cluster_id).await {
+                        match self.download(&home, cluster_id).await {
                             Ok(newer) => end = newer,
                             Err(why) => stderr::say(&format!("kraftd: {NO_HISTORY}: {why}")),
                         }
@@ -170,7 +186,7 @@ impl Observer {
             }
             // The deletion may still be in progress.
             sleep(PAUSE).await;
-            home = Home::check(&dir, &self.client.foreign_dirs)?;
+            home = Home::check(dir, &self.client.foreign_dirs)?;
         }
     }
 
@@ -183,71 +199,6 @@ impl Observer {
         let adds_newest = !self.copies_once;
         home.replace_log(async move |dir| leader.copy(dir, adds_newest).await)
             .await
-    }
-
-    /// Returns the cluster id, and adds the cluster's other controllers to the bootstrap servers:
-    /// the log of a static quorum does not have its voters.
-    async fn find_cluster(
-        &mut self,
-        home: &Home<'_>,
-        monitor: &Monitor,
-    ) -> Result<String, Failure> {
-        let stored = home.identity()?.and_then(|it| it.cluster_id);
-        let known = self.cluster_id.as_ref().or(stored.as_ref());
-        monitor.set_obstacle(Some("It waits for the response of a controller"));
-        self.client.start().await?;
-        let (mut attempts, mut pause) = (0_u64, PAUSE);
-        let (id, controllers) = loop {
-            let client = &mut self.client;
-            let found = discover(
-                &client.settings,
-                &client.servers,
-                self.copies_once,
-                known.is_some(),
-            );
-            let (obstacle, why) = match found.await {
-                Ok(cluster) => {
-                    let advertised = Vec::from_iter(cluster.controllers.into_values());
-                    let entrances = &mut client.settings.entrances;
-                    entrances.retain(|it| !advertised.contains(it));
-                    break (cluster.id, advertised);
-                }
-                Err((obstacle, why)) => (obstacle, client.reword(&why)),
-            };
-            match (obstacle, known) {
-                (Obstacle::WrongPort, _) => return Err(FailureKind::Unreachable.with(why)),
-                (Obstacle::NoResponse, _) | (Obstacle::Rejected, None) if self.copies_once => {
-                    return Err(FailureKind::Unreachable.with(why));
-                }
-                (Obstacle::Unsupported, None) if self.copies_once => {
-                    return Err(FailureKind::Rejected.with(why));
-                }
-                (Obstacle::FetchDenied, _) => return Err(FailureKind::Denied.with(why)),
-                (Obstacle::Denied, None) => return Err(FailureKind::Hidden.with(why)),
-                (_, Some(id)) => {
-                    tracing::info!("{why}; continuing with the id {id}");
-                    break (id.clone(), home.controllers());
-                }
-                (_, None) if attempts.is_multiple_of(10) => tracing::warn!("{why}; trying again"),
-                (_, None) => {}
-            }
-            monitor.set_obstacle(Some(&why));
-            attempts += 1;
-            sleep(pause).await;
-            pause = PAUSE_MAX.min(pause * 2);
-        };
-        if let Some(other) = self.cluster_id.as_ref().filter(|it| **it != id) {
-            return Err(format!(
-                "The controllers are of cluster {id}, but --cluster-id is {other}"
-            )
-            .into());
-        }
-        self.check_copy(stored.as_ref(), &id)?;
-        let servers = &mut self.client.config.quorum.bootstrap_servers;
-        servers.extend(controllers);
-        servers.sort();
-        servers.dedup();
-        Ok(id)
     }
 
     async fn open(

@@ -18,6 +18,7 @@ use crate::runtime::logins::broker_client;
 use crate::runtime::meter::Duty;
 use crate::server::PeerSettings;
 use crate::server::brokers::Rounds;
+use crate::types::Failure;
 use crate::types::NodeId;
 use crate::types::reason::Reason;
 
@@ -31,12 +32,24 @@ const WARN_PAUSE: Duration = Duration::from_secs(3_600);
 pub struct Entrance {
     pub client: Client,
     pub addresses: BTreeMap<NodeId, HostPort>,
+    /// Why the addresses of the controllers are unknown.
+    pub why_hidden: Option<Failure>,
 }
 
-/// Only HTTP shows the diagnoses. The task ends with the process.
+/// Only HTTP shows the measurements.
+pub(super) fn measures(own: &Client) -> bool {
+    let action = own
+        .config
+        .originals
+        .get(SICK_ACTION)
+        .map(|value| value.0.trim());
+    own.secured.http.is_some() && Action::of(action) != Action::Off
+}
+
+/// The task ends with the process.
 pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
     let value = |key| own.config.originals.get(key).map(|it| it.0.trim());
-    if own.secured.http.is_none() || Action::of(value(SICK_ACTION)) == Action::Off {
+    if !measures(own) {
         return;
     }
     let file = value(BROKER_CLIENT_CONFIG);

@@ -23,8 +23,6 @@ use crate::wire::raft::client_requests::{self as apis, Api};
 use crate::wire::raft::client_responses::Garbage;
 use crate::wire::shapes;
 
-/// The bit of DESCRIBE_CONFIGS among the authorized operations.
-const MAY_DESCRIBE_CONFIGS: i32 = 1 << 10;
 /// Beyond these limits, a broker's report of its directories is invalid.
 const DIRECTORIES_MAX: usize = 256;
 const VOLUME_BYTES_MAX: i64 = i64::MAX / 1_000;
@@ -39,34 +37,9 @@ pub type Reassignments = BTreeMap<Position, [Vec<i32>; 2]>;
 pub struct Page {
     pub partitions: Vec<(String, PartitionRecord)>,
     pub next: Option<Position>,
-    /// The topics on which the user lacks DESCRIBE_CONFIGS.
-    pub without_settings: Vec<String>,
 }
 
 impl Connection {
-    /// The topics on which the user has DESCRIBE, by name. The broker logs no denial for the
-    /// others. `None` if the list is too long.
-    pub async fn list_topics(&mut self) -> Result<Option<Vec<String>>, PeerError> {
-        let request = m::MetadataRequest::default().with_topics(None);
-        let body = |version, out: &mut BytesMut| apis::put(&request, version, out);
-        let (version, body) = self.send(apis::METADATA, body).await?;
-        let response = decode::<m::MetadataResponse>(
-            std::slice::from_ref(&shapes::METADATA_RESPONSE),
-            version,
-            body,
-        );
-        Ok(response.ok().map(|response| {
-            let mut names = Vec::from_iter(
-                response
-                    .topics
-                    .iter()
-                    .filter_map(|topic| Some(topic.name.as_ref()?.to_string())),
-            );
-            names.sort_unstable();
-            names
-        }))
-    }
-
     /// The log directories; `None` without DESCRIBE on the cluster.
     pub async fn list_directories(
         &mut self,
@@ -123,18 +96,7 @@ impl Connection {
             })
         });
         let partitions = partitions.collect();
-        let closed = response
-            .topics
-            .iter()
-            .filter(|topic| topic.topic_authorized_operations & MAY_DESCRIBE_CONFIGS == 0);
-        let without_settings = closed
-            .filter_map(|topic| Some(topic.name.as_ref()?.to_string()))
-            .collect();
-        Ok(Page {
-            partitions,
-            next,
-            without_settings,
-        })
+        Ok(Page { partitions, next })
     }
 
     /// Needs DESCRIBE on the cluster, and an active controller.
@@ -260,7 +222,7 @@ impl Connection {
     }
 
     /// For a response with one of `shapes`, and more elements than controllers send.
-    async fn call_large<M: Decodable>(
+    pub(super) async fn call_large<M: Decodable>(
         &mut self,
         api: Api,
         request: &impl Encodable,
@@ -272,7 +234,11 @@ impl Connection {
     }
 }
 
-fn decode<M: Decodable>(shapes: &[Shape], version: i16, mut body: Bytes) -> Result<M, Garbage> {
+pub(super) fn decode<M: Decodable>(
+    shapes: &[Shape],
+    version: i16,
+    mut body: Bytes,
+) -> Result<M, Garbage> {
     if !shapes
         .iter()
         .any(|shape| shape.check(&body, version).is_ok())
@@ -327,19 +293,25 @@ fn layer((key, value, source): (&StrBytes, &Option<StrBytes>, i8)) -> Option<Lay
     })
 }
 
-fn ids(brokers: &[m::BrokerId]) -> Vec<i32> {
+pub(super) fn ids(brokers: &[m::BrokerId]) -> Vec<i32> {
     brokers.iter().map(|it| it.0).collect()
 }
 
 /// An offline replica is in the lost directory.
+pub(super) fn directories(replicas: &[m::BrokerId], offline: &[m::BrokerId]) -> Vec<Uuid> {
+    Vec::from_iter(replicas.iter().map(|id| {
+        if offline.contains(id) {
+            DIR_LOST
+        } else {
+            DIR_UNASSIGNED
+        }
+    }))
+}
+
 fn record(
     topic_id: Uuid,
     it: &described::DescribeTopicPartitionsResponsePartition,
 ) -> PartitionRecord {
-    let directory = |id| match it.offline_replicas.contains(id) {
-        true => DIR_LOST,
-        false => DIR_UNASSIGNED,
-    };
     PartitionRecord {
         topic_id,
         partition_id: it.partition_index,
@@ -347,7 +319,7 @@ fn record(
         isr: ids(&it.isr_nodes),
         leader: it.leader_id.0,
         leader_epoch: it.leader_epoch,
-        directories: it.replica_nodes.iter().map(directory).collect(),
+        directories: directories(&it.replica_nodes, &it.offline_replicas),
         eligible_leader_replicas: it.eligible_leader_replicas.as_deref().map(ids),
         last_known_elr: it.last_known_elr.as_deref().map(ids),
         ..PartitionRecord::default()

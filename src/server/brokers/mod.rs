@@ -1,6 +1,7 @@
 //! The client for brokers: probes of their ports, and queries about their logs and settings. It
 //! uses the connections and logins of `peer`.
 
+mod cluster;
 mod kept;
 pub mod listing;
 pub mod log_ends;

@@ -117,6 +117,13 @@ impl Connection {
         self
     }
 
+    /// For each further request.
+    #[must_use]
+    pub const fn with_timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
     pub(super) async fn agree_on_versions(&mut self, deadline: Instant) -> Result<(), PeerError> {
         while !self.protocol.is_open() {
             let frame = in_time(deadline, self.exchange()).await?;
@@ -146,7 +153,7 @@ impl Connection {
     }
 
     /// Whether the login still lasts.
-    pub(in crate::server) fn is_logged_in(&self) -> bool {
+    pub fn is_logged_in(&self) -> bool {
         self.renew_at.is_none_or(|it| Instant::now() < it)
     }
 

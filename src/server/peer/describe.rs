@@ -38,6 +38,27 @@ pub struct Cluster {
     pub racks: BTreeMap<NodeId, String>,
 }
 
+impl Cluster {
+    pub(in crate::server) fn of(response: &m::DescribeClusterResponse) -> Result<Self, ErrorCode> {
+        if response.error_code != 0 {
+            return Err(ErrorCode::of(response.error_code));
+        }
+        let controllers = response.brokers.iter().filter_map(|node| {
+            let (host, port) = responses::endpoint(&node.host, node.port)?;
+            Some((NodeId(node.broker_id.0), HostPort { host, port }))
+        });
+        let nodes = response.brokers.iter();
+        let racks = nodes
+            .filter_map(|node| Some((NodeId(node.broker_id.0), node.rack.as_ref()?.to_string())));
+        Ok(Self {
+            racks: racks.collect(),
+            id: response.cluster_id.to_string(),
+            leader: Some(NodeId(response.controller_id.0)).filter(|id| id.0 >= 0),
+            controllers: controllers.collect(),
+        })
+    }
+}
+
 /// The response to ApiVersions.
 #[derive(Clone, Debug, Default)]
 pub struct Features {
@@ -107,22 +128,7 @@ impl Connection {
         let shape = &shapes::DESCRIBE_CLUSTER_RESPONSE;
         let response: m::DescribeClusterResponse =
             self.call(apis::DESCRIBE_CLUSTER, &request, shape).await?;
-        if response.error_code != 0 {
-            return Ok(Err(ErrorCode::of(response.error_code)));
-        }
-        let controllers = response.brokers.iter().filter_map(|it| {
-            let (host, port) = responses::endpoint(&it.host, it.port)?;
-            Some((NodeId(it.broker_id.0), HostPort { host, port }))
-        });
-        let nodes = response.brokers.iter();
-        let racks =
-            nodes.filter_map(|it| Some((NodeId(it.broker_id.0), it.rack.as_ref()?.to_string())));
-        Ok(Ok(Cluster {
-            racks: racks.collect(),
-            id: response.cluster_id.to_string(),
-            leader: Some(NodeId(response.controller_id.0)).filter(|id| id.0 >= 0),
-            controllers: controllers.collect(),
-        }))
+        Ok(Cluster::of(&response))
     }
 
     /// Needs no permission.

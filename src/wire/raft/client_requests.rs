@@ -72,7 +72,16 @@ pub(crate) const DESCRIBE_ACLS: Api = api(ApiKey::DescribeAcls, (3, 3), 2);
 /// From this version on, a broker also lists the fenced brokers (KIP-1073).
 pub(crate) const LIST_FENCED: Api = api(ApiKey::DescribeCluster, (2, 2), 0);
 
-pub(crate) const APIS: [Api; 24] = [
+/// Never sent. Only a broker with ZooKeeper offers it.
+pub(crate) const LEADER_AND_ISR: Api = Api {
+    key: 4,
+    min: 0,
+    max: 7,
+    flexible_since: 4,
+};
+
+pub(crate) const APIS: [Api; 25] = [
+    LEADER_AND_ISR,
     FETCH,
     API_VERSIONS,
     IDENTIFY,

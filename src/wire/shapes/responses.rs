@@ -298,6 +298,7 @@ pub(crate) static DESCRIBE_CLUSTER_RESPONSE: Shape = Shape {
                 field("Host", Str),
                 field("Port", Int32),
                 field("Rack", Str).nullable(),
+                field("IsFenced", Bool).since(2),
             ])),
         ),
         field("ClusterAuthorizedOperations", Int32),

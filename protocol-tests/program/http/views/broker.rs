@@ -2,7 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -18,15 +18,19 @@ const GIB: i64 = 1 << 30;
 /// The source of a value in DescribeConfigs.
 const FILE: i8 = 4;
 const INVALID_REQUEST: i16 = 42;
-/// With their highest versions, as in Kafka 3.9.
-const APIS: [(ApiKey, i16); 7] = [
+/// With their highest versions, as in Kafka 4.0.
+const APIS: [(ApiKey, i16); 11] = [
+    (ApiKey::Metadata, 12),
+    (ApiKey::DescribeAcls, 3),
+    (ApiKey::ListPartitionReassignments, 0),
+    (ApiKey::DescribeQuorum, 2),
     (ApiKey::Fetch, 17),
     (ApiKey::ListOffsets, 7),
     (ApiKey::ApiVersions, 4),
     (ApiKey::OffsetForLeaderEpoch, 4),
     (ApiKey::DescribeConfigs, 4),
     (ApiKey::DescribeLogDirs, 4),
-    (ApiKey::DescribeCluster, 1),
+    (ApiKey::DescribeCluster, 2),
 ];
 
 /// What is true of a broker.
@@ -37,6 +41,12 @@ pub(super) struct Broker {
     pub advertised_port: u16,
     /// It asks to be fenced, and keeps answering.
     pub is_fenced: bool,
+    /// Its metadata does not advance.
+    pub is_stale: bool,
+    /// It gets no answer to a request that it forwards.
+    pub is_isolated: bool,
+    /// Those in its log directories. Clients see only `orders`.
+    pub topics: Vec<&'static str>,
     pub volumes: i64,
     pub used_percent: i64,
     /// The lines of its file.
@@ -51,6 +61,9 @@ impl Broker {
             port,
             advertised_port: port,
             volumes: 1,
+            is_stale: false,
+            is_isolated: false,
+            topics: vec!["orders"],
             is_fenced: false,
             used_percent: 10,
             file: file.to_vec(),
@@ -70,6 +83,7 @@ struct Shared {
     leader: Mutex<u16>,
     metadata_end: AtomicI64,
     has_ended: AtomicBool,
+    unanswered: AtomicUsize,
 }
 
 impl Brokers {
@@ -80,6 +94,7 @@ impl Brokers {
             leader: Mutex::new(leader),
             metadata_end: AtomicI64::new(0),
             has_ended: AtomicBool::new(false),
+            unanswered: AtomicUsize::new(0),
         });
         let followers = Vec::from_iter(brokers.iter().cloned().map(|broker| {
             let listener = TcpListener::bind((HOST, broker.port)).unwrap();
@@ -94,6 +109,11 @@ impl Brokers {
             thread::spawn(move || follower.follow(&beat))
         }));
         Self { shared, followers }
+    }
+
+    /// The requests that isolated brokers have got.
+    pub(super) fn unanswered(&self) -> usize {
+        self.shared.unanswered.load(Relaxed)
     }
 }
 
@@ -153,6 +173,10 @@ impl Shared {
         m::RequestHeader::decode(&mut frame, key.request_header_version(version)).ok()?;
         let header = m::ResponseHeader::default().with_correlation_id(start.get_i32());
         let header = encoded(&header, key.response_header_version(version));
+        if broker.is_isolated && key == ApiKey::DescribeQuorum {
+            self.unanswered.fetch_add(1, Relaxed);
+            return Some(());
+        }
         let body = self.answer(broker, key, version, &mut frame)?;
         let length = u32::try_from(header.len() + body.len()).ok()?.to_be_bytes();
         stream
@@ -162,8 +186,17 @@ impl Shared {
 
     fn answer(&self, own: &Broker, key: ApiKey, version: i16, body: &mut Bytes) -> Option<Vec<u8>> {
         Some(match key {
-            ApiKey::ApiVersions => encoded(&self.versions(), version.min(4)),
-            ApiKey::DescribeCluster => encoded(&self.cluster(), version),
+            ApiKey::ApiVersions => encoded(&self.versions(own), version.min(4)),
+            ApiKey::Metadata => encoded(&self.metadata(), version),
+            ApiKey::DescribeQuorum => self.forward::<m::DescribeQuorumRequest>(version, body)?,
+            ApiKey::DescribeAcls => self.forward::<m::DescribeAclsRequest>(version, body)?,
+            ApiKey::ListPartitionReassignments => {
+                self.forward::<m::ListPartitionReassignmentsRequest>(version, body)?
+            }
+            ApiKey::DescribeCluster => encoded(
+                &self.cluster(&Decodable::decode(body, version).ok()?),
+                version,
+            ),
             ApiKey::DescribeLogDirs => encoded(&own.directories(), version),
             ApiKey::DescribeConfigs => encoded(
                 &own.settings(Decodable::decode(body, version).ok()?),
@@ -176,24 +209,53 @@ impl Shared {
         })
     }
 
-    fn versions(&self) -> m::ApiVersionsResponse {
+    fn forward<R: Request>(&self, version: i16, body: &mut Bytes) -> Option<Vec<u8>> {
+        Some(encoded(
+            &self.call(version, &R::decode(body, version).ok()?),
+            version,
+        ))
+    }
+
+    fn metadata(&self) -> m::MetadataResponse {
+        let partitions = assignment(&self.brokers).map(|(index, replicas)| {
+            m::metadata_response::MetadataResponsePartition::default()
+                .with_partition_index(index)
+                .with_leader_id(replicas[0])
+                .with_leader_epoch(0)
+                .with_isr_nodes(replicas.clone())
+                .with_replica_nodes(replicas)
+        });
+        let topic = m::metadata_response::MetadataResponseTopic::default()
+            .with_name(Some(m::TopicName("orders".into())))
+            .with_topic_id(uuid::Uuid::from_u128(77 << 64))
+            .with_topic_authorized_operations(i32::MAX)
+            .with_partitions(partitions.collect());
+        m::MetadataResponse::default().with_topics(vec![topic])
+    }
+
+    fn versions(&self, own: &Broker) -> m::ApiVersionsResponse {
         let apis = APIS.map(|(key, version)| {
             let api = m::api_versions_response::ApiVersion::default();
             api.with_api_key(key as i16).with_max_version(version)
         });
         m::ApiVersionsResponse::default()
             .with_api_keys(apis.into())
-            .with_finalized_features_epoch(self.metadata_end.load(Relaxed) - 1)
+            .with_finalized_features_epoch(if own.is_stale {
+                1
+            } else {
+                self.metadata_end.load(Relaxed) - 1
+            })
     }
 
-    fn cluster(&self) -> m::DescribeClusterResponse {
+    fn cluster(&self, request: &m::DescribeClusterRequest) -> m::DescribeClusterResponse {
         let brokers = self
             .brokers
             .iter()
-            .filter(|broker| !broker.is_fenced)
+            .filter(|broker| !broker.is_fenced || request.include_fenced_brokers)
             .map(|broker| {
                 m::describe_cluster_response::DescribeClusterBroker::default()
                     .with_broker_id(broker.id.into())
+                    .with_is_fenced(broker.is_fenced)
                     .with_host(HOST.into())
                     .with_port(broker.advertised_port.into())
             });
@@ -207,8 +269,13 @@ impl Broker {
     fn directories(&self) -> m::DescribeLogDirsResponse {
         let volumes = (0..self.volumes).map(|number| {
             let total = (100 + number) * GIB;
+            let topics = self.topics.iter().map(|name| {
+                m::describe_log_dirs_response::DescribeLogDirsTopic::default()
+                    .with_name(m::TopicName((*name).into()))
+            });
             m::describe_log_dirs_response::DescribeLogDirsResult::default()
                 .with_log_dir(format!("/data/{number}").into())
+                .with_topics(topics.collect())
                 .with_total_bytes(total)
                 .with_usable_bytes(total / 100 * (100 - self.used_percent))
         });
@@ -239,6 +306,20 @@ impl Broker {
         });
         m::DescribeConfigsResponse::default().with_results(results.collect())
     }
+}
+
+/// The replicas of each partition of `orders`.
+pub(super) fn assignment(brokers: &[Broker]) -> impl Iterator<Item = (i32, Vec<m::BrokerId>)> {
+    let ids = brokers
+        .iter()
+        .filter(|broker| !broker.is_fenced)
+        .map(|broker| broker.id.into());
+    (0..4).map(move |index| {
+        (
+            index,
+            ids.clone().cycle().skip(index as usize).take(3).collect(),
+        )
+    })
 }
 
 fn empty_logs(request: m::ListOffsetsRequest) -> m::ListOffsetsResponse {

@@ -1,6 +1,7 @@
 //! One cluster gets one answer: from the commands, from the page of each node, and in the metrics.
 
 mod broker;
+mod clients_port;
 mod site;
 
 use std::collections::BTreeSet;
@@ -18,6 +19,8 @@ struct Scene {
     /// `status` for one of these brokers must not say "Healthy".
     troubled_brokers: &'static [i32],
     can_leader_stop: bool,
+    /// The problems in the views from the brokers, if they differ.
+    without_log: Option<&'static [&'static str]>,
     /// Only a view at the listener of the clients can know the problems.
     is_of_clients: bool,
 }
@@ -27,6 +30,7 @@ const CALM: Scene = Scene {
     problems: &[],
     troubled_brokers: &[],
     can_leader_stop: true,
+    without_log: None,
     is_of_clients: false,
 };
 
@@ -48,7 +52,7 @@ fn covers(status: &Value, other: &Value) -> bool {
     );
     checks(other)
         .iter()
-        .all(|check| found.contains(check) || unchecked.contains(check))
+        .all(|check| check == "partial-view" || found.contains(check) || unchecked.contains(check))
 }
 
 /// In all scenes, each node runs, no disk has failed, and no replica advances.
@@ -70,8 +74,13 @@ impl Scene {
     /// The first answer of this view that does not fit the scene.
     fn wrong_answer(&self, site: &Site, view: View) -> Option<String> {
         let status = site.document(view, "status", "");
-        let is_blind = self.is_of_clients && view != View::CommandWithBrokers;
-        let expected = BTreeSet::from_iter(self.problems.iter().copied().filter(|_| !is_blind));
+        let lacks_log = matches!(view, View::ClientCommand | View::ClientObserver);
+        let is_blind = self.is_of_clients && view != View::CommandWithBrokers && !lacks_log;
+        let expected = self
+            .without_log
+            .filter(|_| lacks_log)
+            .unwrap_or(self.problems);
+        let expected = BTreeSet::from_iter(expected.iter().copied().filter(|_| !is_blind));
         if problems(&status) != expected || has_false_premise(&status) {
             return Some(format!("{status:#}"));
         }
@@ -94,7 +103,12 @@ impl Scene {
             }
         }
         let stop = site.document(view, "can-stop", &format!("node={}", site.leader));
-        let expected = if self.can_leader_stop { "yes" } else { "no" };
+        let admits_gap = stop["text"].to_string().contains("links between voters");
+        let expected = if self.can_leader_stop || (lacks_log && admits_gap) {
+            "yes"
+        } else {
+            "no"
+        };
         let warns = stop["text"].to_string().contains("may fail meanwhile");
         (stop["answer"] != expected || warns != self.problems.contains(&"disk-filling"))
             .then(|| format!("{stop:#}"))
@@ -126,6 +140,7 @@ fn broken_link_between_the_followers() {
             ..HEALTHY
         },
         problems: &["broken-link"],
+        without_log: Some(&[]),
         can_leader_stop: false,
         ..CALM
     };
@@ -140,6 +155,7 @@ fn stale_voter_set() {
             ..HEALTHY
         },
         problems: &["stale-voter-set"],
+        without_log: Some(&[]),
         can_leader_stop: false,
         ..CALM
     };
@@ -204,6 +220,7 @@ fn wrong_advertised_port() {
             ..HEALTHY
         },
         problems: &["listener-unreachable"],
+        without_log: Some(&["listener-unreachable", "partial-view"]),
         is_of_clients: true,
         ..CALM
     };
@@ -221,6 +238,7 @@ fn heartbeats_that_are_rarer_than_the_session() {
             ..HEALTHY
         },
         problems: &["setting-conflict", "broker-cut-off"],
+        without_log: Some(&["broker-cut-off", "partial-view"]),
         troubled_brokers: &[14],
         ..CALM
     };

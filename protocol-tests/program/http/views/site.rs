@@ -1,10 +1,10 @@
 //! Three voters, four mock brokers and an observer, and the views that people have of them.
 
 use kafka_protocol::messages as m;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use serde_json::Value;
 
-use super::broker::{Broker, Brokers};
+use super::broker::{Broker, Brokers, assignment};
 use crate::harness::controller::{AUTHORIZER, Kraftd};
 use crate::harness::node::HOST;
 use crate::harness::ports::free_port;
@@ -39,22 +39,31 @@ pub(super) enum View {
     Follower,
     LastFollower,
     Observer,
+    /// The last two reach only the brokers.
+    ClientCommand,
+    ClientObserver,
 }
 
-pub(super) const VIEWS: [View; 6] = [
+pub(super) const VIEWS: [View; 8] = [
     View::Command,
     View::CommandWithBrokers,
     View::Leader,
     View::Follower,
     View::LastFollower,
     View::Observer,
+    View::ClientCommand,
+    View::ClientObserver,
 ];
 
 pub(super) struct Site {
     pub brokers: [Broker; 4],
     pub leader: usize,
+    /// The only address of a controller in `client_options`.
+    pub closed_port: u16,
+    pub client_options: [String; 2],
+    client_observer: Observer,
     /// Dropped before the voters.
-    _running: Brokers,
+    pub running: Brokers,
     voters: Vec<(Kraftd, Client)>,
     observer: Observer,
 }
@@ -71,7 +80,7 @@ impl Observer {
         let mut command = kraftd(&["observe", "--dir=data", "--http", &client.address, address]);
         let process = serve(command.args(options).current_dir(&dir));
         process.output.await_line("HTTP listens");
-        client.await_text("/readyz", READY);
+        client.await_text("/", "orders");
         Self {
             client,
             _process: process,
@@ -96,27 +105,47 @@ impl Site {
         let mut brokers = [11, 12, 13, 14].map(|id| Broker::new(id, &file));
         (setup.brokers)(&mut brokers);
         let running = Brokers::start(&brokers, ports[leader]);
+        let replicas = assignment(&brokers).map(|(index, ids)| {
+            CreatableReplicaAssignment::default()
+                .with_partition_index(index)
+                .with_broker_ids(ids)
+        });
         let topic = CreatableTopic::default()
             .with_name(m::TopicName("orders".into()))
-            .with_num_partitions(4)
-            .with_replication_factor(3);
+            .with_num_partitions(-1)
+            .with_replication_factor(-1)
+            .with_assignments(replicas.collect());
         let request = m::CreateTopicsRequest::default().with_topics(vec![topic]);
         let (active, _) = &voters[leader];
         assert_eq!(active.call(7, &request).topics[0].error_code, 0);
         let address = format!("--bootstrap-controller={HOST}:{}", ports[leader]);
+        let closed_port = free_port();
+        let client_options = [
+            format!("--bootstrap-controller={HOST}:{closed_port}"),
+            format!("--bootstrap-server={HOST}:{}", brokers[0].port),
+        ];
         Self {
+            client_observer: Observer::start(&client_options[0], &[&client_options[1]]),
+            client_options,
+            closed_port,
             observer: Observer::start(&address, setup.observer),
-            _running: running,
+            running,
             brokers,
             leader,
             voters,
         }
     }
 
+    pub(super) fn leader_port(&self) -> u16 {
+        let (leader, _) = &self.voters[self.leader];
+        leader.node.port
+    }
+
     /// `None` for a command.
     pub(super) fn client(&self, view: View) -> Option<&Client> {
         let (_, client) = &self.voters[match view {
-            View::Command | View::CommandWithBrokers => return None,
+            View::Command | View::CommandWithBrokers | View::ClientCommand => return None,
+            View::ClientObserver => return Some(&self.client_observer.client),
             View::Observer => return Some(&self.observer.client),
             View::Leader => self.leader,
             View::Follower => 1 - self.leader,
@@ -130,12 +159,16 @@ impl Site {
         if let Some(client) = self.client(view) {
             return client.get(&format!("/api/v1/{question}?{option}")).json();
         }
-        let (leader, _) = &self.voters[self.leader];
-        let controller = format!("--bootstrap-controller={HOST}:{}", leader.node.port);
+        let port = if view == View::ClientCommand {
+            self.closed_port
+        } else {
+            self.leader_port()
+        };
+        let controller = format!("--bootstrap-controller={HOST}:{port}");
         let broker = format!("--bootstrap-server={HOST}:{}", self.brokers[0].port);
         let flag = format!("--{option}");
         let mut words = vec![question, "--json", &controller];
-        words.extend((view == View::CommandWithBrokers).then_some(&*broker));
+        words.extend((view != View::Command).then_some(&*broker));
         words.extend((!option.is_empty()).then_some(&*flag));
         let ended = output(&words);
         serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{ended:?}"))

@@ -1,7 +1,6 @@
 //! Whether a broker accepts a new connection. An open one outlives a wrong address, a wrong
 //! password and the end of a certificate.
 
-use crate::advice::facts::fact::Fact;
 use crate::types::Instant;
 use crate::types::certificate::Handshake;
 use crate::types::reason::{CallStep, Reason};

@@ -1,0 +1,133 @@
+//! Without the controllers, "Healthy" and "yes" need evidence that the brokers have told all.
+
+use std::io::copy;
+use std::net::{TcpListener, TcpStream};
+use std::thread;
+
+use super::site::{HEALTHY, Setup, Site, View};
+use crate::harness::node::HOST;
+use crate::harness::process::{WAIT_MAX, poll};
+use crate::harness::program::output;
+
+const OFFLINE: &str = "\nkafka_controller_kafkacontroller_offlinepartitionscount 0";
+
+/// Waits until the command and the page both give an answer with `text`.
+#[track_caller]
+fn await_answer(site: &Site, question: &str, option: &str, text: &str) {
+    for view in [View::ClientCommand, View::ClientObserver] {
+        let mut last = String::new();
+        poll(WAIT_MAX, || {
+            last = site.document(view, question, option).to_string();
+            let is_calm =
+                last.contains(r#""answer":"yes""#) || last.contains(r#""verdict":"healthy""#);
+            assert!(!is_calm || last.contains(text), "{view:?}: {last}");
+            last.contains(text).then_some(())
+        });
+        assert!(last.contains(text), "{view:?}: {last}");
+    }
+}
+
+#[test]
+fn hidden_topic_keeps_only_its_broker_from_stopping() {
+    let site = Site::start(Setup {
+        brokers: |[.., last]| last.topics.push("secret"),
+        ..HEALTHY
+    });
+    let hidden = "Broker 14 has 1 topic that this login cannot see";
+    await_answer(&site, "status", "", hidden);
+    await_answer(&site, "can-stop", "node=14", hidden);
+    await_answer(&site, "can-stop", "node=13", r#""answer":"yes""#);
+    let metrics = site
+        .client(View::ClientObserver)
+        .unwrap()
+        .get("/metrics")
+        .body;
+    assert!(metrics.contains("\nkraftd_view_incomplete 1") && !metrics.contains(OFFLINE));
+}
+
+#[test]
+fn old_metadata_is_never_healthy() {
+    let site = Site::start(Setup {
+        brokers: |all| all.iter_mut().for_each(|broker| broker.is_stale = true),
+        ..HEALTHY
+    });
+    await_answer(
+        &site,
+        "status",
+        "",
+        "lacks records that the quorum has committed",
+    );
+    await_answer(&site, "can-stop", "node=13", "may be old");
+    site.client(View::ClientObserver)
+        .unwrap()
+        .get("/readyz")
+        .assert(503, "may be old");
+}
+
+#[test]
+fn another_broker_replaces_one_with_old_metadata() {
+    let site = Site::start(Setup {
+        brokers: |[first, ..]| first.is_stale = true,
+        ..HEALTHY
+    });
+    await_answer(&site, "status", "", r#""verdict":"healthy""#);
+}
+
+#[test]
+fn brokers_without_a_quorum_are_an_outage_and_get_one_query_each() {
+    let site = Site::start(Setup {
+        brokers: |all| all.iter_mut().for_each(|broker| broker.is_isolated = true),
+        ..HEALTHY
+    });
+    let page = site.client(View::ClientObserver).unwrap();
+    // The observer tries the brokers in turn, and returns to the first ones.
+    for broker in site.brokers.iter().chain(&site.brokers) {
+        page.await_text(
+            "/api/v1/status",
+            &format!(":{} gets no answer from an active", broker.port),
+        );
+    }
+    page.get("/metrics")
+        .assert(200, "raftmetrics_current_leader -1");
+    // The first query of the process looks for the controllers.
+    assert_eq!(site.running.unanswered(), 1 + site.brokers.len());
+    await_answer(&site, "status", "", r#""verdict":"critical""#);
+}
+
+#[test]
+fn observer_takes_the_log_once_the_controllers_answer() {
+    let site = Site::start(HEALTHY);
+    let page = site.client(View::ClientObserver).unwrap();
+    page.await_text("/metrics", "\nkraftd_view_incomplete 0")
+        .assert(200, OFFLINE);
+    page.get("/").assert(200, "seen through the brokers");
+    page.get("/api/v1/image/topics")
+        .assert(503, "needs the metadata log");
+    let [controller, broker] = &site.client_options;
+    for (words, text) in [
+        (&["quorum"][..], "A broker has passed on this report"),
+        (&["history"], "The history needs the metadata log"),
+        (
+            &["access", "--topic=orders", "--operation=Read"],
+            "the ACLs come from a broker",
+        ),
+    ] {
+        let ended = output(&[words, &[controller, broker]].concat());
+        assert!(format!("{ended:?}").contains(text), "{ended:?}");
+    }
+    let (listener, leader) = (
+        TcpListener::bind((HOST, site.closed_port)).unwrap(),
+        site.leader_port(),
+    );
+    thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let far = TcpStream::connect((HOST, leader)).unwrap();
+            for pair in [[&near, &far], [&far, &near]] {
+                let [mut from, mut to] = pair.map(|stream| stream.try_clone().unwrap());
+                thread::spawn(move || copy(&mut from, &mut to));
+            }
+        }
+    });
+    page.await_text("/", "seen by an observer");
+    page.get("/api/v1/image/topics").assert(200, "orders");
+}

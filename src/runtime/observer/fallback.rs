@@ -1,0 +1,368 @@
+//! While an observer cannot follow the log, HTTP shows what the brokers tell.
+
+use std::cell::Cell;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::journal::Journal;
+use super::{Observer, sickness};
+use crate::advice::facts::source::{Source, SourceKind};
+use crate::advice::health::missing_servers;
+use crate::controller::Settings;
+use crate::http::{Sources, Substitute};
+use crate::node::{BrokersState, Published, Replica, Status};
+use crate::observe::live::Live;
+use crate::raft::RoleName;
+use crate::runtime::clock::Clock;
+use crate::runtime::meter::Duty;
+use crate::runtime::monitor::Monitor;
+use crate::runtime::parts;
+use crate::runtime::{feed, systemd};
+use crate::server::PeerSettings;
+use crate::storage::backup::archive::temporary_dir;
+use crate::tools::client_view::{ClientView, Depth};
+use crate::types::format::{age_ms, duration};
+use crate::types::{Failure, FailureKind, HostPort, Offset, Timestamp};
+
+const PERIOD: Duration = Duration::from_secs(1);
+/// After this time, the next broker gets the queries.
+const PATIENCE: Duration = Duration::from_secs(4);
+const TICK: Duration = Duration::from_millis(250);
+/// A broker logs each failed login, so the pause after a failure doubles up to this limit.
+const PAUSE_MAX: Duration = Duration::from_secs(16);
+/// Longer than an election.
+const LEADERLESS_MS: u64 = 5_000;
+/// A reading that takes longer makes the last one outdated.
+const READING_MS_MAX: u64 = 20_000;
+
+/// A fallback that waits until the log fails.
+pub(super) struct Standby {
+    obstacle: Arc<ArcSwapOption<Failure>>,
+    _dir: tempfile::TempDir,
+}
+
+impl Standby {
+    /// Says why no controller serves the log to this observer.
+    pub(super) fn set_obstacle(&self, why: &str) {
+        self.obstacle
+            .store(Some(Arc::new(FailureKind::Unreachable.with(why))));
+    }
+}
+
+impl Observer {
+    /// `None` without brokers or HTTP, and if the observer has a task that needs the log.
+    pub(super) async fn start_fallback(
+        &self,
+        log: &Arc<Live>,
+        monitor: &Monitor,
+        clock: Clock,
+    ) -> Result<Option<Standby>, Failure> {
+        let entrance = self
+            .brokers
+            .as_ref()
+            .filter(|_| self.follow.is_none() && self.rehearse.is_none());
+        let Some((entrance, http)) = entrance.zip(monitor.substitute()) else {
+            return Ok(None);
+        };
+        let dir = match entrance
+            .client
+            .start()
+            .await
+            .map_err(Failure::from)
+            .and_then(|()| Ok(temporary_dir()?))
+        {
+            Ok(dir) => dir,
+            Err(why) => {
+                tracing::warn!("The brokers cannot replace the log: {why}");
+                return Ok(None);
+            }
+        };
+        let (config, cluster_id) = (
+            &self.client.config,
+            self.cluster_id.clone().unwrap_or_default(),
+        );
+        let mut login = entrance.client.settings.clone();
+        if !entrance.client.has_timeout {
+            login.request_timeout = PATIENCE;
+        }
+        let fallback = Fallback {
+            login,
+            servers: entrance.client.servers.clone(),
+            settings: Arc::new(parts::settings(config, &cluster_id)),
+            identity: Status {
+                started: clock.now().wall,
+                node_id: config.node_id,
+                cluster_id,
+                ..Status::default()
+            },
+            measures: sickness::measures(&self.client),
+            log: Arc::clone(log),
+            obstacle: Arc::default(),
+            http,
+            dir: dir.path().to_path_buf(),
+            clock,
+        };
+        let obstacle = Arc::clone(&fallback.obstacle);
+        fallback
+            .spawn()
+            .map_err(|error| format!("Cannot start a thread for the brokers: {error}"))?;
+        Ok(Some(Standby {
+            obstacle,
+            _dir: dir,
+        }))
+    }
+}
+
+struct Fallback {
+    /// The login for the brokers.
+    login: PeerSettings,
+    servers: Vec<HostPort>,
+    /// Has the identity of this observer. The cluster id is empty if it is unknown.
+    identity: Status,
+    settings: Arc<Settings>,
+    measures: bool,
+    /// The node that follows the log, and why it has not started.
+    log: Arc<Live>,
+    obstacle: Arc<ArcSwapOption<Failure>>,
+    http: Substitute,
+    /// For the journal.
+    dir: PathBuf,
+    clock: Clock,
+}
+
+impl Fallback {
+    /// A long listing must not delay the sockets, so it has its own thread.
+    fn spawn(self) -> std::io::Result<()> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        let thread = std::thread::Builder::new().name("brokers-view".to_owned());
+        thread.spawn(move || runtime.block_on(self.run())).map(drop)
+    }
+
+    async fn run(self) {
+        loop {
+            while self.why_needed().is_none() {
+                sleep(TICK).await;
+            }
+            let log_returns = async {
+                while !self.does_log_work() {
+                    sleep(TICK).await;
+                }
+            };
+            tokio::select! {
+                () = log_returns => tracing::info!("The page and the metrics follow the log"),
+                result = Box::pin(self.serve()) => if let Err(why) = result {
+                    tracing::warn!("The view from the brokers has ended: {why}");
+                    sleep(PAUSE_MAX).await;
+                },
+            }
+        }
+    }
+
+    fn does_log_work(&self) -> bool {
+        let status = self.log.status();
+        let has_caught_up = status
+            .high_watermark
+            .is_some_and(|end| end <= self.log.published().end.next());
+        status.leader.is_some() && status.is_current && has_caught_up && !status.lacks_content()
+    }
+
+    fn why_needed(&self) -> Option<Failure> {
+        let status = self.log.status();
+        if status.role == RoleName::Unreported {
+            return self.obstacle.load_full().map(Arc::unwrap_or_clone);
+        }
+        if status.lacks_content() {
+            return Some(
+                FailureKind::TooNew.with("The log has records that this release cannot read"),
+            );
+        }
+        let is_cut_off =
+            status.leader.is_none() && age_ms(status.leader_since, status.at) > LEADERLESS_MS;
+        is_cut_off.then(|| {
+            let why = missing_servers(&status).next();
+            FailureKind::Unreachable
+                .with(why.unwrap_or_else(|| "No leader sends the log".to_owned()))
+        })
+    }
+
+    /// Waits for a view that is better than the log's. While the quorum is down, the log's last
+    /// state is as good, and the node knows which voters are missing.
+    async fn first_view(&self) -> ClientView {
+        let cluster_id = self
+            .log
+            .status()
+            .cluster_id
+            .clone()
+            .max(self.identity.cluster_id.clone());
+        let mut view = ClientView::new(self.login.clone(), self.servers.clone(), cluster_id);
+        (view.records, view.min_isr) = (Some(Vec::new()), self.settings.min_isr());
+        let mut pause = PERIOD;
+        loop {
+            let status = self.log.status();
+            let has_state = status.is_current && !status.lacks_content();
+            if !has_state || view.report().await.is_some() {
+                match view.renew(Depth::Due).await {
+                    Ok(()) if view.limits.is_current || !has_state => return view,
+                    Err(why) if pause == PERIOD => tracing::warn!("{why}; trying again"),
+                    _ => {}
+                }
+            }
+            sleep(pause).await;
+            pause = PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    /// Ends when the journal is full.
+    async fn serve(&self) -> Result<(), Failure> {
+        let mut view = self.first_view().await;
+        let state = view.records.replace(Vec::new()).unwrap_or_default();
+        let mut journal = Journal::create(&self.dir, state, self.clock.now().wall)?;
+        let published = Arc::new(ArcSwap::from_pointee(Published::nothing()));
+        let live = Arc::new(Live::new(published, journal.dir().to_path_buf()));
+        self.publish(&live, &view, &journal, None);
+        let (_running, stop) = watch::channel(());
+        feed::fill_recent(&live, stop.clone())?;
+        tokio::spawn(systemd::notify(Arc::clone(&live), stop));
+        let _shown = self.http.show(Sources {
+            live: Arc::clone(&live),
+            settings: Arc::clone(&self.settings),
+        });
+        tracing::info!("The page and the metrics have only what the brokers tell");
+        if self.measures {
+            Duty {
+                settings: self.login.clone(),
+                listener: None,
+                has_http: true,
+                is_at_entrance: true,
+                controller: None,
+            }
+            .spawn(&live);
+        }
+        let began = Cell::new(Instant::now());
+        let readings = async {
+            let mut pause = PERIOD;
+            while !journal.is_full() {
+                let is_wanted = timeout_at(began.get() + pause, live.source().wanted())
+                    .await
+                    .is_ok();
+                began.set(Instant::now());
+                view.min_isr = live.min_isr(self.settings.min_isr());
+                let result = view
+                    .renew(if is_wanted { Depth::All } else { Depth::Due })
+                    .await;
+                pause = if result.is_ok() {
+                    PERIOD
+                } else {
+                    PAUSE_MAX.min(2 * pause)
+                };
+                let changes = view.records.replace(Vec::new()).unwrap_or_default();
+                if view.limits.is_current || !changes.is_empty() {
+                    journal.append(changes, self.clock.now().wall)?;
+                }
+                self.publish(&live, &view, &journal, is_wanted.then(|| began.get()));
+            }
+            Ok(())
+        };
+        tokio::select! {
+            result = readings => result,
+            () = self.keep_status_fresh(&live, &began) => Ok(()),
+        }
+    }
+
+    /// `began` is the start of the last reading.
+    async fn keep_status_fresh(&self, live: &Live, began: &Cell<Instant>) {
+        loop {
+            sleep(PERIOD).await;
+            let mut source = Source::clone(&live.source().get());
+            if let SourceKind::Brokers(limits) = &mut source.kind
+                && limits.error.is_none()
+                && began.get().elapsed() > Duration::from_millis(READING_MS_MAX)
+            {
+                limits.outdate(format!(
+                    "No broker has answered within {}",
+                    duration(READING_MS_MAX)
+                ));
+                live.source().publish(source.clone(), None);
+            }
+            live.set_status(self.status(Status::clone(&live.status()), &source));
+        }
+    }
+
+    /// `began` is the start of a reading that has renewed everything.
+    fn publish(&self, live: &Live, view: &ClientView, journal: &Journal, began: Option<Instant>) {
+        let mut source = Source::of_brokers(view.limits.clone());
+        source.obstacle = self.why_needed();
+        let published = Published {
+            image: view.image.clone(),
+            role: RoleName::Observer,
+            ..journal.published()
+        };
+        let age_ms = u64::try_from(view.reported_at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let status = Status {
+            cluster_id: view.cluster_id.clone(),
+            reported_at: Some(Timestamp(
+                self.clock.now().wall.0.saturating_sub_unsigned(age_ms),
+            )),
+            log_start: published.log_start,
+            log_end: published.end,
+            ..Status::clone(&live.status())
+        };
+        if published.end != live.published().end {
+            live.publish(Arc::new(published));
+        }
+        live.set_status(self.status(status, &source));
+        live.source().publish(source, began);
+    }
+
+    /// Renews the time, and all that the leader's report tells.
+    fn status(&self, mut status: Status, source: &Source) -> Status {
+        let (now, limits) = (
+            self.clock.now(),
+            source.broker_view().cloned().unwrap_or_default(),
+        );
+        let report = limits.report.as_deref();
+        let leader = report.and_then(|report| report.hint.leader);
+        if leader != status.leader || status.role == RoleName::Unreported {
+            (status.leader, status.leader_since) = (leader, now.wall);
+        }
+        let voters = report.into_iter().flat_map(|report| {
+            report.voters.iter().map(|voter| {
+                let node = report.nodes.iter().find(|node| node.key.id == voter.key.id);
+                let address = node.and_then(|node| node.endpoints.first());
+                Replica {
+                    address: address.map(|(_, host, port)| Replica::address(host, *port)),
+                    ..Replica::of(voter)
+                }
+            })
+        });
+        Status {
+            at: now.wall,
+            uptime_ms: now.instant.0,
+            started: self.identity.started,
+            node_id: self.identity.node_id,
+            only_observes: true,
+            role: RoleName::Observer,
+            is_current: true,
+            epoch: report.map_or(status.epoch, |report| report.hint.epoch),
+            high_watermark: report.map(|report| Offset(report.high_watermark)),
+            kraft_version: limits.kraft_version.cast_unsigned(),
+            voters: voters.collect(),
+            observers: report
+                .iter()
+                .flat_map(|report| &report.observers)
+                .map(Replica::of)
+                .collect(),
+            brokers: Some(BrokersState {
+                why_old: limits.why_old().map(|doubt| doubt.text),
+            }),
+            ..status
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The changes that an observer has seen at the brokers, in the format of a metadata log. So the
+//! timeline and the pages read them like any log. The offsets are the journal's own.
+
+use std::path::Path;
+
+use tempfile::TempDir;
+
+use crate::node::Published;
+use crate::records::batch::BatchBuilder;
+use crate::records::{NoOpRecord, Record, VersionedRecord};
+use crate::storage::copy::CopiedSegment;
+use crate::storage::snapshot::SnapshotWriter;
+use crate::types::format::age_ms;
+use crate::types::{Epoch, Failure, Offset, OffsetAndEpoch, Timestamp};
+
+/// The first state is a snapshot: a log from offset 0 would claim the whole history.
+const START: OffsetAndEpoch = OffsetAndEpoch {
+    offset: Offset(1),
+    epoch: Epoch(1),
+};
+const BATCH_RECORDS: usize = 2_000;
+/// Without changes, an empty record shows that the state has lasted.
+const IDLE_MS: u64 = 5_000;
+const BYTES_MAX: u64 = 256 << 20;
+
+pub(super) struct Journal {
+    dir: TempDir,
+    segment: CopiedSegment,
+    end: Offset,
+    time: Timestamp,
+}
+
+impl Journal {
+    /// `state` has the encoded records of the first image.
+    pub(super) fn create(
+        parent: &Path,
+        state: Vec<Vec<u8>>,
+        time: Timestamp,
+    ) -> Result<Self, Failure> {
+        let dir = tempfile::tempdir_in(parent)
+            .map_err(|error| format!("Cannot write to {}: {error}", parent.display()))?;
+        let mut snapshot = SnapshotWriter::create(dir.path(), START, time, time, &[])?;
+        for bytes in state {
+            snapshot.push(&VersionedRecord::decode(&bytes).map_err(|fault| fault.to_string())?)?;
+        }
+        snapshot.finish()?;
+        let segment = CopiedSegment::create(dir.path(), START.offset)?;
+        Ok(Self {
+            dir,
+            segment,
+            end: START.offset,
+            time,
+        })
+    }
+
+    pub(super) fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.segment.bytes() > BYTES_MAX
+    }
+
+    pub(super) fn append(
+        &mut self,
+        mut records: Vec<Vec<u8>>,
+        time: Timestamp,
+    ) -> Result<(), Failure> {
+        if records.is_empty() && (self.end == START.offset || age_ms(self.time, time) >= IDLE_MS) {
+            records.extend(
+                Record::from(NoOpRecord::default())
+                    .at(0)
+                    .encode()
+                    .map(Into::into),
+            );
+        }
+        for some in records.chunks(BATCH_RECORDS) {
+            let mut batch = BatchBuilder::data(self.end, START.epoch, time);
+            for value in some {
+                batch.push(None, Some(value));
+            }
+            let batch = batch.build();
+            self.segment.append(batch.bytes())?;
+            (self.end, self.time) = (batch.end_offset(), time);
+        }
+        Ok(())
+    }
+
+    /// Without the image.
+    pub(super) fn published(&self) -> Published {
+        Published {
+            end: self.end,
+            last_epoch: START.epoch,
+            last_timestamp: self.time,
+            log_start: START.offset,
+            is_current: true,
+            ..Published::nothing()
+        }
+    }
+}

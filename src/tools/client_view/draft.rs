@@ -1,0 +1,307 @@
+//! Turns the responses of a broker into the records that lead from the last image to the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::controller::partitions::partition_change::NO_LEADER_CHANGE;
+use crate::image::{Image, Partition, configs};
+use crate::records::{
+    AccessControlEntryRecord, BrokerRegistrationChangeRecord, ConfigRecord, Endpoint,
+    FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, Record, RegisterBrokerRecord,
+    RemoveAccessControlEntryRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
+};
+use crate::types::features::KRAFT_VERSION;
+use crate::types::{Failure, NodeId, Offset, PartitionId, Uuid};
+
+/// The next image. A reading that fails drops its draft, so the last image stays whole.
+pub(super) struct Draft {
+    pub(super) image: Image,
+    /// The encoded records, if the caller keeps a history.
+    pub(super) records: Option<Vec<Vec<u8>>>,
+}
+
+impl Draft {
+    fn add(&mut self, record: impl Into<Record>) -> Result<(), Failure> {
+        let record = record.into();
+        self.image
+            .replay(&record, Offset::ZERO)
+            .map_err(|fault| fault.to_string())?;
+        if let Some(all) = &mut self.records {
+            let version = record.record_type().version_max;
+            all.push(
+                record
+                    .at(version)
+                    .encode()
+                    .map_err(|fault| fault.to_string())?
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns a clause about a level that this release does not know.
+    pub(super) fn set_features(&mut self, mut levels: BTreeMap<String, i16>) -> Option<String> {
+        for (name, _) in self.image.features().iter() {
+            levels.entry(name.to_owned()).or_default();
+        }
+        levels.retain(|name, level| {
+            name != KRAFT_VERSION && self.image.features().level(name) != *level
+        });
+        let faults = levels.into_iter().filter_map(|(name, feature_level)| {
+            self.add(FeatureLevelRecord {
+                name,
+                feature_level,
+                ..Default::default()
+            })
+            .err()
+        });
+        faults.map(|fault| fault.text).max()
+    }
+
+    /// Without an endpoint, a known broker keeps its address and its rack.
+    pub(super) fn set_broker(
+        &mut self,
+        id: NodeId,
+        fenced: bool,
+        endpoint: Option<Endpoint>,
+        rack: Option<String>,
+    ) -> Result<(), Failure> {
+        let (broker_id, end_points) = (id.0, Vec::from_iter(endpoint));
+        let known = self.image.broker(id).filter(|known| {
+            end_points.is_empty() || (known.endpoints == end_points && known.rack == rack)
+        });
+        match known {
+            None => self.add(RegisterBrokerRecord {
+                broker_id,
+                fenced,
+                end_points,
+                rack,
+                ..Default::default()
+            }),
+            Some(known) if known.fenced == fenced => Ok(()),
+            Some(_) => self.add(BrokerRegistrationChangeRecord {
+                broker_id,
+                fenced: if fenced { 1 } else { -1 },
+                ..Default::default()
+            }),
+        }
+    }
+
+    pub(super) fn retain_brokers(&mut self, ids: &BTreeSet<NodeId>) -> Result<(), Failure> {
+        let gone = Vec::from_iter(
+            self.image
+                .brokers()
+                .keys()
+                .copied()
+                .filter(|id| !ids.contains(id)),
+        );
+        gone.into_iter().try_for_each(|id| {
+            self.add(UnregisterBrokerRecord {
+                broker_id: id.0,
+                ..Default::default()
+            })
+        })
+    }
+
+    fn remove_topic(&mut self, topic_id: Uuid) -> Result<(), Failure> {
+        self.add(RemoveTopicRecord {
+            topic_id,
+            ..Default::default()
+        })
+    }
+
+    pub(super) fn retain_topics(&mut self, ids: &BTreeSet<Uuid>) -> Result<(), Failure> {
+        let known = self.image.topics_unordered().map(|topic| topic.id());
+        let gone = Vec::from_iter(known.filter(|id| !ids.contains(id)));
+        gone.into_iter().try_for_each(|id| self.remove_topic(id))
+    }
+
+    fn partition(&self, record: &PartitionRecord) -> Option<Partition<'_>> {
+        self.image
+            .topic_by_id(record.topic_id)?
+            .partition(PartitionId(record.partition_id))
+    }
+
+    pub(super) fn set_partition(
+        &mut self,
+        name: &str,
+        mut new: PartitionRecord,
+    ) -> Result<(), Failure> {
+        let topic_id = new.topic_id;
+        if self.image.topic_by_id(topic_id).is_none() {
+            if let Some(replaced) = self.image.topic_by_name(name) {
+                self.remove_topic(replaced.id())?;
+            }
+            self.add(TopicRecord {
+                name: name.to_owned(),
+                topic_id,
+                ..Default::default()
+            })?;
+        }
+        let Some(old) = self.partition(&new) else {
+            return self.add(new);
+        };
+        for change in changes(old, &new) {
+            self.add(change)?;
+        }
+        // Queries of a partition name its leader epoch, which a change can only raise by one.
+        match self
+            .partition(&new)
+            .filter(|changed| changed.leader_epoch() != new.leader_epoch)
+        {
+            Some(changed) => {
+                new.partition_epoch = changed.partition_epoch();
+                self.add(new)
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn set_setting(
+        &mut self,
+        topic: &str,
+        key: &str,
+        value: Option<String>,
+    ) -> Result<(), Failure> {
+        if self.image.topic_config(topic).and_then(|all| all.get(key)) == value.as_deref() {
+            return Ok(());
+        }
+        self.add(ConfigRecord {
+            resource_type: configs::TOPIC,
+            resource_name: topic.to_owned(),
+            name: key.to_owned(),
+            value,
+            ..Default::default()
+        })
+    }
+
+    /// Brokers do not tell the ids of ACLs, so each new ACL gets the next number.
+    pub(super) fn set_acls(
+        &mut self,
+        listed: Vec<AccessControlEntryRecord>,
+    ) -> Result<(), Failure> {
+        let key = |acl: &AccessControlEntryRecord| {
+            let kinds = [
+                acl.resource_type,
+                acl.pattern_type,
+                acl.operation,
+                acl.permission_type,
+            ];
+            (
+                kinds,
+                [&acl.resource_name, &acl.principal, &acl.host].map(String::clone),
+            )
+        };
+        let known = self.image.acls().by_id().iter();
+        let mut gone = BTreeMap::from_iter(known.map(|(id, acl)| (key(&acl.record(*id)), *id)));
+        let mut last = gone.values().map(Uuid::as_u128).max().unwrap_or_default();
+        for (key, acl) in BTreeMap::from_iter(listed.into_iter().map(|acl| (key(&acl), acl))) {
+            if gone.remove(&key).is_none() {
+                last += 1;
+                self.add(AccessControlEntryRecord {
+                    id: Uuid::from_u128(last),
+                    ..acl
+                })?;
+            }
+        }
+        gone.into_values().try_for_each(|id| {
+            self.add(RemoveAccessControlEntryRecord {
+                id,
+                ..Default::default()
+            })
+        })
+    }
+}
+
+/// A new leader may have joined the ISR between two readings. The ISR then changes first, because
+/// one record would look like an unclean election.
+fn changes(old: Partition<'_>, new: &PartitionRecord) -> Vec<PartitionChangeRecord> {
+    let differing = |old: &[i32], new: &[i32]| (old != new).then(|| new.to_vec());
+    let nothing = PartitionChangeRecord {
+        topic_id: new.topic_id,
+        partition_id: new.partition_id,
+        ..Default::default()
+    };
+    let has_moved = old.replicas() != new.replicas || old.directories()[..] != new.directories[..];
+    let is_elected = old.leader() != new.leader || old.leader_epoch() != new.leader_epoch;
+    let leader = if is_elected {
+        new.leader
+    } else {
+        NO_LEADER_CHANGE
+    };
+    let lists = PartitionChangeRecord {
+        isr: differing(old.isr(), &new.isr),
+        replicas: differing(old.replicas(), &new.replicas),
+        directories: has_moved.then(|| new.directories.clone()),
+        adding_replicas: differing(old.adding(), &new.adding_replicas),
+        removing_replicas: differing(old.removing(), &new.removing_replicas),
+        eligible_leader_replicas: differing(
+            old.elr(),
+            new.eligible_leader_replicas.as_deref().unwrap_or_default(),
+        ),
+        last_known_elr: differing(
+            old.last_known_elr(),
+            new.last_known_elr.as_deref().unwrap_or_default(),
+        ),
+        ..nothing.clone()
+    };
+    if !is_elected && lists == nothing {
+        Vec::new()
+    } else if leader >= 0 && !old.isr().contains(&leader) {
+        vec![lists, PartitionChangeRecord { leader, ..nothing }]
+    } else {
+        vec![PartitionChangeRecord { leader, ..lists }]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::ids::DIR_UNASSIGNED;
+
+    #[test]
+    fn records_lead_to_the_listed_state_and_a_repetition_adds_none() {
+        let mut draft = Draft {
+            image: Image::empty(),
+            records: Some(Vec::new()),
+        };
+        for (id, replicas, isr, leader, leader_epoch, expected) in [
+            (7, vec![1, 2], vec![1, 2], 1, 0, 2),
+            (7, vec![1, 2], vec![2], 2, 1, 1),
+            // A leader from outside the last ISR, several elections later.
+            (7, vec![1, 2], vec![1], 1, 5, 3),
+            (7, vec![1, 2, 3], vec![1], -1, 6, 1),
+            // The topic was deleted and created again.
+            (8, vec![3], vec![3], 3, 0, 3),
+        ] {
+            let (topic_id, directories) =
+                (Uuid::from_u128(id), vec![DIR_UNASSIGNED; replicas.len()]);
+            let listed = PartitionRecord {
+                topic_id,
+                partition_id: 0,
+                replicas,
+                isr,
+                leader,
+                leader_epoch,
+                directories,
+                ..Default::default()
+            };
+            for count in [expected, 0] {
+                draft.set_partition("orders", listed.clone()).unwrap();
+                assert_eq!(
+                    draft.records.replace(Vec::new()).unwrap().len(),
+                    count,
+                    "{listed:?}"
+                );
+            }
+            let state = draft.partition(&listed).unwrap();
+            assert_eq!(
+                (state.leader(), state.leader_epoch()),
+                (leader, leader_epoch)
+            );
+            assert_eq!(
+                [state.replicas(), state.isr()],
+                [&listed.replicas, &listed.isr]
+            );
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Reads brokers, partitions and the settings of topics from one broker into a draft.
+
+use std::collections::BTreeSet;
+
+use super::draft::Draft;
+use crate::image::configs;
+use crate::records::{Endpoint, PartitionRecord};
+use crate::server::brokers::listing::Reassignments;
+use crate::server::peer::{Cluster, Connection, PeerError};
+use crate::tools::brokers::MIN_ISR;
+use crate::types::ids::DIR_UNASSIGNED;
+use crate::types::layers::{Layer, Place};
+use crate::types::{Failure, NodeId, SecurityProtocol, Uuid};
+
+const CLEANUP: &str = "cleanup.policy";
+/// The keys of a topic that checks read.
+const KEYS: [&str; 5] = [
+    MIN_ISR,
+    CLEANUP,
+    "unclean.leader.election.enable",
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+];
+/// The topics in one request.
+const BATCH: usize = 500;
+/// With more partitions, the response to Metadata is too large.
+const WHOLE_LIST_MAX: usize = 140_000;
+
+pub(super) fn failed(error: PeerError) -> Failure {
+    error.text.into()
+}
+
+pub(super) struct Listing<'a> {
+    pub(super) connection: &'a mut Connection,
+    pub(super) draft: &'a mut Draft,
+    /// The brokers that are not fenced.
+    pub(super) active: &'a Cluster,
+    pub(super) moves: Reassignments,
+    /// The brokers that stay in the image.
+    pub(super) brokers: BTreeSet<NodeId>,
+    pub(super) topics: BTreeSet<Uuid>,
+}
+
+impl Listing<'_> {
+    /// The brokers come first: the timeline then takes their changes for the cause.
+    pub(super) async fn read(mut self, protocol: SecurityProtocol) -> Result<(), Failure> {
+        self.read_brokers(protocol).await?;
+        self.read_partitions().await?;
+        self.draft.retain_topics(&self.topics)?;
+        self.draft.retain_brokers(&self.brokers)
+    }
+
+    async fn read_brokers(&mut self, protocol: SecurityProtocol) -> Result<(), Failure> {
+        let fenced = self
+            .connection
+            .list_fenced_brokers()
+            .await
+            .map_err(failed)?;
+        if fenced.is_some() {
+            self.brokers.clear();
+        }
+        let lists = || [self.active].into_iter().chain(&fenced);
+        self.brokers
+            .extend(lists().flat_map(|list| list.controllers.keys()));
+        let known = self.draft.image.brokers().keys();
+        for id in BTreeSet::from_iter(known.chain(&self.brokers).copied()) {
+            let endpoint = lists()
+                .find_map(|list| list.controllers.get(&id))
+                .map(|address| Endpoint {
+                    // A client does not learn the name of its listener.
+                    name: protocol.name().to_owned(),
+                    host: address.host.clone(),
+                    port: address.port,
+                    security_protocol: protocol.id(),
+                    ..Endpoint::default()
+                });
+            let rack = lists().find_map(|list| list.racks.get(&id)).cloned();
+            self.draft.set_broker(
+                id,
+                !self.active.controllers.contains_key(&id),
+                endpoint,
+                rack,
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Only DescribeTopicPartitions has the eligible leader replicas, but it costs the broker more.
+    /// So it reads only the topics that can have such replicas.
+    async fn read_partitions(&mut self) -> Result<(), Failure> {
+        let has_pages = self.connection.can_list_partitions();
+        if has_pages && self.draft.image.partition_count() > WHOLE_LIST_MAX {
+            return self.read_pages(&[]).await;
+        }
+        let Some(topics) = self.connection.list_topics().await.map_err(failed)? else {
+            return self.read_pages(&[]).await;
+        };
+        let mut troubled = Vec::new();
+        for topic in topics {
+            if has_pages
+                && topic
+                    .partitions
+                    .iter()
+                    .any(|listed| listed.isr.len() < listed.replicas.len())
+            {
+                troubled.push(topic.name);
+                continue;
+            }
+            for partition in topic.partitions {
+                self.add(&topic.name, partition)?;
+            }
+        }
+        troubled.sort_unstable();
+        for names in troubled.chunks(BATCH) {
+            self.read_pages(names).await?;
+        }
+        Ok(())
+    }
+
+    /// Without `names`, of all topics.
+    async fn read_pages(&mut self, names: &[String]) -> Result<(), Failure> {
+        let mut from = None;
+        loop {
+            let page = self
+                .connection
+                .list_partitions(names, from)
+                .await
+                .map_err(failed)?;
+            for (name, partition) in page.partitions {
+                self.add(&name, partition)?;
+            }
+            from = page.next;
+            if from.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn add(&mut self, topic: &str, mut listed: PartitionRecord) -> Result<(), Failure> {
+        let all = listed
+            .replicas
+            .iter()
+            .map(|id| NodeId(*id))
+            .zip(&mut listed.directories);
+        for (id, directory) in all.filter(|(id, _)| !self.active.controllers.contains_key(id)) {
+            // A fenced broker stays in an ISR only as its last member.
+            if listed.isr.len() > 1 && listed.isr.contains(&id.0) {
+                return Err(format!(
+                    "broker {id} runs, but the clients of this listener do not see it. Try again \
+                     with a listener that all brokers have"
+                )
+                .into());
+            }
+            *directory = DIR_UNASSIGNED;
+            if self.brokers.insert(id) {
+                self.draft.set_broker(id, true, None, None)?;
+            }
+        }
+        if !self.moves.is_empty() {
+            // A reassignment may have ended between the two responses.
+            let lists = self.moves.remove(&(topic.to_owned(), listed.partition_id));
+            let lists =
+                lists.filter(|all| all.iter().flatten().all(|id| listed.replicas.contains(id)));
+            [listed.adding_replicas, listed.removing_replicas] = lists.unwrap_or_default();
+        }
+        self.topics.insert(listed.topic_id);
+        self.draft.set_partition(topic, listed)
+    }
+}
+
+/// Sets the values in effect on the topics. A topic without a `min.insync.replicas` of its own gets
+/// at least `min_isr`.
+pub(super) async fn read_settings(
+    connection: &mut Connection,
+    draft: &mut Draft,
+    topics: &[String],
+    min_isr: Option<usize>,
+) -> Result<(), Failure> {
+    for some in topics.chunks(BATCH) {
+        let closed = connection
+            .list_topics_without_settings(some)
+            .await
+            .map_err(failed)?;
+        let open = Vec::from_iter(some.iter().filter(|name| !closed.contains(name)).cloned());
+        let mut found = connection
+            .list_settings(configs::TOPIC, &open, Some(&KEYS))
+            .await
+            .map_err(failed)?;
+        for topic in some {
+            let settings = found.remove(topic).and_then(Result::ok).unwrap_or_default();
+            for key in KEYS {
+                let layer = settings.get(key).and_then(|layers| layers.first());
+                draft.set_setting(
+                    topic,
+                    key,
+                    layer.and_then(|layer| value(key, layer, min_isr)),
+                )?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn value(key: &str, layer: &Layer, min_isr: Option<usize>) -> Option<String> {
+    match (key, layer.place) {
+        (_, Place::Own) | (CLEANUP, _) => Some(layer.value.clone()),
+        (MIN_ISR, _) => Some(layer.value.parse().ok().max(min_isr)?.to_string()),
+        // The file of a broker does not decide on elections.
+        (_, place) => (place == Place::Cluster).then(|| layer.value.clone()),
+    }
+}

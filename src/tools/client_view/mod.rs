@@ -1,0 +1,345 @@
+//! A cluster as its brokers show it to a client, for a process that cannot get the metadata log.
+//!
+//! A broker hides topics silently, and its metadata can be old. So each reading also collects
+//! evidence: the leader's report shows whether the broker is current, and the brokers' log
+//! directories show the hidden topics.
+
+mod draft;
+mod hidden;
+mod listing;
+mod reports;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use self::draft::Draft;
+use self::hidden::HiddenTopics;
+use self::listing::{Listing, failed, read_settings};
+use self::reports::Reports;
+use super::brokers::MIN_ISR;
+use crate::advice::Fact;
+use crate::advice::facts::broker_view::BrokerView;
+use crate::advice::facts::voter::{Answer, VoterFacts};
+use crate::image::Image;
+use crate::server::PeerSettings;
+use crate::server::brokers::Pool;
+use crate::server::peer::{Cluster, Connection};
+use crate::types::features::KRAFT_VERSION;
+use crate::types::reason::{Reason, Right};
+use crate::types::{ErrorCode, Failure, FailureKind, HostPort};
+
+/// A broker learns of a commit with its next fetch, which can wait for 500 ms.
+const CATCH_UP_TIME: Duration = Duration::from_millis(1_500);
+const CATCH_UP_POLL: Duration = Duration::from_millis(150);
+/// The pauses between two listings grow with the cluster, so that their share of a broker's time
+/// stays the same.
+const LISTING_PAUSE: Duration = Duration::from_secs(2);
+const PAUSE_PER_PARTITION: Duration = Duration::from_micros(150);
+const SETTINGS_PAUSE: Duration = Duration::from_secs(30);
+const PAUSE_PER_TOPIC: Duration = Duration::from_millis(20);
+/// A cold broker needs seconds for its first long list.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(15);
+/// The brokers that one reading tries, and the listings while brokers come and go.
+const ATTEMPTS: usize = 3;
+
+/// How much a reading renews.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    /// The parts whose turn has come, and the partitions after a change of the brokers.
+    Due,
+    All,
+}
+
+pub(crate) struct ClientView {
+    /// A broker that has replicas, but is not listed, is fenced in this image.
+    pub(crate) image: Image,
+    pub(crate) limits: BrokerView,
+    /// Empty until a broker has told it, unless the caller knew it.
+    pub(crate) cluster_id: String,
+    /// If the caller sets a list, it gets the encoded records of each change of the image.
+    pub(crate) records: Option<Vec<Vec<u8>>>,
+    /// The highest `min.insync.replicas` of the brokers, if the caller knows it.
+    pub(crate) min_isr: Option<usize>,
+    /// When the report in `limits` was requested.
+    pub(crate) reported_at: Instant,
+    settings: PeerSettings,
+    bootstrap: Vec<HostPort>,
+    /// The first one gets the queries.
+    addresses: VecDeque<HostPort>,
+    connection: Option<Connection>,
+    reports: Reports,
+    hidden: HiddenTopics,
+    /// The broker's metadata had reached this offset before the last listing.
+    offset: i64,
+    listing_due: Instant,
+    settings_due: Instant,
+}
+
+impl ClientView {
+    /// `bootstrap` must have an address.
+    pub(crate) fn new(
+        settings: PeerSettings,
+        bootstrap: Vec<HostPort>,
+        cluster_id: String,
+    ) -> Self {
+        let now = Instant::now();
+        Self {
+            image: Image::empty(),
+            limits: BrokerView::default(),
+            cluster_id,
+            records: None,
+            min_isr: None,
+            reported_at: now,
+            settings,
+            addresses: bootstrap.iter().cloned().collect(),
+            bootstrap,
+            connection: None,
+            reports: Reports::default(),
+            hidden: HiddenTopics::default(),
+            offset: -1,
+            listing_due: now,
+            settings_due: now,
+        }
+    }
+
+    /// Only a new report of the leader.
+    pub(crate) async fn report(&mut self) -> Option<Answer> {
+        for _ in 0..ATTEMPTS {
+            let address = &self.addresses[0];
+            match self.reports.next(&self.settings, address).await {
+                Ok(response) => return VoterFacts::forwarded(response.ok()?, address),
+                Err(_) => self.change_broker(),
+            }
+        }
+        None
+    }
+
+    /// Tries other brokers while the view is not current. After an error, the last image stays.
+    pub(crate) async fn renew(&mut self, depth: Depth) -> Result<(), Failure> {
+        let (mut answers, mut first_error, mut best) = (0, None, None);
+        for _ in 0..ATTEMPTS {
+            match self.read(depth).await {
+                Ok(()) if self.limits.is_current || self.limits.is_quorum_hidden() => return Ok(()),
+                Ok(()) => (answers, best) = (answers + 1, Some(self.limits.clone())),
+                Err(why) => {
+                    let text = format!("Cannot query a broker at {}: {why}", self.addresses[0]);
+                    first_error.get_or_insert(text);
+                }
+            }
+            // If two brokers lack a leader, the quorum is the likely cause.
+            if answers == 2 {
+                break;
+            }
+            self.change_broker();
+        }
+        if let Some(limits) = best {
+            self.limits = limits;
+            return Ok(());
+        }
+        let text = first_error.unwrap_or_default();
+        self.limits.outdate(text.clone());
+        Err(FailureKind::Unreachable.with(text))
+    }
+
+    fn change_broker(&mut self) {
+        self.addresses.rotate_left(1);
+        self.connection = None;
+    }
+
+    async fn read(&mut self, depth: Depth) -> Result<(), Failure> {
+        let address = self.addresses[0].clone();
+        let mut connection = match self.connection.take().filter(Connection::is_logged_in) {
+            Some(open) => open,
+            None => Connection::open(&self.settings, &address)
+                .await
+                .map_err(failed)?
+                .allowing_slow_responses(),
+        };
+        let was_current = self.limits.is_current;
+        let offset = self.read_evidence(&mut connection, address).await?;
+        let active = self.read_active(&mut connection).await?;
+        if depth == Depth::All {
+            (self.listing_due, self.settings_due) = (Instant::now(), Instant::now());
+        }
+        let running = self
+            .image
+            .brokers()
+            .values()
+            .filter(|broker| !broker.fenced);
+        let has_changed = !running
+            .map(|broker| &broker.id)
+            .eq(active.controllers.keys());
+        let is_due = has_changed
+            || self.listing_due <= Instant::now()
+            || (self.limits.is_current && !was_current);
+        // The view never returns to an older state of another broker.
+        let is_newest = self.limits.is_current || offset >= self.offset;
+        let timeout = self.settings.request_timeout;
+        connection = connection.with_timeout(timeout.max(LISTING_TIMEOUT));
+        if is_due && is_newest {
+            self.list(&mut connection).await?;
+            self.offset = offset;
+        }
+        let is_denied = self.limits.refusal == Some(ErrorCode::ClusterAuthorizationFailed);
+        let pool = Arc::new(Pool::new(
+            self.settings.clone(),
+            self.cluster_id.clone(),
+            None,
+        ));
+        // An unknown name can be that of a topic that is newer than the listing.
+        if !is_denied
+            && self
+                .hidden
+                .renew(&pool, &self.image, depth == Depth::All, timeout)
+                .await
+            && is_newest
+        {
+            self.list(&mut connection).await?;
+        }
+        let counts = self.image.brokers().keys().map(|id| match is_denied {
+            true => (id.0, Fact::Missing(Reason::Denied(Right::DescribeCluster))),
+            false => (id.0, self.hidden.count(*id)),
+        });
+        self.limits.hidden_topics = counts.collect();
+        self.connection = Some(connection.with_timeout(timeout));
+        Ok(())
+    }
+
+    /// Gets the leader's report, and waits until the broker has all that was committed then.
+    /// Returns the offset of the broker's metadata.
+    async fn read_evidence(
+        &mut self,
+        connection: &mut Connection,
+        address: HostPort,
+    ) -> Result<i64, Failure> {
+        self.reported_at = Instant::now();
+        let report = self
+            .reports
+            .next(&self.settings, &address)
+            .await
+            .map_err(failed)?;
+        let committed = report
+            .as_ref()
+            .ok()
+            .map(|report| report.high_watermark)
+            .filter(|end| *end > 0);
+        let deadline = Instant::now() + CATCH_UP_TIME;
+        let offset = loop {
+            let offset = connection.describe_features().await.map_err(failed)?.epoch;
+            if committed.is_none_or(|end| offset >= end - 1) || Instant::now() > deadline {
+                break offset;
+            }
+            sleep(CATCH_UP_POLL).await;
+        };
+        let limits = &mut self.limits;
+        (limits.address, limits.error) = (address, None);
+        limits.has_zookeeper = connection.has_zookeeper();
+        limits.is_current = committed.is_some_and(|end| offset >= end - 1);
+        limits.refusal = report.as_ref().err().copied();
+        limits.report = report.ok().map(Arc::new);
+        Ok(offset)
+    }
+
+    async fn read_active(&mut self, connection: &mut Connection) -> Result<Cluster, Failure> {
+        let active = connection.describe_cluster().await.map_err(failed)?;
+        let active = active.map_err(|code| format!("DescribeCluster failed with {code}"))?;
+        if self.cluster_id.is_empty() {
+            self.cluster_id.clone_from(&active.id);
+        } else if self.cluster_id != active.id {
+            return Err(format!("it does not belong to cluster {}", self.cluster_id).into());
+        }
+        let own = [self.addresses[0].clone()];
+        let mut all = BTreeSet::from_iter(
+            active
+                .controllers
+                .values()
+                .chain(&self.bootstrap)
+                .chain(&own),
+        );
+        self.addresses.retain(|address| all.remove(address));
+        self.addresses.extend(all.into_iter().cloned());
+        Ok(active)
+    }
+
+    /// A listing consists of several responses, and counts only if no broker came or went between
+    /// them.
+    async fn list_partitions(&mut self, connection: &mut Connection) -> Result<Draft, Failure> {
+        for _ in 0..ATTEMPTS {
+            let mut draft = Draft {
+                image: self.image.clone(),
+                records: self.records.as_ref().map(|_| Vec::new()),
+            };
+            let levels = connection.describe_features().await.map_err(failed)?.levels;
+            self.limits.kraft_version = levels.get(KRAFT_VERSION).copied().unwrap_or_default();
+            self.limits.unknown_level = draft.set_features(levels);
+            let moves = match self.limits.refusal {
+                None => connection.list_reassignments().await.map_err(failed)?,
+                Some(_) => Ok(Default::default()),
+            };
+            let active = self.read_active(connection).await?;
+            let listing = Listing {
+                connection,
+                draft: &mut draft,
+                active: &active,
+                moves: moves
+                    .map_err(|code| format!("ListPartitionReassignments failed with {code}"))?,
+                // Before Kafka 4.0, no response lists a fenced broker that has only hidden topics.
+                brokers: self.hidden.owners(),
+                topics: BTreeSet::new(),
+            };
+            let result = listing.read(self.settings.protocol()).await;
+            match self.read_active(connection).await {
+                Ok(after) if after.controllers != active.controllers => {}
+                after => return result.and(after).map(|_| draft),
+            }
+        }
+        Err("the list of brokers keeps changing".into())
+    }
+
+    async fn list(&mut self, connection: &mut Connection) -> Result<(), Failure> {
+        let mut draft = self.list_partitions(connection).await?;
+        let are_settings_due = self.settings_due <= Instant::now();
+        let topics = draft
+            .image
+            .topics_unordered()
+            .filter(|topic| are_settings_due || self.image.topic_by_id(topic.id()).is_none());
+        let topics = Vec::from_iter(topics.map(|topic| topic.name().to_owned()));
+        read_settings(connection, &mut draft, &topics, self.min_isr).await?;
+        let after = |least: Duration, each: Duration, count: usize| {
+            Instant::now() + least.max(each.mul_f64(count as f64))
+        };
+        if are_settings_due {
+            let is_denied = self.limits.refusal == Some(ErrorCode::ClusterAuthorizationFailed);
+            let acls = if is_denied {
+                None
+            } else {
+                connection.list_acls().await.ok().and_then(Result::ok)
+            };
+            self.limits.knows_acls = acls.is_some_and(|all| draft.set_acls(all).is_ok());
+            self.settings_due = after(SETTINGS_PAUSE, PAUSE_PER_TOPIC, draft.image.topic_count());
+        }
+        self.listing_due = after(
+            LISTING_PAUSE,
+            PAUSE_PER_PARTITION,
+            draft.image.partition_count(),
+        );
+        let has_lost_topic = self
+            .image
+            .topics_unordered()
+            .any(|topic| draft.image.topic_by_id(topic.id()).is_none());
+        self.hidden.follow(&draft.image, has_lost_topic);
+        self.image = draft.image;
+        let closed = self
+            .image
+            .topics_unordered()
+            .filter(|topic| topic.config().is_none_or(|all| all.get(MIN_ISR).is_none()));
+        self.limits.topics_without_settings = closed.count();
+        if let Some(all) = &mut self.records {
+            all.extend(draft.records.unwrap_or_default());
+        }
+        Ok(())
+    }
+}

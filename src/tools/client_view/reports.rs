@@ -1,0 +1,74 @@
+//! Gets the report of the quorum's leader through a broker.
+//!
+//! Without a leader, the broker queues such a request for a minute. So a broker gets no second
+//! request while the first is unanswered.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
+
+use crate::raft::DescribeQuorumResponse;
+use crate::server::PeerSettings;
+use crate::server::peer::{Connection, PeerError};
+use crate::types::{ErrorCode, HostPort};
+
+/// Longer than a broker keeps the request.
+const ANSWER_TIME: Duration = Duration::from_secs(70);
+/// The controller logs each denial.
+const DENIAL_TIME: Duration = Duration::from_secs(60);
+
+type Query = JoinHandle<Result<(Connection, DescribeQuorumResponse), PeerError>>;
+
+#[derive(Default)]
+pub(super) struct Reports {
+    idle: Option<(HostPort, Connection)>,
+    unanswered: BTreeMap<HostPort, Query>,
+    denied_at: Option<Instant>,
+}
+
+impl Reports {
+    /// The leader has made the report after this call began. The outer error is that of the
+    /// connection.
+    pub(super) async fn next(
+        &mut self,
+        settings: &PeerSettings,
+        broker: &HostPort,
+    ) -> Result<Result<DescribeQuorumResponse, ErrorCode>, PeerError> {
+        if self.denied_at.is_some_and(|at| at.elapsed() < DENIAL_TIME) {
+            return Ok(Err(ErrorCode::ClusterAuthorizationFailed));
+        }
+        self.unanswered.retain(|_, query| !query.is_finished());
+        if self.unanswered.contains_key(broker) {
+            return Ok(Err(ErrorCode::RequestTimedOut));
+        }
+        let mut connection = match self.idle.take() {
+            Some((address, open)) if address == *broker && open.is_logged_in() => open,
+            _ => Connection::open(settings, broker)
+                .await?
+                .with_timeout(ANSWER_TIME),
+        };
+        if !connection.can_describe_quorum() {
+            self.idle = Some((broker.clone(), connection));
+            return Ok(Err(ErrorCode::UnsupportedVersion));
+        }
+        let mut query: Query = tokio::spawn(async move {
+            let response = connection.describe_quorum().await?;
+            Ok((connection, response))
+        });
+        let Ok(Ok(result)) = timeout(settings.request_timeout, &mut query).await else {
+            self.unanswered.insert(broker.clone(), query);
+            return Ok(Err(ErrorCode::RequestTimedOut));
+        };
+        let (connection, response) = result?;
+        self.idle = Some((broker.clone(), connection));
+        let code = response.error.code();
+        self.denied_at = (code == ErrorCode::ClusterAuthorizationFailed).then(Instant::now);
+        Ok(if code == ErrorCode::None {
+            Ok(response)
+        } else {
+            Err(code)
+        })
+    }
+}
