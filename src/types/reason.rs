@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// Ends the error for a listener with another protocol than that of the client.
+pub const CHANGE_PROTOCOL: &str = ": set security.protocol in the client's file";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
     #[default]

@@ -54,6 +54,15 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 
 fn authorizer(subject: &Subject<'_>) -> Option<Finding> {
     let [open, guarded] = [false, true].map(|wanted| with_authorizer(subject.facts, wanted));
+    let source = subject.facts.source.broker_view();
+    let has_no_acl =
+        subject.image().acls().by_id().is_empty() && source.is_none_or(|view| view.knows_acls);
+    if has_no_acl
+        && guarded.controllers.is_empty()
+        && (1..open.brokers.len()).contains(&guarded.brokers.len())
+    {
+        return Some(stray_authorizer(&guarded.brokers));
+    }
     if !guarded.brokers.is_empty() || !guarded.controllers.is_empty() {
         return missing_authorizer(&open.brokers, &open.controllers);
     }
@@ -93,6 +102,23 @@ fn difference(subject: &Subject<'_>, key: &str, result: &str) -> Option<Finding>
         "{result} Put the same line into all files, and restart the changed nodes one at a time."
     );
     (groups.len() > 1).then(|| Finding::advice(Check::SettingDiffers, text, &advice))
+}
+
+/// Without ACLs, a copy of these brokers' lines would lock the clients out everywhere.
+fn stray_authorizer(brokers: &[i32]) -> Finding {
+    let text = format!(
+        "{} an authorizer, unlike most brokers. The cluster has no ACL, so clients may be denied \
+         there.",
+        brokers_have(brokers)
+    );
+    let advice = format!(
+        "If the cluster shall have no ACLs, remove {AUTHORIZER} there, and restart. Otherwise set \
+         it on the controllers, and add the clients' ACLs before you change the other brokers."
+    );
+    Finding {
+        brokers: brokers.to_vec(),
+        ..Finding::new(Check::AuthorizerMissing, Severity::Degraded, text, advice)
+    }
 }
 
 /// For nodes without an authorizer, in a cluster in which others have one.

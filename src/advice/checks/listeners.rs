@@ -8,7 +8,7 @@ use crate::advice::facts::subject::{Subject, brokers_have};
 use crate::advice::finding::{Finding, Severity};
 use crate::advice::remedies::Action;
 use crate::types::format::{EXAMPLES_MAX, examples, form};
-use crate::types::reason::{CallStep, Reason};
+use crate::types::reason::{CHANGE_PROTOCOL, CallStep, Reason};
 
 const TUNNEL: &str = "That is normal behind a tunnel or a port-forward. Otherwise the addresses \
     are wrong, and clients fail too: correct advertised.listeners, and restart the brokers.";
@@ -87,7 +87,10 @@ fn sentence(brokers: &[i32], reason: &Reason) -> String {
                 "their advertised addresses, such as"
             ),
             call.address,
-            call.error.trim_end_matches('.')
+            // The client's file fits the bootstrap address.
+            call.error
+                .trim_end_matches(CHANGE_PROTOCOL)
+                .trim_end_matches('.')
         ),
         _ => format!(
             "{} {reason}, so clients cannot use the leaders there.",
@@ -108,11 +111,12 @@ const fn cure(step: Option<CallStep>) -> &'static str {
         }
         Some(CallStep::Tls) => {
             "Check the key store of that listener: its issuer, its dates, and that it has the \
-             advertised name. Compare listener.security.protocol.map with the other brokers."
+             advertised name. Compare listener.security.protocol.map and ssl.client.auth with the \
+             other brokers."
         }
         Some(CallStep::Login) => {
-            "The bootstrap address accepts this login. Compare the users, sasl.enabled.mechanisms \
-             and listener.security.protocol.map of that listener with the other brokers."
+            "The bootstrap address accepts this login. Compare the users, ssl.client.auth, \
+             sasl.enabled.mechanisms and the protocol of that listener with the other brokers."
         }
         Some(CallStep::Identity) => "Give each broker its own address in advertised.listeners.",
         Some(CallStep::Request) => {

@@ -243,7 +243,7 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
         Illness::Hung => format!("Repair the disk of broker {id}."),
         Illness::Unreachable => format!(
             "Repair the way from the other brokers to the advertised.listeners \
-             of broker {id}{}.",
+             of broker {id}{}. Their logs show whether address, certificate or login fails.",
             subject
                 .replication_endpoint(id)
                 .map(|own| format!(": {}://{}", own.name, Replica::address(&own.host, own.port)))

@@ -360,7 +360,7 @@ fn broker_down(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
     let runs = subject.refutes(Premise::IsDown(id));
     let mut advice = match runs {
         true => format!("A process with this id calls the controllers: read the log of {name}."),
-        false => format!("Start {name}."),
+        false => format!("Start {name}. If it does not return, read its log."),
     };
     let text = match event {
         Some((time, BrokerEvent::Registered)) => {

@@ -20,6 +20,7 @@ use crate::types::certificate::Handshake;
 use crate::types::layers::Layers;
 use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use crate::types::quote;
+use crate::types::reason::CHANGE_PROTOCOL;
 use crate::types::reason::{CallStep, FailedCall, Reason, Right};
 use crate::wire::log_ends::Edge;
 
@@ -224,7 +225,7 @@ async fn tls_mismatch(settings: &PeerSettings, to: &HostPort) -> Option<QueryFai
     let tls = settings.security.outgoing.tls.as_ref();
     let port = Port::examine(to, tls, settings.request_timeout).await?;
     let verb = if port.has_tls { "needs" } else { "has no" };
-    let text = format!("the listener {verb} TLS: set security.protocol in the client's file");
+    let text = format!("the listener {verb} TLS{CHANGE_PROTOCOL}");
     (port.has_tls != tls.is_some()).then_some(QueryFailure::Rejected(text))
 }
 
@@ -237,7 +238,7 @@ async fn missing_login(settings: &PeerSettings, to: &HostPort) -> Option<QueryFa
     let offered = tokio::time::timeout(settings.request_timeout, connection.ok()?.mechanisms());
     let offered = offered.await.ok()?.ok().filter(|it| !it.is_empty())?;
     Some(QueryFailure::Rejected(format!(
-        "the listener needs a SASL login with {}: set security.protocol in the client's file",
+        "the listener needs a SASL login with {}{CHANGE_PROTOCOL}",
         quote(&offered.join(" or "))
     )))
 }
