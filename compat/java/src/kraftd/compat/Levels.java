@@ -241,7 +241,9 @@ final class Levels {
         }
         java.util.Arrays.sort(segments);
         for (File segment : segments) {
-            try (FileRecords records = FileRecords.open(segment, false)) {
+            FileRecords records = FileRecords.open(segment, false);
+            // Close only the channel: FileRecords would try to truncate a segment that has grown.
+            try (var channel = records.channel()) {
                 for (RecordBatch batch : records.batches()) {
                     if (batch.lastOffset() < from) {
                         continue;
