@@ -5,8 +5,10 @@ SHELL := bash
 export CLIPPY_CONF_DIR := $(CURDIR)/protocol-tests/lint
 # The compat tests share two cores with Java servers: a few scenarios at a time.
 COMPAT_THREADS ?= 3
+# The release whose schemas, levels and keys kraftd implements.
+REFERENCE := 4.4.0
 # The release of the brokers, tools and Java controllers in drills, runbooks and the switch.
-export KAFKA ?= 4.4.0
+export KAFKA ?= $(REFERENCE)
 # `make test` compiles with clippy as the compiler, so that linting needs no pass of its own.
 LINTING := $(CURDIR)/target/clippy-rustc
 # The one optimised build of all long tests. It keeps the debug assertions and the libraries.
@@ -41,7 +43,7 @@ SYNC_TESTS := power::syncs::
 
 .PHONY: quick
 quick: cargo ## unit tests, protocol-tests, a part of the model twins and 30 seeds of the simulation: no Java, no network (T=filter)
-	cargo test --lib --test protocol --test twins -- --test-threads=4 $(if $(T),$(T),--skip $(SYNC_TESTS))
+	cargo test --lib --test protocol --test twins --example release-diff -- --test-threads=4 $(if $(T),$(T),--skip $(SYNC_TESTS))
 	$(if $(T)$(ALL_SEEDS_FOLLOW),,cargo test --test sim -- --seeds 30)
 
 .PHONY: test
@@ -143,7 +145,7 @@ power: cargo ## storage with a power cut at every call of 30 random lives, and o
 
 # The bugs that change the records of an election, and logs of Java with such elections.
 ELECTION_BUGS := 10 11 47 51 52 61
-REHEARSED := $(addprefix fixtures/4.4.0/,full/dynamic-killed answers/elections.log answers/disks.log)
+REHEARSED := $(addprefix fixtures/$(REFERENCE)/,full/dynamic-killed answers/elections.log answers/disks.log)
 
 # The patch puts each bug behind a switch, so one build serves all. That build shares the libraries,
 # and its own level of optimisation keeps its files apart from those of the other builds.
@@ -175,14 +177,14 @@ planted: cargo planted-programs ## the seeds of sim-fixed must find each bug in 
 .PHONY: planted-programs
 planted-programs: cargo
 	rm -rf target/planted && mkdir -p target/planted/compat
-	cp -R Cargo.* src protocol-tests packaging target/planted && cp -R compat/{main.rs,bench,kerberos} target/planted/compat
+	cp -R Cargo.* src protocol-tests packaging target/planted && cp -R compat/{main.rs,bench,kerberos,release} target/planted/compat
 	patch --quiet -d target/planted -p1 <protocol-tests/sim/planted.patch
 	$(PLANTING) test --no-run --test sim --message-format json-render-diagnostics \
 	  | sed -nE 's/.*"executable":"([^"]+)".*/\1/p' | while read -r it; do cp "$$it" .; done && mv sim-* sim
 
 .PHONY: observer
 observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=full adds 3.9); the slow way to switch, 30 minutes
-	compat/jars.sh 4.4.0 3.9.2
+	compat/jars.sh $(REFERENCE) 3.9.2
 	KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
 	ADOPTION_SECONDS=1800 $(MAKE) adoption
 
@@ -232,7 +234,7 @@ bench-sick: cargo java preload ## the time to the next write with a hung disk, s
 
 .PHONY: diff-java
 diff-java: cargo java ## random requests to Java's controller and kraftd, responses and records compared (SEED=n COUNT=5000)
-	compat/jars.sh 4.4.0
+	compat/jars.sh $(REFERENCE)
 	DIFF_SEED=$(or $(SEED),1) DIFF_COUNT=$(or $(COUNT),5000) cargo test --test compat -- --nocapture \
 	  differential::random_requests
 
@@ -255,7 +257,7 @@ suite: java python optimised ## Kafka's own integration tests with kraftd as eve
 
 .PHONY: runbooks
 runbooks: java python test-programs ## every command of the guide, beside real Kafka (T=scenario KAFKA=3.9.2)
-	compat/jars.sh 4.4.0 $(KAFKA)
+	compat/jars.sh $(REFERENCE) $(KAFKA)
 	python3 -B compat/operations/runbooks.py $(T)
 
 .PHONY: strimzi
@@ -272,7 +274,7 @@ kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real 
 
 .PHONY: monitoring
 monitoring: java python test-programs ## the dashboard and the alerts in a real Prometheus; needs prometheus and promtool
-	compat/jars.sh 4.4.0
+	compat/jars.sh $(REFERENCE)
 	python3 -B compat/operations/monitoring.py target/debug/kraftd
 
 .PHONY: page
@@ -285,7 +287,7 @@ page: node $(if $(BUILD),,optimised) ## the status page in headless Chromium, wi
 .PHONY: deployments
 deployments: java python ## what make package built: under systemd, as containers and as pods; needs root
 	@python3 -c 'import yaml' 2>/dev/null || { echo "This target needs the Python package PyYAML." >&2; exit 1; }
-	compat/jars.sh 4.4.0
+	compat/jars.sh $(REFERENCE)
 	python3 -B compat/operations/deployments.py $(T)
 
 ##@ Other work
@@ -371,6 +373,11 @@ mutants: cargo cargo-mutants python ## the share of random mutants that tests wi
 fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|mistakes|manifest)
 	compat/record.sh $(WHAT)
 
+.PHONY: release-diff
+release-diff: cargo java ## the schemas, keys and levels in which a Kafka release differs from the one that kraftd implements (KAFKA=4.3.1)
+	compat/jars.sh $(REFERENCE) $(KAFKA)
+	cargo run --example release-diff -- $(REFERENCE) $(KAFKA)
+
 # The two halves of `make test`. Each has a job beside it, so that no core is idle.
 stages = for stage in $(1); do \
   SECONDS=0; $(MAKE) --no-print-directory -j1 $$stage; echo "make test: $$stage took $$SECONDS s"; done
@@ -383,8 +390,8 @@ running:
 
 .PHONY: compat-jars
 compat-jars: java
-	compat/jars.sh 4.4.0 3.9.2 shell-4.3.1 strimzi $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
-	compat/classes.sh 4.4.0
+	compat/jars.sh $(REFERENCE) 3.9.2 shell-4.3.1 strimzi $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
+	compat/classes.sh $(REFERENCE)
 
 .PHONY: suite-jars
 suite-jars: compat-jars python

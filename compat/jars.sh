@@ -16,8 +16,17 @@ for name in "$@"; do
     continue
   fi
   rm -rf "jars/$name" "jars/$name.part"
-  mvn -q -B -Dstyle.color=never -f "$name/pom.xml" dependency:copy-dependencies -DincludeScope=runtime \
-    -DoutputDirectory="$PWD/jars/$name.part" 2>&1 | sed 's/\x1b\[0m//g'
+  pom=$name/pom.xml
+  if [ ! -f "$pom" ]; then
+    # A release without a folder has the dependencies of the newest release with one.
+    newest=$(printf '%s\n' [0-9]* | sort -V | tail -1)
+    pom=target/pom-$name.xml
+    mkdir -p target
+    sed "s/${newest//./\\.}</$name</" "$newest/pom.xml" >"$pom"
+  fi
+  mvn -q -B -Dstyle.color=never -f "$pom" dependency:copy-dependencies -DincludeScope=runtime \
+    -DoutputDirectory="$PWD/jars/$name.part" 2>&1 | sed 's/\x1b\[0m//g' \
+    || { echo "Maven cannot fetch the jars of $name: check the release's number and the network." >&2; exit 1; }
   mv "jars/$name.part" "jars/$name"
   touch "jars/$name"
 done

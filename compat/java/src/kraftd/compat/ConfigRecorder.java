@@ -13,10 +13,13 @@ import java.util.Properties;
 import java.util.TreeMap;
 import kafka.server.KafkaConfig;
 import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.coordinator.group.GroupConfig;
 import org.apache.kafka.raft.QuorumConfig;
 import org.apache.kafka.server.config.AbstractKafkaConfig;
 import org.apache.kafka.server.config.DynamicBrokerConfig;
+import org.apache.kafka.server.metrics.ClientMetricsConfigs;
 import org.apache.kafka.server.util.CommandLineUtils;
+import org.apache.kafka.storage.internals.log.LogConfig;
 
 /**
  * Records Java's table of configuration keys, how it parses files, and which files it accepts.
@@ -25,8 +28,16 @@ import org.apache.kafka.server.util.CommandLineUtils;
 public final class ConfigRecorder {
     private static final ObjectMapper JSON = new ObjectMapper();
 
+    /** Arguments: the folder of the fixtures, or an option for one table and the file to write. */
     public static void main(String[] args) throws Exception {
-        Path folder = Path.of(args[0]);
+        switch (args[0]) {
+            case "--server-keys" -> defaults(Path.of(args[1]));
+            case "--resource-keys" -> resources(Path.of(args[1]));
+            default -> fixtures(Path.of(args[0]));
+        }
+    }
+
+    private static void fixtures(Path folder) throws Exception {
         defaults(folder.resolve("defaults.tsv"));
         properties(folder.resolve("properties.tsv"));
         decisions(folder.resolve("decisions.txt"));
@@ -38,12 +49,29 @@ public final class ConfigRecorder {
         List<String> lines = new ArrayList<>();
         lines.add("name\ttype\tdefault\trule\tinternal\tmode");
         for (ConfigDef.ConfigKey key : new TreeMap<>(def.configKeys()).values()) {
-            String initial = key.defaultValue == ConfigDef.NO_DEFAULT_VALUE
-                ? "(required)" : text(key.defaultValue, key.type);
-            lines.add(String.join("\t", key.name, key.type.name(), initial, rule(key.validator),
-                key.internalConfig ? "internal" : "", modes.getOrDefault(key.name, "read-only")));
+            lines.add(row(key) + "\t" + modes.getOrDefault(key.name, "read-only"));
         }
         Files.write(file, lines);
+    }
+
+    private static void resources(Path file) throws Exception {
+        Map<String, ConfigDef> kinds = Map.of("topic", LogConfig.configDefCopy(),
+            "group", GroupConfig.CONFIG_DEF, "client-metrics", ClientMetricsConfigs.configDef());
+        List<String> lines = new ArrayList<>();
+        lines.add("name\ttype\tdefault\trule\tinternal");
+        for (var kind : new TreeMap<>(kinds).entrySet()) {
+            for (ConfigDef.ConfigKey key : new TreeMap<>(kind.getValue().configKeys()).values()) {
+                lines.add(kind.getKey() + " " + row(key));
+            }
+        }
+        Files.write(file, lines);
+    }
+
+    private static String row(ConfigDef.ConfigKey key) throws Exception {
+        String initial = key.defaultValue == ConfigDef.NO_DEFAULT_VALUE
+            ? "(required)" : text(key.defaultValue, key.type);
+        return String.join("\t", key.name, key.type.name(), initial, rule(key.validator),
+            key.internalConfig ? "internal" : "");
     }
 
     private static String text(Object value, ConfigDef.Type type) {
