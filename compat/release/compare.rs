@@ -6,7 +6,8 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
 /// The requests that kraftd sends to brokers, and that no controller serves.
-const SENT: [&str; 4] = [
+const SENT: [&str; 5] = [
+    "DescribeGroupsRequest",
     "DescribeLogDirsRequest",
     "DescribeTopicPartitionsRequest",
     "ListOffsetsRequest",

@@ -1,21 +1,17 @@
 //! `kraftd can-stop`: whether nodes can stop now, and if not, for what to wait.
 
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
 
 use super::broker_session::BrokerSession;
 use super::look::{Looked, look, never_known, now, sleep};
-use super::past::Past;
 use super::remote::SourceArgs;
-use super::{progress, quorum, report, watch};
-use crate::advice::checks::quorum::lacks_leader;
-use crate::advice::checks::source::of_obstacle;
+use super::{report, watch};
 use crate::advice::facts::broker::BrokerFacts;
-use crate::advice::stop::{Answer, Evidence, Nodes, Proof, Question, Reply, waves};
-use crate::advice::{Check, ClusterFacts, Finding, Severity};
+use crate::advice::stop::{Answer, Nodes, Question, Reply, waves};
 use crate::observe::text::one_line;
 use crate::server::brokers::closed_brokers;
 use crate::types::format::list;

@@ -15,7 +15,6 @@ use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
 pub(super) use crate::storage::backup::archive::temporary_dir;
 use crate::tools::brokers::{self, Brokers};
-use crate::tools::client_view::ClientView;
 use crate::types::{Failure, FailureKind, Timestamp};
 
 /// How to reach a cluster.
@@ -160,7 +159,9 @@ impl RemoteArgs {
 
     fn controllers(&self) -> Result<Option<&str>, Failure> {
         match (&self.bootstrap_controller, self.brokers()?) {
-            (None, Some(brokers)) if brokers.has_zookeeper && brokers.controllers.is_empty() => Err(FailureKind::Hidden.with("The cluster uses ZooKeeper, so it has no KRaft controllers")),
+            (None, Some(brokers)) if brokers.has_zookeeper && brokers.controllers.is_empty() => {
+                Err(FailureKind::Hidden.with("The cluster uses ZooKeeper, not KRaft"))
+            }
 (None, Some(brokers)) if brokers.controllers.is_empty() => Err(FailureKind::Hidden.with(
                 "The brokers do not tell where the controllers are: add --bootstrap-controller, or \
                  use a user with DESCRIBE_CONFIGS on the cluster",

@@ -7,7 +7,7 @@ use crate::advice::facts::source::{SourceKind, files_end};
 use crate::advice::facts::subject::Subject;
 use crate::advice::facts::survey::Scope;
 use crate::advice::finding::{Finding, Severity};
-use crate::types::{ErrorCode, Failure, FailureKind};
+use crate::types::{Failure, FailureKind};
 
 fn unknown(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Finding {
     Finding::new(check, Severity::Unknown, text, advice)

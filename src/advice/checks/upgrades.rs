@@ -41,11 +41,9 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let nodes: Vec<(&str, NodeId, i16)> = brokers.chain(controllers).collect();
     // Only a broker shows that an upgrade has begun: kraftd supports every level from the start.
     let of_brokers = nodes.iter().filter(|it| it.0 == "broker");
+    let used = image.features().metadata_version();
     let (Some(used), Some(common), Some(newest)) = (
-        image
-            .features()
-            .metadata_version()
-            .filter(|_| subject.facts.source.unknown_level.is_none()),
+        used.filter(|_| subject.facts.source.unknown_level.is_none()),
         nodes.iter().map(|(.., level)| *level).min(),
         of_brokers.map(|(.., level)| *level).max(),
     ) else {
@@ -75,16 +73,13 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
             "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
             BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
         );
+        let wait = with_own_limit("Wait until all brokers run.", common);
         found.push(match image.brokers().values().all(|it| it.is_active()) {
             true => Finding {
                 remedies: vec![Action::UpgradeFeature(METADATA_VERSION, common).into()],
                 ..Finding::advice(check, text, advice)
             },
-            false => Finding::advice(
-                check,
-                text,
-                &with_own_limit("Wait until all brokers run.", common),
-            ),
+            false => Finding::advice(check, text, &wait),
         });
     }
     found.extend(features_behind(subject, used, are_known).filter(|_| common <= used.level()));

@@ -10,9 +10,9 @@ use super::subject::Subject;
 use super::survey::Scope;
 use super::voter::VoterFacts;
 use crate::controller::safeguards::Action;
+use crate::types::SecurityProtocol;
 use crate::types::format::count;
 use crate::types::reason::{Reason, Right};
-use crate::types::{ErrorCode, SecurityProtocol};
 
 macro_rules! needs {
     ($($need:ident $title:literal)*) => {

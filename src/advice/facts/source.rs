@@ -2,11 +2,9 @@
 
 use super::broker_view::BrokerView;
 use crate::advice::health::Applied;
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::image::Image;
-use crate::types::format::{clock, count, number};
+use crate::types::format::{clock, number};
 use crate::types::stray::Stray;
-use crate::types::{ErrorCode, Failure, HostPort, Timestamp};
+use crate::types::{Failure, Timestamp};
 
 #[derive(Clone, Debug, Default)]
 pub struct Source {

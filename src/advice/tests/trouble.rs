@@ -165,7 +165,7 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     cluster.take_offline("t", &[1], 1);
     cluster.change_broker(1, 1, 0);
     let advice = |cluster: &Cluster| cluster.finding("broker-down").advice;
-    assert!(advice(&cluster).starts_with("Start broker 1 (b1:9092). On a new disk it can lead"));
+    assert!(advice(&cluster).contains("read its log. On a new disk it can lead"));
     cluster.register(1, '-', 29);
     assert!(cluster.explained("t")[3].starts_with("Wait until broker 1"));
     cluster.add(RegisterBrokerRecord {
@@ -264,7 +264,10 @@ fn dead_broker_names_what_has_taken_its_place() {
     cluster.topic("t", &[&[1, 2]]);
     cluster.isr("t", &[1]);
     cluster.change_broker(2, 1, 0);
-    assert_eq!(advice(&cluster), "Start broker 2 (b2:9092).");
+    assert_eq!(
+        advice(&cluster),
+        "Start broker 2 (b2:9092). If it does not return, read its log."
+    );
     cluster.add(RegisterBrokerRecord {
         broker_id: 7,
         end_points: vec![Endpoint {

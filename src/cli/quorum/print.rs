@@ -76,6 +76,7 @@ pub(super) fn json(
 fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
     let (view, progress) = (member.view, member.progress);
     let role = quorum.role(member);
+    let direct = view.filter(|_| !quorum.is_forwarded());
     let unreachable = Some("unreachable").filter(|_| !quorum.is_outside);
     let voters = view.map(|it| &it.voters).filter(|it| !it.is_empty());
     json!({
@@ -85,7 +86,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
         "isVoter": (!quorum.voters.is_empty()).then_some(member.voter.is_some()),
         "error": member.error,
         "role": view.map_or(unreachable, |_| role.as_ref().map(RoleName::as_str)),
-        "implementation": view.and_then(VoterFacts::implementation).filter(|_| !quorum.is_forwarded()),
+        "implementation": direct.and_then(VoterFacts::implementation),
         "epoch": view.and_then(VoterFacts::epoch),
         "leaderId": view.and_then(VoterFacts::leader).map(|id| id.0),
         "highWatermark": view.and_then(VoterFacts::high_watermark),

@@ -74,7 +74,7 @@ impl Observer {
             .start()
             .await
             .map_err(Failure::from)
-            .and_then(|()| Ok(temporary_dir()?))
+            .and_then(|()| temporary_dir())
         {
             Ok(dir) => dir,
             Err(why) => {

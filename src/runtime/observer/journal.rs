@@ -67,12 +67,7 @@ impl Journal {
         time: Timestamp,
     ) -> Result<(), Failure> {
         if records.is_empty() && (self.end == START.offset || age_ms(self.time, time) >= IDLE_MS) {
-            records.extend(
-                Record::from(NoOpRecord::default())
-                    .at(0)
-                    .encode()
-                    .map(Into::into),
-            );
+            records.extend(Record::from(NoOpRecord::default()).at(0).encode());
         }
         for some in records.chunks(BATCH_RECORDS) {
             let mut batch = BatchBuilder::data(self.end, START.epoch, time);

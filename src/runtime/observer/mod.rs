@@ -24,7 +24,6 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use self::discovery::{Obstacle, discover};
 use self::download::Leader;
 use self::home::Home;
 use self::stall::Stall;

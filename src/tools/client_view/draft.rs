@@ -31,8 +31,7 @@ impl Draft {
                 record
                     .at(version)
                     .encode()
-                    .map_err(|fault| fault.to_string())?
-                    .into(),
+                    .map_err(|fault| fault.to_string())?,
             );
         }
         Ok(())

@@ -96,8 +96,8 @@ pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
         |broker| &broker.coordinators,
         |id, _, names| {
             let text = format!("The group coordinator of broker {id} has not loaded {names}.");
-            let advice = "The consumer groups of those partitions cannot join or commit. The broker's \
-                      log says why: search for \"Failed to load\".";
+            let advice = "The consumer groups of those partitions cannot join or commit. The \
+                          broker's log says why: search for \"Failed to load\".";
             Finding {
                 remedies: vec![Action::Inspect(id).into()],
                 ..Finding::new(Check::CoordinatorFailed, Severity::Critical, text, advice)
