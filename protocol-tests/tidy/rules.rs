@@ -79,7 +79,7 @@ const WALL_CLOCK_READERS: &str = "
 types/time.rs runtime/clock.rs net/clock.rs net/mod.rs | the clocks themselves
 node/leader/ node/snapshots/ raft/leader/mod.rs storage/formats/ | timestamps in records and files
 node/status/ runtime/status.rs runtime/observer/source.rs | the time of a report
-raft/getters.rs | the time of a report
+raft/getters.rs runtime/observer/fallback.rs | the time of a report
 raft/recovery/ image/gap.rs cli/recover/ | the gaps after a loss
 runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore

@@ -1,5 +1,6 @@
 //! A verdict for a terminal: the answer, the other problems, losses, explanations, then advice.
 
+use crate::advice::facts::needs::Need;
 use crate::advice::remedies::explain::Explanation;
 use crate::advice::remedies::{Bootstrap, Connection, Shared};
 use crate::advice::stop::survival;
@@ -14,7 +15,13 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
         true => "Leaders are balanced within each rack.",
         false => "Leaders are balanced.",
     };
-    let checks = || verdict.findings().iter().map(|it| it.check);
+    let checks = || {
+        verdict
+            .findings()
+            .iter()
+            .map(|found| found.check)
+            .chain(verdict.unchecked().iter().copied())
+    };
     let is_skewed = checks().any(|it| matches!(it, Check::LeaderSkew | Check::LeadersNotPreferred));
     let has_upgrade = checks().any(Check::is_upgrade);
     let answers = [
@@ -22,10 +29,12 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
         (has_upgrade, "No broker supports a newer metadata.version."),
     ];
     let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);
-    let survival = survival(subject);
-    let texts = answers.map(|(_, text)| text).chain([survival.as_str()]);
+    let survival = (!subject.lacks(Need::TopicSettings)).then(|| survival(subject));
+    let texts = answers.map(|(_, text)| text).chain(survival.as_deref());
     let applies = verdict.severity() == Severity::Healthy && subject.scope == Scope::Cluster;
-    applies.then(|| Vec::from_iter(texts).join(" "))
+    applies
+        .then(|| Vec::from_iter(texts).join(" "))
+        .filter(|line| !line.is_empty())
 }
 
 /// `subject` is `None` without metadata.

@@ -95,7 +95,7 @@ checks! {
         NotReady "not-ready" [OwnViews] => KraftNodeNotReady;
         MetadataLost "metadata-lost" [OwnViews];
         Certificate "certificate" [OwnViews] => KraftCertificateExpires;
-        NoLeader "no-leader" [Voters] => KraftNoLeader;
+        NoLeader "no-leader" [Leader] => KraftNoLeader;
         TwoHistories "two-histories" [OwnViews];
         CommitsStalled "commits-stalled" [OwnViews] => KraftCommitsStalled;
         ControllerDisk "controller-disk" [Storage];

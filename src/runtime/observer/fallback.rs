@@ -31,7 +31,7 @@ use crate::types::{Failure, FailureKind, HostPort, Offset, Timestamp};
 
 const PERIOD: Duration = Duration::from_secs(1);
 /// After this time, the next broker gets the queries.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TIMEOUT: Duration = Duration::from_secs(4);
 const TICK: Duration = Duration::from_millis(250);
 /// A broker logs each failed login, so the pause after a failure doubles up to this limit.
 const PAUSE_MAX: Duration = Duration::from_secs(16);
@@ -88,7 +88,7 @@ impl Observer {
         );
         let mut login = entrance.client.settings.clone();
         if !entrance.client.has_timeout {
-            login.request_timeout = PATIENCE;
+            login.request_timeout = TIMEOUT;
         }
         let fallback = Fallback {
             login,

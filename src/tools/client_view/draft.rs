@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::controller::partitions::partition_change::NO_LEADER_CHANGE;
+use crate::image::replayer::{OnFault, Replayer};
 use crate::image::{Image, Partition, configs};
 use crate::records::{
     AccessControlEntryRecord, BrokerRegistrationChangeRecord, ConfigRecord, Endpoint,
@@ -14,17 +14,28 @@ use crate::types::{Failure, NodeId, Offset, PartitionId, Uuid};
 
 /// The next image. A reading that fails drops its draft, so the last image stays whole.
 pub(super) struct Draft {
-    pub(super) image: Image,
+    replayer: Replayer,
     /// The encoded records, if the caller keeps a history.
     pub(super) records: Option<Vec<Vec<u8>>>,
 }
 
 impl Draft {
+    pub(super) fn new(last: Image, keeps_records: bool) -> Self {
+        Self {
+            replayer: Replayer::new(last, Offset::ZERO, OnFault::Stop),
+            records: keeps_records.then(Vec::new),
+        }
+    }
+
+    pub(super) const fn image(&self) -> &Image {
+        self.replayer.image()
+    }
+
     fn add(&mut self, record: impl Into<Record>) -> Result<(), Failure> {
         let record = record.into();
-        self.image
-            .replay(&record, Offset::ZERO)
-            .map_err(|fault| fault.to_string())?;
+        self.replayer
+            .record(&record, Offset::ZERO)
+            .map_err(|bad| bad.cause.to_string())?;
         if let Some(all) = &mut self.records {
             let version = record.record_type().version_max;
             all.push(
@@ -39,11 +50,11 @@ impl Draft {
 
     /// Returns a clause about a level that this release does not know.
     pub(super) fn set_features(&mut self, mut levels: BTreeMap<String, i16>) -> Option<String> {
-        for (name, _) in self.image.features().iter() {
+        for (name, _) in self.image().features().iter() {
             levels.entry(name.to_owned()).or_default();
         }
         levels.retain(|name, level| {
-            name != KRAFT_VERSION && self.image.features().level(name) != *level
+            name != KRAFT_VERSION && self.image().features().level(name) != *level
         });
         let faults = levels.into_iter().filter_map(|(name, feature_level)| {
             self.add(FeatureLevelRecord {
@@ -65,7 +76,7 @@ impl Draft {
         rack: Option<String>,
     ) -> Result<(), Failure> {
         let (broker_id, end_points) = (id.0, Vec::from_iter(endpoint));
-        let known = self.image.broker(id).filter(|known| {
+        let known = self.image().broker(id).filter(|known| {
             end_points.is_empty() || (known.endpoints == end_points && known.rack == rack)
         });
         match known {
@@ -87,7 +98,7 @@ impl Draft {
 
     pub(super) fn retain_brokers(&mut self, ids: &BTreeSet<NodeId>) -> Result<(), Failure> {
         let gone = Vec::from_iter(
-            self.image
+            self.image()
                 .brokers()
                 .keys()
                 .copied()
@@ -109,13 +120,13 @@ impl Draft {
     }
 
     pub(super) fn retain_topics(&mut self, ids: &BTreeSet<Uuid>) -> Result<(), Failure> {
-        let known = self.image.topics_unordered().map(|topic| topic.id());
+        let known = self.image().topics_unordered().map(|topic| topic.id());
         let gone = Vec::from_iter(known.filter(|id| !ids.contains(id)));
         gone.into_iter().try_for_each(|id| self.remove_topic(id))
     }
 
     fn partition(&self, record: &PartitionRecord) -> Option<Partition<'_>> {
-        self.image
+        self.image()
             .topic_by_id(record.topic_id)?
             .partition(PartitionId(record.partition_id))
     }
@@ -126,8 +137,8 @@ impl Draft {
         mut new: PartitionRecord,
     ) -> Result<(), Failure> {
         let topic_id = new.topic_id;
-        if self.image.topic_by_id(topic_id).is_none() {
-            if let Some(replaced) = self.image.topic_by_name(name) {
+        if self.image().topic_by_id(topic_id).is_none() {
+            if let Some(replaced) = self.image().topic_by_name(name) {
                 self.remove_topic(replaced.id())?;
             }
             self.add(TopicRecord {
@@ -161,7 +172,12 @@ impl Draft {
         key: &str,
         value: Option<String>,
     ) -> Result<(), Failure> {
-        if self.image.topic_config(topic).and_then(|all| all.get(key)) == value.as_deref() {
+        if self
+            .image()
+            .topic_config(topic)
+            .and_then(|all| all.get(key))
+            == value.as_deref()
+        {
             return Ok(());
         }
         self.add(ConfigRecord {
@@ -190,7 +206,7 @@ impl Draft {
                 [&acl.resource_name, &acl.principal, &acl.host].map(String::clone),
             )
         };
-        let known = self.image.acls().by_id().iter();
+        let known = self.image().acls().by_id().iter();
         let mut gone = BTreeMap::from_iter(known.map(|(id, acl)| (key(&acl.record(*id)), *id)));
         let mut last = gone.values().map(Uuid::as_u128).max().unwrap_or_default();
         for (key, acl) in BTreeMap::from_iter(listed.into_iter().map(|acl| (key(&acl), acl))) {
@@ -225,7 +241,7 @@ fn changes(old: Partition<'_>, new: &PartitionRecord) -> Vec<PartitionChangeReco
     let leader = if is_elected {
         new.leader
     } else {
-        NO_LEADER_CHANGE
+        nothing.leader
     };
     let lists = PartitionChangeRecord {
         isr: differing(old.isr(), &new.isr),
@@ -259,10 +275,7 @@ mod tests {
 
     #[test]
     fn records_lead_to_the_listed_state_and_a_repetition_adds_none() {
-        let mut draft = Draft {
-            image: Image::empty(),
-            records: Some(Vec::new()),
-        };
+        let mut draft = Draft::new(Image::empty(), true);
         for (id, replicas, isr, leader, leader_epoch, expected) in [
             (7, vec![1, 2], vec![1, 2], 1, 0, 2),
             (7, vec![1, 2], vec![2], 2, 1, 1),

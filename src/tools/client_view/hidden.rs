@@ -49,7 +49,7 @@ impl HiddenTopics {
         pool: &Arc<Pool>,
         image: &Image,
         is_urgent: bool,
-        patience: Duration,
+        timeout: Duration,
     ) -> bool {
         let (now, mut awaited) = (Instant::now(), Vec::new());
         self.brokers.retain(|id, _| image.broker(*id).is_some());
@@ -71,7 +71,7 @@ impl HiddenTopics {
         let mut has_news = false;
         for (id, mut query) in awaited {
             let entry = self.brokers.entry(id).or_default();
-            match timeout_at(now + patience, &mut query).await {
+            match timeout_at(now + timeout, &mut query).await {
                 Ok(result) => has_news |= entry.learn(result.unwrap_or(Err(Reason::Unanswered))),
                 Err(_) => (entry.unanswered, entry.gap) = (Some(query), Some(Reason::Unanswered)),
             }

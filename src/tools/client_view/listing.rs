@@ -62,7 +62,7 @@ impl Listing<'_> {
         let lists = || [self.active].into_iter().chain(&fenced);
         self.brokers
             .extend(lists().flat_map(|list| list.controllers.keys()));
-        let known = self.draft.image.brokers().keys();
+        let known = self.draft.image().brokers().keys();
         for id in BTreeSet::from_iter(known.chain(&self.brokers).copied()) {
             let endpoint = lists()
                 .find_map(|list| list.controllers.get(&id))
@@ -89,7 +89,7 @@ impl Listing<'_> {
     /// So it reads only the topics that can have such replicas.
     async fn read_partitions(&mut self) -> Result<(), Failure> {
         let has_pages = self.connection.can_list_partitions();
-        if has_pages && self.draft.image.partition_count() > WHOLE_LIST_MAX {
+        if has_pages && self.draft.image().partition_count() > WHOLE_LIST_MAX {
             return self.read_pages(&[]).await;
         }
         let Some(topics) = self.connection.list_topics().await.map_err(failed)? else {

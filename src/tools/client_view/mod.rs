@@ -110,7 +110,11 @@ impl ClientView {
         for _ in 0..ATTEMPTS {
             let address = &self.addresses[0];
             match self.reports.next(&self.settings, address).await {
-                Ok(response) => return VoterFacts::forwarded(response.ok()?, address),
+                Ok(response) => {
+                    let mut answer = VoterFacts::forwarded(response.ok()?, address)?;
+                    answer.view.as_mut().ok()?.cluster_id = Some(self.cluster_id.clone());
+                    return Some(answer);
+                }
                 Err(_) => self.change_broker(),
             }
         }
@@ -268,10 +272,7 @@ impl ClientView {
     /// them.
     async fn list_partitions(&mut self, connection: &mut Connection) -> Result<Draft, Failure> {
         for _ in 0..ATTEMPTS {
-            let mut draft = Draft {
-                image: self.image.clone(),
-                records: self.records.as_ref().map(|_| Vec::new()),
-            };
+            let mut draft = Draft::new(self.image.clone(), self.records.is_some());
             let levels = connection.describe_features().await.map_err(failed)?.levels;
             self.limits.kraft_version = levels.get(KRAFT_VERSION).copied().unwrap_or_default();
             self.limits.unknown_level = draft.set_features(levels);
@@ -303,7 +304,7 @@ impl ClientView {
         let mut draft = self.list_partitions(connection).await?;
         let are_settings_due = self.settings_due <= Instant::now();
         let topics = draft
-            .image
+            .image()
             .topics_unordered()
             .filter(|topic| are_settings_due || self.image.topic_by_id(topic.id()).is_none());
         let topics = Vec::from_iter(topics.map(|topic| topic.name().to_owned()));
@@ -319,19 +320,19 @@ impl ClientView {
                 connection.list_acls().await.ok().and_then(Result::ok)
             };
             self.limits.knows_acls = acls.is_some_and(|all| draft.set_acls(all).is_ok());
-            self.settings_due = after(SETTINGS_PAUSE, PAUSE_PER_TOPIC, draft.image.topic_count());
+            self.settings_due = after(SETTINGS_PAUSE, PAUSE_PER_TOPIC, draft.image().topic_count());
         }
         self.listing_due = after(
             LISTING_PAUSE,
             PAUSE_PER_PARTITION,
-            draft.image.partition_count(),
+            draft.image().partition_count(),
         );
         let has_lost_topic = self
             .image
             .topics_unordered()
-            .any(|topic| draft.image.topic_by_id(topic.id()).is_none());
-        self.hidden.follow(&draft.image, has_lost_topic);
-        self.image = draft.image;
+            .any(|topic| draft.image().topic_by_id(topic.id()).is_none());
+        self.hidden.follow(draft.image(), has_lost_topic);
+        self.image = draft.image().clone();
         let closed = self
             .image
             .topics_unordered()

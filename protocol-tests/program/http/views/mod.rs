@@ -238,7 +238,7 @@ fn heartbeats_that_are_rarer_than_the_session() {
             ..HEALTHY
         },
         problems: &["setting-conflict", "broker-cut-off"],
-        without_log: Some(&["broker-cut-off", "partial-view"]),
+        without_log: Some(&["setting-conflict", "broker-cut-off", "partial-view"]),
         troubled_brokers: &[14],
         ..CALM
     };
