@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use super::acceptance::Acceptance;
 use super::checks::table::{Check, Trait};
 use super::checks::{
     agreement, causes, cluster, conflicts, listeners, moves, node, outages, quorum, second_process,
@@ -19,13 +20,13 @@ use crate::types::format::{count, examples, form, list};
 use crate::types::reason::Reason;
 
 /// The only way to a verdict: commands, pages and metrics all call this function.
-pub fn diagnose(subject: &Subject<'_>) -> Verdict {
+pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     let (survey, gaps) = (subject.survey(), subject.gaps());
     let gaps_of = |check: Check| {
         gaps.iter()
             .filter(move |gap| check.needs().contains(&gap.need))
     };
-    let mut findings = run_rules(subject, &survey);
+    let mut findings = run_rules(subject, &survey, acceptance);
     findings.retain(|found| !gaps_of(found.check).any(|gap| gap.need.misleads_if_missing()));
     // A topic that hides its settings seems to have the default cleanup.policy.
     findings.retain(|found| {
@@ -35,6 +36,9 @@ pub fn diagnose(subject: &Subject<'_>) -> Verdict {
     let has_log = subject.facts.source.broker_view().is_none();
     findings.retain(|found| has_log || !found.check.needs().contains(&Need::History));
     findings.sort_by_key(rank);
+    let accepted = findings
+        .extract_if(.., |found| acceptance.covers(found, subject.now))
+        .collect();
     let unchecked = Check::ALL
         .iter()
         .copied()
@@ -44,6 +48,7 @@ pub fn diagnose(subject: &Subject<'_>) -> Verdict {
         title: Severity::Healthy.title(),
         summary: String::new(),
         overview: overview(subject),
+        accepted,
         findings,
         affected: subject
             .facts
@@ -58,7 +63,7 @@ pub fn diagnose(subject: &Subject<'_>) -> Verdict {
     verdict
 }
 
-fn run_rules(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+fn run_rules(subject: &Subject<'_>, survey: &Survey, acceptance: &Acceptance) -> Vec<Finding> {
     let mut found = quorum::findings(subject.facts, subject.now);
     found.extend(source::findings(subject));
     found.extend(agreement::findings(subject));
@@ -66,7 +71,7 @@ fn run_rules(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
         return found;
     }
     found.extend(trouble::findings(subject, survey));
-    found.extend(topics::findings(subject, survey));
+    found.extend(topics::findings(subject, survey, acceptance));
     let others = moves::findings(subject, survey).into_iter();
     let others = others
         .chain(cluster::findings(subject))
@@ -117,6 +122,9 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
         return;
     }
     verdict.summary = match subject.scope {
+        _ if verdict.accepted.iter().any(Finding::is_problem) => {
+            format!("Only accepted problems remain. {}", verdict.overview)
+        }
         Scope::Topic(name) => format!("Topic {name} has no problem."),
         Scope::Broker(id) => format!("Broker {id} has no problem."),
         Scope::Cluster => verdict.overview.clone(),

@@ -77,6 +77,7 @@ pub fn document<'a>(
         "truncated": lists.any(Listed::is_cut),
         "explanations": null,
         "sharedRemedies": shared(verdict, at),
+        "accepted": Value::from_iter(verdict.accepted.iter().map(accepted)),
         "unchecked": verdict.gaps,
         "uncheckedChecks": Value::from_iter(verdict.unchecked.iter().map(|check| check.name())),
     });
@@ -86,6 +87,10 @@ pub fn document<'a>(
         short,
         [("findings", findings), ("affected", affected), explanations],
     )
+}
+
+fn accepted(finding: &Finding) -> Value {
+    json!({"check": finding.check.name(), "severity": finding.severity.key(), "text": finding.text})
 }
 
 fn shared(verdict: &Verdict, at: Bootstrap<'_>) -> Value {

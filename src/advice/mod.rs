@@ -5,6 +5,7 @@
 //! line, API, page and metrics show that one [`Verdict`]. The questions `stop`, `plan`, `elect` and
 //! `access` read the same facts.
 
+pub mod acceptance;
 pub mod access;
 pub mod checks;
 mod diagnosis;

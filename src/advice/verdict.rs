@@ -1,11 +1,14 @@
 //! The state of the cluster: its cause in one line, and all findings.
 
+use std::collections::BTreeSet;
+
 use super::checks::table::Check;
 use super::facts::condition::Condition;
 use super::facts::survey::Listed;
 use super::finding::{Finding, Severity};
 use super::remedies::Shared;
 use super::remedies::explain::Explanation;
+use crate::types::format::{count, list};
 
 /// The result of [`super::diagnose`]. Views can only read it.
 pub struct Verdict {
@@ -14,6 +17,7 @@ pub struct Verdict {
     pub(super) summary: String,
     pub(super) overview: String,
     pub(super) findings: Vec<Finding>,
+    pub(super) accepted: Vec<Finding>,
     /// The partitions in each [`Condition`]; `None` without metadata.
     pub(super) affected: Option<[Listed; Condition::ALL.len()]>,
     pub(super) explanations: Vec<Explanation>,
@@ -61,11 +65,20 @@ impl Verdict {
         &self.gaps
     }
 
-    /// Leaves out the advice of the checks with these names.
-    pub fn hide_advice(&mut self, names: &[String]) {
-        self.findings.retain(|found| {
-            found.is_problem() || names.iter().all(|name| name != found.check.name())
-        });
+    /// The findings that the user has accepted. They are not among the others.
+    pub fn accepted(&self) -> &[Finding] {
+        &self.accepted
+    }
+
+    pub fn accepted_line(&self) -> Option<String> {
+        let names = BTreeSet::from_iter(self.accepted.iter().map(|found| found.check.name()));
+        (!names.is_empty()).then(|| {
+            format!(
+                "Accepted: {} ({}).",
+                count(self.accepted.len(), "finding"),
+                list(names)
+            )
+        })
     }
 
     /// The remedies that several of the explained partitions have in common.

@@ -16,6 +16,7 @@ mod container;
 mod diff;
 mod dump;
 mod elect;
+mod ignore;
 mod look;
 
 pub mod fsck;

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
+use super::ignore::IgnoreArgs;
 use super::remote::{self, FetchArgs};
 use super::usage::{LogArgs, key_and_value};
 use super::{logging, path};
@@ -69,6 +70,8 @@ pub(super) struct ObserveArgs {
     /// dynamic default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_isr: Option<u16>,
+    #[command(flatten)]
+    ignore: IgnoreArgs,
     /// Use this value instead of the one in the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
@@ -88,7 +91,12 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
     let of_brokers = args.fetch.remote.brokers()?.and_then(|it| it.min_isr);
     let min_isr = args.min_isr.map(usize::from).or(of_brokers);
     let min_isr = min_isr.map(|it| format!("min.insync.replicas={it}"));
-    let overrides = Vec::from_iter(min_isr.into_iter().chain(args.overrides.iter().cloned()));
+    let overrides = Vec::from_iter(
+        min_isr
+            .into_iter()
+            .chain(args.ignore.line())
+            .chain(args.overrides.iter().cloned()),
+    );
     let client_with = |is_offline| {
         args.fetch.remote.client_with(ClientOptions {
             file: args.file.as_deref(),

@@ -7,6 +7,7 @@ use clap::builder::PossibleValuesParser;
 use serde_json::json;
 
 use super::collect::{self, Collected};
+use super::ignore::IgnoreArgs;
 use super::remote::SourceArgs;
 use super::{report, status_text};
 use crate::advice::Defaults;
@@ -35,6 +36,7 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
   sharedRemedies         one command for several of them: the keys of remedies, and partitions
   reasons                the findings without advice, and their effects: {severity, text, command}
   brokers, topics, partitions   counts of the whole cluster: total, fenced, and as in affected
+  accepted               {check, severity, text} of the findings that --ignore has taken out
   unchecked              the facts that are missing, in one text for each reason
   uncheckedChecks        the names of the checks that need those facts
   assumedMinIsr          used where the metadata has no min.insync.replicas
@@ -57,15 +59,8 @@ pub(super) struct StatusArgs {
     /// List all partitions, topics and commands, not only the first.
     #[arg(long)]
     all: bool,
-    /// Hide the advice of these checks, separated by commas; may be repeated.
-    #[arg(
-        long,
-        value_name = "CHECK",
-        value_delimiter = ',',
-        hide_possible_values = true
-    )]
-    #[arg(value_parser = PossibleValuesParser::new(advice_names()))]
-    ignore: Vec<String>,
+    #[command(flatten)]
+    ignore: IgnoreArgs,
     /// min.insync.replicas of the brokers' files, for clusters whose metadata has no default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_isr: Option<u16>,
@@ -81,11 +76,6 @@ impl StatusArgs {
             .or_else(|| self.broker.map(Scope::Broker))
             .unwrap_or_default()
     }
-}
-
-fn advice_names() -> impl Iterator<Item = &'static str> {
-    let advice = Check::ALL.iter().filter(|it| it.is_advice());
-    advice.map(|it| it.name())
 }
 
 pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
@@ -111,18 +101,16 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
     };
     match subject.why_invalid() {
         Some(sentence) => Err(FailureKind::NotFound.with(sentence)),
-        None => Ok(print(args, &all, &subject, diagnose(&subject))),
+        None => Ok(print(
+            args,
+            &all,
+            &subject,
+            &diagnose(&subject, &args.ignore.acceptance()?),
+        )),
     }
 }
 
-fn print(
-    args: &StatusArgs,
-    all: &Collected,
-    subject: &Subject<'_>,
-    mut verdict: Verdict,
-) -> ExitCode {
-    let fine = status_text::fine(&verdict, subject);
-    verdict.hide_advice(&args.ignore);
+fn print(args: &StatusArgs, all: &Collected, subject: &Subject<'_>, verdict: &Verdict) -> ExitCode {
     let subject = Some(subject).filter(|_| all.facts.source.has_metadata());
     let connection = args.source.fetch.connection();
     let text = if args.json {
@@ -132,9 +120,9 @@ fn print(
             "provenance": all.provenance.map(|end| Leaf::Provenance(end).json(false)),
         });
         let counts = subject.map(|subject| subject.counts);
-        advice::json::document(&verdict, counts, &connection, &source).line()
+        advice::json::document(verdict, counts, &connection, &source).line()
     } else {
-        status_text::text(&verdict, subject, fine, &connection).into()
+        status_text::text(verdict, subject, &connection).into()
     };
     let code = match verdict.severity() {
         Severity::Critical | Severity::Degraded => 2,

@@ -9,7 +9,7 @@ use crate::observe::text::one_line;
 use crate::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
 
 /// The answers of a healthy cluster to frequent questions that no advice answers.
-pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
+fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let mut brokers = subject.image().brokers().values();
     let balance = match brokers.any(|it| it.rack.is_some()) {
         true => "Leaders are balanced within each rack.",
@@ -19,6 +19,7 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
         verdict
             .findings()
             .iter()
+            .chain(verdict.accepted())
             .map(|found| found.check)
             .chain(verdict.unchecked().iter().copied())
     };
@@ -31,7 +32,9 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);
     let survival = (!subject.lacks(Need::TopicSettings)).then(|| survival(subject));
     let texts = answers.map(|(_, text)| text).chain(survival.as_deref());
-    let applies = verdict.severity() == Severity::Healthy && subject.scope == Scope::Cluster;
+    let applies = verdict.severity() == Severity::Healthy
+        && subject.scope == Scope::Cluster
+        && !verdict.accepted().iter().any(Finding::is_problem);
     applies
         .then(|| Vec::from_iter(texts).join(" "))
         .filter(|line| !line.is_empty())
@@ -41,7 +44,7 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
 pub(super) fn text(
     verdict: &Verdict,
     subject: Option<&Subject<'_>>,
-    fine: Option<String>,
+
     connection: &Connection,
 ) -> String {
     let bootstrap = Bootstrap::In(subject.map(Subject::image), connection);
@@ -62,7 +65,12 @@ pub(super) fn text(
         _ if subject.is_none() => lines.push(verdict.overview().to_owned()),
         _ => {}
     }
-    lines.extend(fine.map(|it| format!("  {it}")));
+    lines.extend(
+        subject
+            .and_then(|subject| fine(verdict, subject))
+            .map(|line| format!("  {line}")),
+    );
+    lines.extend(verdict.accepted_line());
     for finding in verdict.losses() {
         lines.push(format!(
             "Possible loss: {} [{}]",

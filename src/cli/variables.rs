@@ -84,6 +84,9 @@ impl Words<'_> {
         if needs_brokers || self.value(CONTROLLERS).is_none() {
             self.add(BROKERS, servers(&profile.brokers));
         }
+        for side in profile.controllers.iter().chain(&profile.brokers) {
+            self.add("ignore", side.ignore.as_ref().map(Into::into));
+        }
     }
 
     fn add_logins(

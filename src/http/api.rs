@@ -73,7 +73,10 @@ pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Resul
         "complete": status.incomplete.is_none() && status.brokers.is_none(),
         "provenance": status.brokers.is_none().then(|| Leaf::Provenance(provenance).json(false)),
     });
-    let (verdict, counts) = (diagnose(&subject), Arc::clone(&facts.metadata.counts));
+    let (verdict, counts) = (
+        diagnose(&subject, &facts.acceptance),
+        Arc::clone(&facts.metadata.counts),
+    );
     document::respond(downloads, move |out| {
         advice::json::document(&verdict, Some(&counts), Connection::UNKNOWN, &source)
             .write_line(out)

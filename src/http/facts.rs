@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::reader::Metadata;
+use crate::advice::acceptance::Acceptance;
 use crate::advice::access::{Answer, Evidence, Question};
 use crate::advice::checks::agreement::with_authorizer;
 use crate::advice::health::{self};
@@ -20,6 +21,7 @@ pub(super) struct Facts {
     pub(super) status: Arc<Status>,
     pub(super) cluster: ClusterFacts,
     pub(super) metadata: Metadata,
+    pub(super) acceptance: Arc<Acceptance>,
     /// Each listener with TLS, and when its certificate expires.
     pub(super) certificates: Vec<(String, Expiry)>,
 }

@@ -227,6 +227,7 @@ impl Service {
         let listeners = self.access.security.tls().chain(own);
         let ends = listeners.filter_map(|(name, tls)| Some((name.to_owned(), tls.expiry()?)));
         let (certificates, live) = (Vec::from_iter(ends), Arc::clone(&reader.live));
+        let acceptance = Arc::clone(&self.access.settings.acceptance);
         move |metadata| {
             let (status, now) = live.status_now();
             let mut cluster = live.facts(&status);
@@ -241,6 +242,7 @@ impl Service {
             }
             Facts {
                 now,
+                acceptance,
                 cluster,
                 status,
                 metadata,

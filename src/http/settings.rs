@@ -1,9 +1,11 @@
 //! The keys `kraftd.http.*`: where HTTP listens, and what it serves without a login.
 
 use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
 
 use hyper::http::uri::Authority;
 
+use crate::advice::acceptance::{self, Acceptance};
 use crate::config::{Config, Finding, Scope, Severity};
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::net::Tls;
@@ -28,6 +30,7 @@ pub struct Settings {
     pub(super) address: Address,
     pub(super) anonymous: Level,
     pub(super) cluster_name: Option<String>,
+    pub(super) acceptance: Arc<Acceptance>,
     /// An observer may lack the cluster's configuration, so it assumes an authorizer.
     pub(super) assumed_rules: AuthorizerRules,
     hosts: Vec<String>,
@@ -102,6 +105,19 @@ fn assumed_rules(global: &Scope) -> AuthorizerRules {
         super_users: users.split(';').map(|it| it.trim().to_owned()).collect(),
         allow_everyone_if_no_acl_found: false,
     }
+}
+
+fn acceptance(global: &Scope) -> Result<Arc<Acceptance>, Vec<Finding>> {
+    let text = global.text(acceptance::KEY).unwrap_or_default();
+    text.parse::<Acceptance>().map(Arc::new).map_err(|why| {
+        vec![Finding {
+            severity: Severity::Error,
+            key: acceptance::KEY.to_owned(),
+            value: Some(quote(&text)),
+            rule: "has a mistake".to_owned(),
+            fix: why.text,
+        }]
+    })
 }
 
 fn own_hosts(config: &Config, global: &Scope, address: &Address) -> Vec<String> {
@@ -182,6 +198,7 @@ impl Settings {
                     .text("kraftd.http.cluster.name")
                     .filter(|it| !it.is_empty()),
                 assumed_rules: assumed_rules(&global),
+                acceptance: acceptance(&global)?,
                 tls,
             }),
             findings,

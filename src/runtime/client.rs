@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use super::peers;
 use super::security::{self, Secured};
+use crate::advice::acceptance;
 use crate::advice::remedies::Login;
 use crate::config::{self, Config, Finding, HostPort, Provided, SecurityProtocol, keys};
 use crate::net::oauth;
@@ -18,7 +19,7 @@ use crate::server::PeerSettings;
 use crate::types::{NodeId, quote};
 
 /// The beginnings of the keys that apply.
-const KEPT: [&str; 20] = [
+const KEPT: [&str; 21] = [
     "allow.everyone.if.no.acl.found",
     AUTHORIZER,
     "controller.quorum.bootstrap.servers",
@@ -27,6 +28,7 @@ const KEPT: [&str; 20] = [
     "controller.quorum.retry.",
     "internal.metadata.",
     "kraftd.broker.client.",
+    acceptance::KEY,
     "kraftd.http.",
     keys::SICK_ACTION,
     "kraftd.ssl.",

@@ -105,9 +105,8 @@ pub fn for_commands(status: &Status, applied: Applied, now: Timestamp) -> Vec<Ow
 
 /// The reverse of [`for_commands`]. A check of a later release counts as `not-ready`.
 pub fn of_reported(id: NodeId, reported: &OwnFinding) -> Finding {
-    let mut checks = Check::ALL.iter().copied().filter(|it| !it.is_advice());
-    let check = checks
-        .find(|own| own.name() == reported.check)
+    let check = Check::named(&reported.check)
+        .filter(|check| !check.is_advice())
         .unwrap_or(Check::NotReady);
     let severity = match reported.severity == Severity::Critical.key() {
         true => Severity::Critical,

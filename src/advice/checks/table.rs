@@ -23,6 +23,8 @@ pub enum Trait {
     Loss,
     /// The advice can be to stop or to restart the brokers of the finding.
     Restarts,
+    /// The finding lists topics with one weakness, and the user can accept each of them.
+    OfTopics,
 }
 
 struct Row {
@@ -127,24 +129,24 @@ checks! {
         DiskHigh "disk-high" [Disks] => KraftDiskFilling;
         SettingDiffers "setting-differs" [Settings VoterSettings] +Restarts;
         GroupsImpossible "groups-impossible" [Log Settings];
-        SingleReplica "single-replica" [Metadata];
-        NoRestart "no-restart" [Moves TopicSettings];
-        MinIsrAboveReplicas "min-isr-above-replicas" [Moves TopicSettings];
-        WeakMinIsr "weak-min-isr" [Moves TopicSettings];
+        SingleReplica "single-replica" [Metadata] +OfTopics;
+        NoRestart "no-restart" [Moves TopicSettings] +OfTopics;
+        MinIsrAboveReplicas "min-isr-above-replicas" [Moves TopicSettings] +OfTopics;
+        WeakMinIsr "weak-min-isr" [Moves TopicSettings] +OfTopics;
         MinIsrAssumed "min-isr-assumed" [Log];
-        UncleanElection "unclean-election" [TopicSettings];
-        UnevenReplicas "uneven-replicas" [Moves];
-        RackSpread "rack-spread" [Moves];
-        RackLoss "rack-loss" [Moves TopicSettings];
+        UncleanElection "unclean-election" [TopicSettings] +OfTopics;
+        UnevenReplicas "uneven-replicas" [Moves] +OfTopics;
+        RackSpread "rack-spread" [Moves] +OfTopics;
+        RackLoss "rack-loss" [Moves TopicSettings] +OfTopics;
         RackMissing "rack-missing" [Log] +Restarts;
         ListenerMissing "listener-missing" [Log];
         ListenerShared "listener-shared" [Log] +Restarts;
-        NotCompacted "not-compacted" [TopicSettings];
+        NotCompacted "not-compacted" [TopicSettings] +OfTopics;
         ReplicaSkew "replica-skew" [Log];
         LeaderSkew "leader-skew" [Log];
         LeadersNotPreferred "leaders-not-preferred" [Log Leader];
         BrokerThrottle "broker-throttle" [Log];
-        TopicThrottle "topic-throttle" [Moves TopicSettings];
+        TopicThrottle "topic-throttle" [Moves TopicSettings] +OfTopics;
         Reassigning "reassigning" [Moves] => KraftReassignmentSlow;
         ReassignmentStuck "reassignment-stuck" [Moves LogEnds] => KraftReassignmentStuck;
         Flapping "flapping" [History];
@@ -183,6 +185,11 @@ impl Check {
     /// The stable name in text, JSON, labels and `--ignore`.
     pub const fn name(self) -> &'static str {
         ROWS[self as usize].name
+    }
+
+    /// For a name that a user or another node has written.
+    pub fn named(name: &str) -> Option<Self> {
+        Some(Self::ALL[ROWS.iter().position(|row| row.name == name)?])
     }
 
     /// Whether its findings leave the verdict as it is.

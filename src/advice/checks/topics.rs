@@ -1,9 +1,11 @@
 //! Advice on topics: one finding for each weakness.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::table::Check;
+use crate::advice::acceptance::Acceptance;
 use crate::advice::facts::condition::Condition;
 use crate::advice::facts::layout::{CLEANUP, INTERNAL, THROTTLED, Weakness};
 use crate::advice::facts::subject::Subject;
@@ -106,7 +108,12 @@ fn fences_early(subject: &Subject<'_>) -> bool {
     quorum.leader.is_some() && !quorum.is_led_by_java() && subject.policy().detects_crashes()
 }
 
-pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+/// The accepted topics get a finding of their own.
+pub(crate) fn findings(
+    subject: &Subject<'_>,
+    survey: &Survey,
+    accepted: &Acceptance,
+) -> Vec<Finding> {
     let mut found = Vec::from_iter(assumed_min_isr(subject, survey));
     for (&weakness, all) in &subject.counts.weaknesses {
         let is_moving = |name: &Arc<str>| {
@@ -117,43 +124,58 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
         if weakness == Weakness::Throttled && all.iter().any(is_moving) {
             all.to_mut().retain(|name| !is_moving(name));
         }
-        let is_alone = weakness == Weakness::SingleReplica && subject.image().brokers().len() < 2;
-        let (topics, total): (Vec<Arc<str>>, usize) = match subject.scope {
-            _ if is_alone || all.is_empty() => continue,
-            Scope::Topic(name) if all.contains(name) => (vec![name.into()], 1),
-            Scope::Topic(_) | Scope::Broker(_) => continue,
-            Scope::Cluster => {
-                let internal = INTERNAL.into_iter().filter_map(|name| all.get(name));
-                let others = all.iter().filter(|it| !INTERNAL.contains(&&***it));
-                let first = internal.chain(others).take(subject.listed_max());
-                (first.cloned().collect(), all.len())
-            }
-        };
-        let (check, what, advice) = words(weakness);
-        let advice = match weakness {
-            Weakness::UncleanElection if fences_early(subject) => format!(
-                "{advice} If all replicas crash within seconds, such an election can also lose \
-                 the writes that kraftd's early fencing allowed in between. \
-                 {CRASH_DETECTION}=false turns that fencing off; writes then wait until the \
-                 session of a crashed broker ends."
-            ),
-            _ => advice.to_owned(),
-        };
-        let text = format!(
-            "{} {} {what}: {}.",
-            count(total, "topic"),
-            form(total, "has", "have"),
-            examples(&topics, total)
-        );
-        let first = topics.iter().take(subject.examples_max());
-        let actions = first.filter_map(|name| change(subject, weakness, name));
-        found.push(Finding {
-            remedies: actions.map(Into::into).collect(),
-            topics,
-            ..Finding::advice(check, text, &advice)
-        });
+        let (check, ..) = words(weakness);
+        if accepted.names(check, subject.now) {
+            let covered = all
+                .to_mut()
+                .extract_if(.., |name| accepted.covers_topic(check, name, subject.now));
+            found.extend(of_weakness(subject, weakness, &covered.collect()));
+        }
+        found.extend(of_weakness(subject, weakness, &all));
     }
     found
+}
+
+fn of_weakness(
+    subject: &Subject<'_>,
+    weakness: Weakness,
+    all: &BTreeSet<Arc<str>>,
+) -> Option<Finding> {
+    let is_alone = weakness == Weakness::SingleReplica && subject.image().brokers().len() < 2;
+    let (topics, total): (Vec<Arc<str>>, usize) = match subject.scope {
+        _ if is_alone || all.is_empty() => return None,
+        Scope::Topic(name) if all.contains(name) => (vec![name.into()], 1),
+        Scope::Topic(_) | Scope::Broker(_) => return None,
+        Scope::Cluster => {
+            let internal = INTERNAL.into_iter().filter_map(|name| all.get(name));
+            let others = all.iter().filter(|it| !INTERNAL.contains(&&***it));
+            let first = internal.chain(others).take(subject.listed_max());
+            (first.cloned().collect(), all.len())
+        }
+    };
+    let (check, what, advice) = words(weakness);
+    let advice = match weakness {
+        Weakness::UncleanElection if fences_early(subject) => format!(
+            "{advice} If all replicas crash within seconds, such an election can also lose \
+             the writes that kraftd's early fencing allowed in between. \
+             {CRASH_DETECTION}=false turns that fencing off; writes then wait until the \
+             session of a crashed broker ends."
+        ),
+        _ => advice.to_owned(),
+    };
+    let text = format!(
+        "{} {} {what}: {}.",
+        count(total, "topic"),
+        form(total, "has", "have"),
+        examples(&topics, total)
+    );
+    let first = topics.iter().take(subject.examples_max());
+    let actions = first.filter_map(|name| change(subject, weakness, name));
+    Some(Finding {
+        remedies: actions.map(Into::into).collect(),
+        topics,
+        ..Finding::advice(check, text, &advice)
+    })
 }
 
 /// The assumption matters only while a partition has replicas outside its ISR.

@@ -347,3 +347,23 @@ fn throttle_between_disks_is_a_leftover_but_explains_no_lag() {
     assert!(cluster.commands("broker-throttle")[0].ends_with(THROTTLE_RATES[2]));
     assert_eq!(cluster.commands("replica-lagging"), NOTHING);
 }
+
+#[test]
+fn accepted_topics_leave_the_finding_of_the_others() {
+    let mut cluster = Cluster::new("--");
+    for name in ["orders", "scratch-1", "scratch-2"] {
+        cluster.topic(name, &[&[1]]);
+    }
+    let rule = "single-replica:topic=scratch-*".parse().unwrap();
+    let verdict = diagnose(&cluster.subject(Scope::Cluster), &rule);
+    let left = verdict
+        .findings
+        .iter()
+        .find(|found| found.check == Check::SingleReplica)
+        .unwrap();
+    assert_eq!(left.topics, ["orders".into()]);
+    assert_eq!(
+        verdict.accepted[0].topics,
+        ["scratch-1", "scratch-2"].map(Into::into)
+    );
+}

@@ -75,7 +75,7 @@ impl Model {
                 meter.learn(job, outcome, now);
             }
             cluster.facts.brokers = meter.facts(&cluster.image, now);
-            let verdict = diagnose(&cluster.subject(Scope::Cluster));
+            let verdict = diagnose(&cluster.subject(Scope::Cluster), &Default::default());
             (verdict.severity == Severity::Critical).then(|| (second, verdict.findings[0].check))
         })
     }

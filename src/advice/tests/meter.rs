@@ -142,7 +142,7 @@ impl Watch {
     }
 
     fn problems(&self) -> Vec<&'static str> {
-        let verdict = diagnose(&self.cluster.subject(Scope::Cluster));
+        let verdict = diagnose(&self.cluster.subject(Scope::Cluster), &Default::default());
         Vec::from_iter(verdict.problems().map(|found| found.check.name()))
     }
 

@@ -51,11 +51,14 @@ impl Cluster {
         {
             let (mut facts, mut timeline) = (self.facts.clone(), self.timeline.clone());
             remove(&mut facts, &mut timeline);
-            let partial = diagnose(&Subject {
-                facts: &facts,
-                timeline: &timeline,
-                ..self.subject(scope)
-            });
+            let partial = diagnose(
+                &Subject {
+                    facts: &facts,
+                    timeline: &timeline,
+                    ..self.subject(scope)
+                },
+                &Default::default(),
+            );
             for check in whole.findings.iter().map(|found| found.check) {
                 let remains = partial.findings.iter().any(|found| found.check == check);
                 assert!(

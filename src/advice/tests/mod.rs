@@ -207,7 +207,7 @@ impl Cluster {
         assert_eq!(fresh.cached_survey(), self.counts.cached_survey());
         assert_eq!(fresh, self.counts);
         let subject = self.subject(scope);
-        let verdict = diagnose(&subject);
+        let verdict = diagnose(&subject, &Default::default());
         self.assert_vanished_findings_are_unchecked(scope, &verdict);
         assert!(verdict.findings.iter().all(|it| !it.advice.is_empty()));
         verdict

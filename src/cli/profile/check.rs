@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::advice::acceptance::{self, Acceptance};
 use crate::config::{self, Line, keys};
 use crate::observe::tree::distance;
 use crate::runtime::{ClientConfig, ClientOptions};
@@ -26,6 +27,8 @@ pub(super) const BROKERS: Role = Role {
 pub(in crate::cli) struct Side {
     pub(in crate::cli) file: PathBuf,
     pub(in crate::cli) servers: Option<String>,
+    /// The value for `--ignore`.
+    pub(in crate::cli) ignore: Option<String>,
 }
 
 /// A client has these keys, and a broker has not.
@@ -74,7 +77,15 @@ pub(super) fn read(file: PathBuf, role: Role) -> Result<Side, String> {
         };
         Vec::from_iter(error.lines().map(place)).join("\n")
     })?;
-    Ok(Side { file, servers })
+    let ignore = lines
+        .into_iter()
+        .rfind(|line| line.key == acceptance::KEY)
+        .map(|line| line.value);
+    Ok(Side {
+        file,
+        servers,
+        ignore,
+    })
 }
 
 fn try_settings(file: &Path, lines: &[Line], servers: Option<&str>) -> Result<(), String> {
@@ -117,6 +128,7 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
                 role.key
             )
         }
+        _ if key == acceptance::KEY => line.value.parse::<Acceptance>().err()?.text,
         _ if key == "process.roles" => format!("{key} is a key of a node; use a client's file"),
         _ if is_path && !path.is_empty() && !path.starts_with(['/', '$']) => {
             format!("{key} is relative; write an absolute path, which works from any directory")

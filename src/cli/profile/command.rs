@@ -10,6 +10,7 @@ use clap::{ArgGroup, Args, Subcommand};
 
 use super::check::{BROKERS, CONTROLLERS, Role, Side};
 use super::{CURRENT, Profile, Profiles};
+use crate::cli::ignore::IgnoreArgs;
 use crate::cli::{path, report};
 use crate::config;
 use crate::observe::text::one_line;
@@ -60,6 +61,8 @@ struct SaveArgs {
     /// A second client's file, if brokers need another login than controllers.
     #[arg(long, value_name = "FILE", requires = "bootstrap_server", value_parser = path::parser())]
     broker_config: Option<PathBuf>,
+    #[command(flatten)]
+    ignore: IgnoreArgs,
 }
 
 pub(in crate::cli) fn run(args: &ProfileArgs) -> Result<ExitCode, Failure> {
@@ -150,9 +153,11 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> Result<(), String> {
             &args.bootstrap_server,
         ),
     ];
+    let mut ignore = args.ignore.line().map(|line| line + "\n");
     for (role, _, source, servers) in sides.iter().filter(|(_, is_wanted, ..)| *is_wanted) {
         let file = draft.path().join(role.file);
-        let bytes = content(*role, *source, servers.as_deref())?;
+        let mut bytes = content(*role, *source, servers.as_deref())?;
+        bytes.extend(ignore.take().unwrap_or_default().bytes());
         let created = File::options()
             .write(true)
             .create_new(true)

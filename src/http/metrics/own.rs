@@ -152,7 +152,7 @@ fn comparisons(out: &mut Text, status: &Status) {
 
 fn findings(out: &mut Text, facts: &Facts) {
     let mut counts = BTreeMap::new();
-    let verdict = diagnose(&facts.subject());
+    let verdict = diagnose(&facts.subject(), &facts.acceptance);
     let findings = verdict.findings();
     super::outages::write(out, facts, findings);
     for finding in findings {
@@ -171,6 +171,11 @@ fn findings(out: &mut Text, facts: &Facts) {
             "verdict",
             all.map(|severity| (severity.key(), u8::from(severity == verdict.severity()))),
         );
+    out.metric(
+        "accepted_findings",
+        "Findings that kraftd.ignore has taken out",
+    )
+    .set(verdict.accepted().len());
     out.metric("unchecked", "1 for each check that lacks facts")
         .by("check", verdict.unchecked().iter().map(|check| (check, 1)));
     out.metric("findings", "The findings of /api/v1/status");

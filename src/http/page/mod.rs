@@ -100,7 +100,7 @@ pub(super) fn respond(
         cluster_name,
         moment: (!is_now).then(|| time.unwrap_or(facts.metadata.provenance.time)),
         query,
-        verdict: is_now.then(|| diagnose(&facts.subject())),
+        verdict: is_now.then(|| diagnose(&facts.subject(), &facts.acceptance)),
         facts: &facts,
         image: &facts.metadata.image,
         events: reader.live.recent().newest(),

@@ -49,6 +49,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
                 p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice)) }
             }
             (advice(page, verdict))
+            @if let Some(line) = verdict.accepted_line() { p.unchecked.dim { (line) } }
             @for what in verdict.gaps() {
                 p.unchecked.dim { "Not checked: " (prose(what)) "." }
             }
@@ -167,7 +168,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
         scope,
         ..page.facts.subject()
     };
-    let verdict = diagnose(&subject);
+    let verdict = diagnose(&subject, &page.facts.acceptance);
     let shared = verdict.shared_remedies();
     html! {
         (problems(page, verdict.problems()))

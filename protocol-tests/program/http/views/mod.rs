@@ -1,5 +1,6 @@
 //! One cluster gets one answer: from the commands, from the page of each node, and in the metrics.
 
+mod accepted;
 mod broker;
 mod clients_port;
 mod site;

@@ -34,7 +34,7 @@ struct Report {
 }
 
 fn report(subject: Subject<'_>) -> Report {
-    let findings = diagnose(&subject).findings().to_vec();
+    let findings = diagnose(&subject, &Default::default()).findings().to_vec();
     let (mut remedies, mut offline) = (Vec::new(), Vec::new());
     for finding in &findings {
         let mut own = finding.remedies.clone();

@@ -477,15 +477,18 @@ fn nearly_full_volume_of_a_controller_is_a_problem() {
         let (mut survey, mut own) = (Survey::healthy(), recovering_view());
         own.report.volume = Some(Volume { total, free });
         survey.view(1).own = Some(own);
-        let verdict = diagnose(&Subject {
-            counts: &Counts::default(),
-            timeline: &Timeline::default(),
-            facts: &ClusterFacts::new(survey.0, None),
-            now: Timestamp(NOW),
-            as_of: Timestamp(NOW),
-            scope: Scope::Cluster,
-            lists_all: false,
-        });
+        let verdict = diagnose(
+            &Subject {
+                counts: &Counts::default(),
+                timeline: &Timeline::default(),
+                facts: &ClusterFacts::new(survey.0, None),
+                now: Timestamp(NOW),
+                as_of: Timestamp(NOW),
+                scope: Scope::Cluster,
+                lists_all: false,
+            },
+            &Default::default(),
+        );
         assert_eq!(
             verdict
                 .problems()

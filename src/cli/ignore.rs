@@ -1,0 +1,30 @@
+//! The option `--ignore` of `status`, `observe` and `profile save`.
+
+use clap::Args;
+
+use crate::advice::acceptance::{Acceptance, KEY};
+use crate::types::Failure;
+
+#[derive(Debug, Args)]
+pub(super) struct IgnoreArgs {
+    /// Accept findings unless they are Critical: CHECK, CHECK:topic=PATTERN or CHECK:broker=ID,
+    /// each with an optional :until=DATE. Separate rules by commas, or repeat the option.
+    #[arg(long, value_name = "RULE", value_parser = checked)]
+    ignore: Vec<String>,
+}
+
+fn checked(text: &str) -> Result<String, Failure> {
+    text.parse::<Acceptance>()?;
+    Ok(Vec::from_iter(text.split(',').map(str::trim)).join(","))
+}
+
+impl IgnoreArgs {
+    pub(super) fn acceptance(&self) -> Result<Acceptance, Failure> {
+        self.ignore.join(",").parse()
+    }
+
+    /// The same rules as a line of a file.
+    pub(super) fn line(&self) -> Option<String> {
+        (!self.ignore.is_empty()).then(|| format!("{KEY}={}", self.ignore.join(",")))
+    }
+}
