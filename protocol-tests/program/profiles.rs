@@ -142,3 +142,39 @@ fn mistake_is_refused_by_file_line_and_key_without_a_secret() {
     .assert(1, "wrong, line 1: ");
     assert_eq!(fs::read(&file).unwrap(), before);
 }
+
+#[test]
+fn show_hides_secrets_and_delete_spares_other_files() {
+    let home = TempDir::new().unwrap();
+    let login = [
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n",
+        JAAS,
+        " username=a password=hunter2;\nbasic.auth.user.info=a:hunter2",
+    ];
+    fs::write(home.path().join("login"), login.concat()).unwrap();
+    command(
+        &home,
+        "profile save one --bootstrap-server a:1 --command-config login",
+    );
+    let shown = command(&home, "profile show").out;
+    assert!(
+        shown.contains("sasl.mechanism=PLAIN\nsasl.jaas.config=[hidden]\n"),
+        "{shown}"
+    );
+    assert!(
+        shown.contains("bootstrap.servers=a:1") && !shown.contains("hunter2"),
+        "{shown}"
+    );
+    let store = home.path().join("all/one/key.p12");
+    fs::write(&store, "key").unwrap();
+    for name in ["one", "two", ".."] {
+        assert_eq!(
+            command(&home, &format!("profile delete {name}")).code,
+            Some(1)
+        );
+    }
+    assert_eq!(command(&home, "profile show one").out, shown);
+    fs::remove_file(store).unwrap();
+    assert_eq!(command(&home, "profile delete one").code, Some(0));
+    assert_eq!(fs::read_dir(home.path().join("all")).unwrap().count(), 0);
+}

@@ -1,4 +1,4 @@
-//! `kraftd profile`: lists, saves and selects profiles.
+//! `kraftd profile`: lists, saves, selects, shows and deletes profiles.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
@@ -10,6 +10,7 @@ use clap::{ArgGroup, Args, Subcommand};
 
 use super::check::{BROKERS, CONTROLLERS, Role, Side};
 use super::{CURRENT, Profile, Profiles};
+use crate::advice::acceptance;
 use crate::cli::ignore::IgnoreArgs;
 use crate::cli::{path, report};
 use crate::config;
@@ -22,6 +23,20 @@ const VARIABLES: [&str; 5] = [
     "KRAFTD_BOOTSTRAP_SERVER",
     "KRAFTD_COMMAND_CONFIG",
     "KRAFTD_BROKER_CONFIG",
+];
+
+/// The ends of the keys whose values `show` prints. Any other key may hold a secret.
+const PUBLIC: [&str; 10] = [
+    CONTROLLERS.key,
+    BROKERS.key,
+    acceptance::KEY,
+    "client.id",
+    ".algorithm",
+    ".location",
+    ".mechanism",
+    ".ms",
+    ".protocol",
+    ".type",
 ];
 
 /// Arguments of `profile`.
@@ -37,6 +52,16 @@ enum Action {
     List,
     /// Save addresses and copies of client files under a name, and make that the current profile.
     Save(SaveArgs),
+    /// Print the files of a profile, without the values that may be secret.
+    Show {
+        /// The default is the current profile.
+        name: Option<String>,
+    },
+    /// Delete a profile with its copies of the client files.
+    Delete {
+        /// A saved profile.
+        name: String,
+    },
     /// Make a profile the current one.
     Use {
         /// A saved profile.
@@ -76,6 +101,8 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> Result<ExitCode, Failure> {
     }
     let name = match &args.action {
         None | Some(Action::List) => return list(&profiles),
+        Some(Action::Show { name }) => return show(&profiles, name.clone()),
+        Some(Action::Delete { name }) => return delete(&profiles, name),
         Some(Action::Save(args)) => save(&profiles, args).map(|()| &args.name)?,
         Some(Action::Use { name }) => profiles.read(name).map(|_| name)?,
     };
@@ -129,6 +156,47 @@ fn list(profiles: &Profiles) -> Result<ExitCode, Failure> {
         ));
     }
     Ok(report::print_found(code, text.as_bytes()))
+}
+
+fn show(profiles: &Profiles, name: Option<String>) -> Result<ExitCode, Failure> {
+    let name = name
+        .or_else(|| profiles.current())
+        .ok_or("no profile is current: name one")?;
+    let (profile, mut text) = (profiles.read(&name)?, String::new());
+    for side in profile.controllers.iter().chain(&profile.brokers) {
+        text += &format!("# {}\n", side.file.display());
+        for line in config::read_lines(&side.file)? {
+            let is_public = PUBLIC.iter().any(|end| line.key.ends_with(end));
+            let value = if is_public { &line.value } else { "[hidden]" };
+            text += &(one_line(&format!("{}={value}", line.key)) + "\n");
+        }
+    }
+    Ok(report::print_found(ExitCode::SUCCESS, text.as_bytes()))
+}
+
+/// Deletes nothing if the folder has other files, such as a key store.
+fn delete(profiles: &Profiles, name: &str) -> Result<ExitCode, Failure> {
+    let dir = profiles.existing(name)?;
+    let cannot = |error: io::Error| format!("cannot delete {}: {error}", dir.display());
+    let mut files = fs::read_dir(&dir).map_err(cannot)?.flatten();
+    if let Some(other) = files.find(|file| {
+        [CONTROLLERS, BROKERS]
+            .iter()
+            .all(|role| file.file_name() != role.file)
+    }) {
+        return Err(format!(
+            "{} is no file of the profile: move it away first",
+            other.path().display()
+        )
+        .into());
+    }
+    fs::remove_dir_all(&dir).map_err(cannot)?;
+    if profiles.current().as_deref() == Some(name) {
+        fs::remove_file(profiles.folder()?.join(CURRENT)).map_err(cannot)?;
+    }
+    Ok(report::print(|out| {
+        writeln!(out, "Deleted the profile {name}")
+    }))
 }
 
 /// The old profile stays unless the new one is valid.

@@ -98,6 +98,10 @@ impl Profiles {
     }
 
     pub(super) fn read(&self, name: &str) -> Result<Profile, String> {
+        Profile::read(&self.existing(name)?)
+    }
+
+    fn existing(&self, name: &str) -> Result<PathBuf, String> {
         let dir = self.path(name)?;
         if !dir.is_dir() {
             let folder = self.folder()?.display();
@@ -105,6 +109,6 @@ impl Profiles {
                 "{folder} has no profile {name}: `kraftd profile` lists all"
             ));
         }
-        Profile::read(&dir)
+        Ok(dir)
     }
 }
