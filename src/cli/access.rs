@@ -9,7 +9,9 @@ use clap::error::ErrorKind;
 
 use super::broker_session::BrokerSession;
 use super::remote::SourceArgs;
+use super::terminal::Text;
 use super::{quorum, report};
+use crate::advice::Severity;
 use crate::advice::Timeline;
 use crate::advice::access::{self, Evidence, Intent, Operation, Question, Resource};
 use crate::advice::checks::agreement::with_authorizer;
@@ -198,6 +200,17 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
             .staleness
             .map(|why| format!("Assumed: the ACLs are current. {why}")),
     );
+    let text = match args.json {
+        true => format!("{}\n", answer.json()),
+        false => text(args, &answer),
+    };
+    let code = answer
+        .allowed
+        .map_or(3, |is_allowed| if is_allowed { 0 } else { 2 });
+    Ok(report::print_found(ExitCode::from(code), text.as_bytes()))
+}
+
+fn text(args: &AccessArgs, answer: &access::Answer) -> String {
     let (assumed, notes): (Vec<_>, Vec<_>) = answer
         .notes
         .iter()
@@ -210,12 +223,23 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
     let more =
         (shown < notes.len()).then(|| format!("... and {} more (--all).", notes.len() - shown));
     let lines = notes[..shown].iter().copied().chain(&more).chain(assumed);
-    let text = match args.json {
-        true => format!("{}\n", answer.json()),
-        false => lines.fold(format!("{}\n", answer.reason), |text, it| {
-            text + "  " + it + "\n"
-        }),
+    let severity = match answer.allowed {
+        Some(true) => Severity::Healthy,
+        Some(false) => Severity::Critical,
+        None => Severity::Unknown,
     };
-    let code = answer.allowed.map_or(3, |it| if it { 0 } else { 2 });
-    Ok(report::print_found(ExitCode::from(code), text.as_bytes()))
+    let (word, rest) = answer
+        .reason
+        .split_once(' ')
+        .unwrap_or((&answer.reason, ""));
+    let mut out = Text::for_stdout();
+    out.titled(
+        args.principal
+            .as_ref()
+            .map_or(Severity::Advice, |_| severity),
+        word,
+        rest,
+    );
+    lines.for_each(|line| out.prose(2, line));
+    out.out
 }

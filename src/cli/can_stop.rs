@@ -9,10 +9,11 @@ use serde_json::json;
 use super::broker_session::BrokerSession;
 use super::look::{Looked, look, never_known, now, sleep};
 use super::remote::SourceArgs;
+use super::terminal::Text;
 use super::{report, watch};
+use crate::advice::Severity;
 use crate::advice::facts::broker::BrokerFacts;
 use crate::advice::stop::{Answer, Nodes, Question, Reply, waves};
-use crate::observe::text::one_line;
 use crate::server::brokers::closed_brokers;
 use crate::types::format::list;
 use crate::types::{Failure, FailureKind};
@@ -181,8 +182,12 @@ fn print_answer(mut args: CanStopArgs) -> Result<ExitCode, Failure> {
     let text = match args.json {
         true => answer.json().line(),
         false => {
-            let lines = Vec::from_iter(answer.lines.iter().map(|it| one_line(it)));
-            format!("{}. {}\n", answer.reply.title(), lines.join("\n  ")).into()
+            let (mut out, title) = (Text::for_stdout(), format!("{}.", answer.reply.title()));
+            let severity =
+                [Severity::Healthy, Severity::Critical, Severity::Unknown][answer.reply as usize];
+            out.titled(severity, &title, &answer.lines[0]);
+            answer.lines[1..].iter().for_each(|line| out.prose(2, line));
+            out.out.into()
         }
     };
     let code = [0, 2, 3][answer.reply as usize];

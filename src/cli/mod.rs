@@ -45,6 +45,7 @@ mod state;
 mod status;
 mod status_text;
 mod storage_tool;
+mod terminal;
 mod usage;
 mod variables;
 mod watch;

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::ignore::IgnoreArgs;
-use super::remote::{self, FetchArgs};
+use super::remote::{self, FetchArgs, RemoteArgs};
 use super::usage::{LogArgs, key_and_value};
 use super::{logging, path};
 use crate::observe::past::{At, parse_after};
@@ -123,21 +123,13 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
         }
     };
     let remote = &args.fetch.remote;
-    let listed = remote.brokers()?.map(|brokers| brokers.addresses.clone());
-    let entrance = remote.names_brokers().then(|| {
-        let (mut client, addresses) = (remote.broker_client()?, listed.unwrap_or_default());
-        if !client.has_timeout {
-            client.settings.request_timeout = BROKER_TIMEOUT;
-        }
-        Ok::<_, String>(Entrance {
-            client,
-            addresses,
-            why_hidden,
-        })
-    });
+
     let observer = Observer {
         client,
-        brokers: entrance.transpose()?,
+        brokers: remote
+            .names_brokers()
+            .then(|| entrance(remote, why_hidden))
+            .transpose()?,
         dir: dir.to_path_buf(),
         cluster_id: args.fetch.cluster_id()?,
         follow: args
@@ -161,4 +153,17 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
         .map_err(|failure| remote.without_log(what, failure))?;
     tracing::info!("kraftd stopped");
     Ok(())
+}
+
+fn entrance(remote: &RemoteArgs, why_hidden: Option<Failure>) -> Result<Entrance, Failure> {
+    let listed = remote.brokers()?.map(|brokers| brokers.addresses.clone());
+    let (mut client, addresses) = (remote.broker_client()?, listed.unwrap_or_default());
+    if !client.has_timeout {
+        client.settings.request_timeout = BROKER_TIMEOUT;
+    }
+    Ok(Entrance {
+        client,
+        addresses,
+        why_hidden,
+    })
 }

@@ -3,9 +3,13 @@
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
+use super::terminal::Text;
+use crate::advice::Severity;
 use crate::observe::text::one_line;
 use crate::runtime::stderr;
 use crate::types::{Failure, FailureKind};
+
+const TITLE: &str = "kraftd:";
 
 /// Escapes control characters, which names from files and from the cluster can contain.
 fn plain(text: &str) -> String {
@@ -15,7 +19,22 @@ fn plain(text: &str) -> String {
 
 /// Prints a note of kraftd to stderr.
 pub(super) fn note(text: &str) {
-    stderr::say(&format!("kraftd: {}", plain(text)));
+    say(text, |out, first| {
+        out.titled(Severity::Advice, TITLE, first)
+    });
+}
+
+fn error(text: &str) {
+    say(text, |out, first| out.error(TITLE, first));
+}
+
+/// The lines after the first can be commands, and stay whole.
+fn say(text: &str, write_first: fn(&mut Text, &str)) {
+    let (mut out, mut lines) = (Text::for_stderr(), text.split('\n'));
+    write_first(&mut out, lines.next().unwrap_or_default());
+    lines.for_each(|line| out.row(line));
+    out.out.pop();
+    stderr::say(&out.out);
 }
 
 /// Prints a sentence to stderr without a prefix, like Kafka's tools, whose texts scripts compare.
@@ -46,7 +65,7 @@ pub(super) fn print_found(code: ExitCode, text: &[u8]) -> ExitCode {
 /// The exit code of a command. Reports its failure on stderr.
 pub(super) fn exit(result: Result<ExitCode, Failure>) -> ExitCode {
     result.unwrap_or_else(|failure| {
-        note(&failure.text);
+        error(&failure.text);
         ExitCode::from(match failure.kind {
             FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => 3,
             FailureKind::Invalid | FailureKind::NotFound | FailureKind::Hidden => 1,
@@ -57,6 +76,6 @@ pub(super) fn exit(result: Result<ExitCode, Failure>) -> ExitCode {
 
 /// Reports a failure on stderr.
 pub(super) fn refuse(reason: &str) -> ExitCode {
-    note(reason);
+    error(reason);
     ExitCode::FAILURE
 }

@@ -3,16 +3,16 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
 use serde_json::json;
 
 use super::collect::{self, Collected};
 use super::ignore::IgnoreArgs;
 use super::remote::SourceArgs;
+use super::terminal::Text;
 use super::{report, status_text};
 use crate::advice::Defaults;
 use crate::advice::diagnose;
-use crate::advice::{self, Check, Counts, Scope, Severity, Subject, Verdict};
+use crate::advice::{self, Counts, Scope, Severity, Subject, Verdict};
 use crate::net::wall_clock;
 use crate::observe::Leaf;
 use crate::types::{Failure, FailureKind};
@@ -122,7 +122,7 @@ fn print(args: &StatusArgs, all: &Collected, subject: &Subject<'_>, verdict: &Ve
         let counts = subject.map(|subject| subject.counts);
         advice::json::document(verdict, counts, &connection, &source).line()
     } else {
-        status_text::text(verdict, subject, &connection).into()
+        status_text::text(Text::for_stdout(), verdict, subject, &connection).into()
     };
     let code = match verdict.severity() {
         Severity::Critical | Severity::Degraded => 2,

@@ -1,11 +1,11 @@
 //! A verdict for a terminal: the answer, the other problems, losses, explanations, then advice.
 
+use super::terminal::Text;
 use crate::advice::facts::needs::Need;
 use crate::advice::remedies::explain::Explanation;
 use crate::advice::remedies::{Bootstrap, Connection, Shared};
 use crate::advice::stop::survival;
 use crate::advice::{Check, Finding, Scope, Severity, Subject, Verdict};
-use crate::observe::text::one_line;
 use crate::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
 
 /// The answers of a healthy cluster to frequent questions that no advice answers.
@@ -42,80 +42,158 @@ fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
 
 /// `subject` is `None` without metadata.
 pub(super) fn text(
+    out: Text,
     verdict: &Verdict,
     subject: Option<&Subject<'_>>,
-
     connection: &Connection,
 ) -> String {
     let bootstrap = Bootstrap::In(subject.map(Subject::image), connection);
-    let mut lines = Vec::new();
-    for finding in verdict.problems() {
-        let title = finding.severity.title();
-        lines.push(format!("{title}: {}", headline(finding, subject)));
-        lines.extend(details(finding, subject, bootstrap, "  "));
-    }
-    match verdict.severity() {
-        Severity::Healthy => lines.push(format!("Healthy: {}", lowercase(verdict.summary()))),
-        Severity::Unknown if subject.is_some() => {
-            lines.push(format!(
-                "No problem was found. In all: {}",
-                lowercase(verdict.overview())
-            ));
+    let mut report = Report {
+        out,
+        verdict,
+        subject,
+        bootstrap,
+    };
+    report.answer();
+    report.explanations();
+    report.advice();
+    report.out.out
+}
+
+struct Report<'a> {
+    out: Text,
+    verdict: &'a Verdict,
+    subject: Option<&'a Subject<'a>>,
+    bootstrap: Bootstrap<'a>,
+}
+
+fn is_prominent(finding: &&Finding) -> bool {
+    finding.check == Check::ProtectionOff
+}
+
+impl Report<'_> {
+    fn answer(&mut self) {
+        let (verdict, subject) = (self.verdict, self.subject);
+        for finding in verdict.problems() {
+            let title = format!("{}:", finding.severity.title());
+            self.out
+                .titled(finding.severity, &title, &headline(finding, subject));
+            self.details(finding, 2);
         }
-        _ if subject.is_none() => lines.push(verdict.overview().to_owned()),
-        _ => {}
-    }
-    lines.extend(
-        subject
-            .and_then(|subject| fine(verdict, subject))
-            .map(|line| format!("  {line}")),
-    );
-    lines.extend(verdict.accepted_line());
-    for finding in verdict.losses() {
-        lines.push(format!(
-            "Possible loss: {} [{}]",
-            lowercase(&finding.text),
-            finding.check
-        ));
-        lines.extend(details(finding, subject, bootstrap, "  "));
-    }
-    lines.extend(
-        verdict
-            .gaps()
-            .iter()
-            .map(|what| format!("Not checked: {what}.")),
-    );
-    let is_prominent = |finding: &&Finding| finding.check == Check::ProtectionOff;
-    let prominent = verdict.findings().iter().filter(is_prominent);
-    lines.extend(
-        prominent.map(|found| format!("{} {} [{}]", found.text, found.advice, found.check)),
-    );
-    let shown = subject.map_or(0, Subject::examples_max);
-    let shared = verdict.shared_remedies();
-    for explanation in verdict.explanations().iter().take(shown) {
-        lines.push(String::new());
-        lines.extend(explained(explanation, &shared, bootstrap));
-    }
-    if verdict.explanations().len() > shown {
-        let first = count(shown, "partition");
-        lines.push(format!("These are the first {first}; --all explains all."));
-    }
-    for remedy in &shared {
-        lines.extend([String::new(), remedy.sentence()]);
-        lines.extend(remedy.command(bootstrap).map(|it| format!("  {it}")));
-    }
-    let advice = verdict
-        .findings()
-        .iter()
-        .filter(|found| !found.is_problem() && !found.check.is_loss());
-    for (at, finding) in advice.filter(|finding| !is_prominent(finding)).enumerate() {
-        if at == 0 {
-            lines.extend([String::new(), "Advice".to_owned()]);
+        match verdict.severity() {
+            Severity::Healthy => {
+                self.out
+                    .titled(Severity::Healthy, "Healthy:", &lowercase(verdict.summary()))
+            }
+            Severity::Unknown if subject.is_some() => {
+                let overview = lowercase(verdict.overview());
+                self.out
+                    .prose(0, &format!("No problem was found. In all: {overview}"));
+            }
+            _ if subject.is_none() => self.out.prose(0, verdict.overview()),
+            _ => {}
         }
-        lines.push(format!("  {} [{}]", finding.text, finding.check));
-        lines.extend(details(finding, subject, bootstrap, "    "));
+        if let Some(line) = subject.and_then(|subject| fine(verdict, subject)) {
+            self.out.prose(2, &line);
+        }
+        for finding in verdict.losses() {
+            let text = format!("{} [{}]", lowercase(&finding.text), finding.check);
+            self.out.titled(Severity::Degraded, "Possible loss:", &text);
+            self.details(finding, 2);
+        }
+        if let Some(line) = verdict.accepted_line() {
+            self.out.prose(0, &line);
+        }
+        for what in verdict.gaps() {
+            self.out
+                .titled(Severity::Advice, "Not checked:", &format!("{what}."));
+        }
+        for found in verdict.findings().iter().filter(is_prominent) {
+            self.out.prose(
+                0,
+                &format!("{} {} [{}]", found.text, found.advice, found.check),
+            );
+        }
     }
-    lines.iter().map(|line| one_line(line) + "\n").collect()
+
+    fn explanations(&mut self) {
+        let shown = self.subject.map_or(0, Subject::examples_max);
+        let (all, shared) = (self.verdict.explanations(), self.verdict.shared_remedies());
+        for explanation in all.iter().take(shown) {
+            self.explanation(explanation, &shared);
+        }
+        if all.len() > shown {
+            let first = count(shown, "partition");
+            self.out.prose(
+                0,
+                &format!("These are the first {first}; --all explains all."),
+            );
+        }
+        for remedy in &shared {
+            self.out.row("");
+            self.out.prose(0, &remedy.sentence());
+            if let Some(command) = remedy.command(self.bootstrap) {
+                self.out.command(2, &command);
+            }
+        }
+    }
+
+    fn explanation(&mut self, explanation: &Explanation, shared: &[Shared<'_>]) {
+        self.out.row("");
+        self.out.prose(0, &explanation.text);
+        for (_, text) in &explanation.replicas {
+            self.out.prose(2, text);
+        }
+        for (number, remedy) in (1..).zip(&explanation.remedies) {
+            self.out
+                .prose(2, &format!("{number}. {}", remedy.sentence()));
+            if shared.iter().any(|common| common.covers(remedy)) {
+                self.out
+                    .prose(7, "See the command for several partitions below.");
+            } else if let Some(command) = remedy.command(self.bootstrap) {
+                self.out.command(7, &command);
+            }
+        }
+    }
+
+    fn advice(&mut self) {
+        let advice =
+            self.verdict.findings().iter().filter(|found| {
+                !found.is_problem() && !found.check.is_loss() && !is_prominent(found)
+            });
+        for (at, finding) in advice.enumerate() {
+            if at == 0 {
+                self.out.row("");
+                self.out.titled(Severity::Advice, "Advice", "");
+            }
+            self.out
+                .prose(2, &format!("{} [{}]", finding.text, finding.check));
+            self.details(finding, 4);
+        }
+    }
+
+    fn details(&mut self, finding: &Finding, indent: usize) {
+        let lists_all = self.subject.is_some_and(|subject| subject.lists_all);
+        let (out, is_cut) = (&mut self.out, |names| lists_all && names > EXAMPLES_MAX);
+        for effect in &finding.effects {
+            out.prose(indent, &effect.text);
+            if is_cut(effect.partitions.count) {
+                out.prose(
+                    indent + 2,
+                    &format!("All: {}", list(effect.partitions.names())),
+                );
+            }
+        }
+        if is_cut(finding.partitions.len()) {
+            out.prose(indent, &format!("All: {}", list(&finding.partitions)));
+        } else if !finding.is_problem() && is_cut(finding.topics.len()) {
+            out.prose(indent, &format!("Topics: {}", list(&finding.topics)));
+        }
+        out.prose(indent, &finding.advice);
+        for command in finding.commands(self.bootstrap) {
+            out.command(indent + 2, &command);
+        }
+    }
 }
 
 fn lowercase(sentence: &str) -> String {
@@ -134,44 +212,4 @@ fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
         }
         _ => text,
     }
-}
-
-fn details(
-    finding: &Finding,
-    subject: Option<&Subject<'_>>,
-    at: Bootstrap<'_>,
-    indent: &str,
-) -> Vec<String> {
-    let lists_all = subject.is_some_and(|it| it.lists_all);
-    let mut lines = Vec::new();
-    let is_cut = |names: usize| lists_all && names > EXAMPLES_MAX;
-    for effect in &finding.effects {
-        lines.push(effect.text.clone());
-        if is_cut(effect.partitions.count) {
-            lines.push(format!("  All: {}", list(effect.partitions.names())));
-        }
-    }
-    if is_cut(finding.partitions.len()) {
-        lines.push(format!("All: {}", list(&finding.partitions)));
-    } else if !finding.is_problem() && is_cut(finding.topics.len()) {
-        lines.push(format!("Topics: {}", list(&finding.topics)));
-    }
-    lines.push(finding.advice.clone());
-    let commands = finding.commands(at);
-    lines.extend(commands.map(|it| format!("  {it}")));
-    lines.iter().map(|it| format!("{indent}{it}")).collect()
-}
-
-fn explained(it: &Explanation, shared: &[Shared<'_>], at: Bootstrap<'_>) -> Vec<String> {
-    let mut lines = vec![it.text.clone()];
-    lines.extend(it.replicas.iter().map(|(_, text)| format!("  {text}")));
-    for (number, remedy) in (1..).zip(&it.remedies) {
-        lines.push(format!("  {number}. {}", remedy.sentence()));
-        let command = match shared.iter().any(|it| it.covers(remedy)) {
-            true => Some("See the command for several partitions below.".to_owned()),
-            false => remedy.command(at),
-        };
-        lines.extend(command.map(|it| format!("       {it}")));
-    }
-    lines
 }

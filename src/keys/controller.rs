@@ -186,8 +186,9 @@ pub(super) const KEYS: &[Key] = &[
         .about("HTTPS accepts a client certificate in place of a password"),
     unset("kraftd.http.cluster.name", String)
         .about("The name of the cluster on the status page; default: the cluster id"),
-    unset("kraftd.ignore", String).about("The findings that the page and the metrics accept, as for `--ignore`"),
-key("kraftd.accept.lost.vote", Boolean, "false")
+    unset("kraftd.ignore", String)
+        .about("The findings that the page and the metrics accept, as for `--ignore`"),
+    key("kraftd.accept.lost.vote", Boolean, "false")
         .about("As `--accept-lost-vote`: a recovery gives up controllers that do not answer"),
     key(LEADERSHIP, String, "normal").one_of(&["normal", "avoid", "prefer"]).cluster_wide()
         .about("`avoid`: this voter leads only while no other one can; `prefer`: it takes over"),

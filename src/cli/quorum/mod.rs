@@ -13,6 +13,7 @@ use super::network::Network;
 use super::network::with_client;
 use super::remote::RemoteArgs;
 use super::report;
+use super::terminal::Text;
 use crate::advice::Check;
 use crate::advice::ClusterFacts;
 use crate::advice::Finding;
@@ -143,7 +144,7 @@ async fn show(
         let now = jiff::Timestamp::now().as_millisecond();
         let text = match args.json {
             true => format!("{}\n", print::json(&quorum, &findings, at, now)),
-            false => print::text(&quorum, &findings, at, now),
+            false => print::text(Text::for_stdout(), &quorum, &findings, at, now),
         };
         if !args.watch {
             let code = exit_code(&quorum, &findings);

@@ -9,8 +9,8 @@ use crate::advice::facts::members::{Controller, Quorum};
 use crate::advice::facts::quorum::Member;
 use crate::advice::facts::voter::VoterFacts;
 use crate::advice::remedies::Bootstrap;
+use crate::cli::terminal::Text;
 use crate::observe::iso_time;
-use crate::observe::text::one_line;
 use crate::raft::RoleName;
 use crate::runtime::observer::Observer;
 use crate::types::Timestamp;
@@ -123,6 +123,7 @@ fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
 }
 
 pub(super) fn text(
+    mut out: Text,
     quorum: &Quorum<'_>,
     findings: &[Finding],
     at: Bootstrap<'_>,
@@ -133,22 +134,36 @@ pub(super) fn text(
         ["clusterId", "leaderId", "epoch", "highWatermark"].map(|key| cell(&report, key));
     let time = iso_time(Timestamp(now));
     let state = format!("epoch {epoch}, high watermark {high_watermark}");
-    let mut lines = vec![match (quorum.newest(), quorum.leader()) {
-        (None, _) => format!("No controller could be queried at {time}"),
-        (_, None) if quorum.is_outside => {
-            format!("Cluster {cluster} at {time}: no leader reached, {state}")
-        }
-        (_, None) => format!("Cluster {cluster} at {time}: no leader found, {state}"),
-        _ => format!("Cluster {cluster} at {time}: leader {leader}, {state}"),
-    }];
-    lines.extend(table(&CONTROLLER_COLUMNS, &report["controllers"]));
-    lines.extend(table(&OBSERVER_COLUMNS, &report["observers"]));
-    lines.push(String::new());
+    out.prose(
+        0,
+        &match (quorum.newest(), quorum.leader()) {
+            (None, _) => format!("No controller could be queried at {time}"),
+            (_, None) if quorum.is_outside => {
+                format!("Cluster {cluster} at {time}: no leader reached, {state}")
+            }
+            (_, None) => format!("Cluster {cluster} at {time}: no leader found, {state}"),
+            _ => format!("Cluster {cluster} at {time}: leader {leader}, {state}"),
+        },
+    );
+    let controllers = table(&CONTROLLER_COLUMNS, &report["controllers"]);
+    let observers = table(&OBSERVER_COLUMNS, &report["observers"]);
+    controllers
+        .into_iter()
+        .chain(observers)
+        .for_each(|row| out.row(&row));
+    out.row("");
     for finding in findings {
-        lines.push(format!("{}: {}", finding.check, finding.text));
-        lines.push(format!("  {}", finding.advice));
-        lines.extend(finding.commands(at).map(|it| format!("    {it}")));
+        out.titled(
+            finding.severity,
+            &format!("{}:", finding.check),
+            &finding.text,
+        );
+        out.prose(2, &finding.advice);
+        finding
+            .commands(at)
+            .for_each(|command| out.command(4, &command));
     }
+    let mut lines = Vec::new();
     match (findings.is_empty(), quorum.is_outside) {
         (true, false) => lines.push(
             "No problems in the quorum. `kraftd status` checks brokers and partitions.".to_owned(),
@@ -173,7 +188,8 @@ pub(super) fn text(
             "The report is incomplete: this user lacks {denied} on the cluster."
         ));
     }
-    lines.iter().map(|line| one_line(line) + "\n").collect()
+    lines.iter().for_each(|line| out.prose(0, line));
+    out.out
 }
 
 fn cell(row: &Value, key: &str) -> String {

@@ -94,7 +94,13 @@ impl Survey {
     fn shows(&self, checks: &[&str], part: &str) {
         let quorum = Quorum::new(&self.0);
         let found = contradictions(&quorum, None);
-        let text = print::text(&quorum, &found, Bootstrap::Variable, NOW);
+        let text = print::text(
+            Default::default(),
+            &quorum,
+            &found,
+            Bootstrap::Variable,
+            NOW,
+        );
         let found: Vec<_> = found.iter().map(|it| it.check.name()).collect();
         assert!(found == checks && text.contains(part), "{text}");
     }

@@ -1,0 +1,176 @@
+//! Text for people. In a terminal, severities have colour and prose wraps; a pipe gets neither. All
+//! text is escaped first, so a name from the cluster cannot bring its own escape codes.
+
+use std::io;
+use std::sync::LazyLock;
+
+use anstream::{AutoStream, ColorChoice};
+use clap::builder::styling::{AnsiColor, Style};
+use console::{Term, measure_text_width};
+use regex::Regex;
+
+use crate::advice::Severity;
+use crate::observe::text::one_line;
+
+/// Longer lines are hard to read, even in a wide terminal.
+const WIDTH_MAX: usize = 120;
+const COMMAND: Style = AnsiColor::Cyan.on_default();
+
+/// Where an error goes on with a new sentence, the next address, or an instruction.
+static NEXT_PART: LazyLock<Regex> = LazyLock::new(|| {
+    let verbs = "add|check|correct|give|move|name|pass|remove|run|set|start|stop|try|use|write";
+    Regex::new(&format!(r"\. [A-Z`]|; at |[:;] (?:{verbs}) ")).expect("a valid pattern")
+});
+
+/// The default is the text for a pipe.
+#[derive(Default)]
+pub(super) struct Text {
+    pub(super) out: String,
+    width: Option<usize>,
+    has_colour: bool,
+}
+
+const fn style(severity: Severity) -> Style {
+    match severity {
+        Severity::Critical => AnsiColor::Red.on_default(),
+        Severity::Degraded => AnsiColor::Yellow.on_default(),
+        Severity::Unknown => AnsiColor::Magenta.on_default(),
+        Severity::Advice => Style::new(),
+        Severity::Healthy => AnsiColor::Green.on_default(),
+    }
+    .bold()
+}
+
+impl Text {
+    pub(super) fn for_stdout() -> Self {
+        Self::new(&Term::stdout(), AutoStream::choice(&io::stdout()))
+    }
+
+    pub(super) fn for_stderr() -> Self {
+        Self::new(&Term::stderr(), AutoStream::choice(&io::stderr()))
+    }
+
+    fn new(terminal: &Term, colour: ColorChoice) -> Self {
+        Self {
+            out: String::new(),
+            width: terminal
+                .size_checked()
+                .map(|(_, columns)| WIDTH_MAX.min(columns.into())),
+            has_colour: terminal.is_term() && colour != ColorChoice::Never,
+        }
+    }
+
+    fn push_styled(&mut self, style: Style, text: &str) {
+        let style = if self.has_colour { style } else { Style::new() };
+        self.out += &format!("{style}{text}{style:#}");
+    }
+
+    /// A row of a table, which never wraps.
+    pub(super) fn row(&mut self, text: &str) {
+        self.out += &(one_line(text) + "\n");
+    }
+
+    /// Stays one line, so that it can be copied.
+    pub(super) fn command(&mut self, indent: usize, command: &str) {
+        self.out += &" ".repeat(indent);
+        self.push_styled(COMMAND, &one_line(command));
+        self.out.push('\n');
+    }
+
+    pub(super) fn prose(&mut self, indent: usize, text: &str) {
+        self.out += &" ".repeat(indent);
+        self.wrap(indent, indent.max(2), text);
+    }
+
+    /// Prose after a title in the colour of `severity`.
+    pub(super) fn titled(&mut self, severity: Severity, title: &str, text: &str) {
+        self.push_styled(style(severity), &one_line(title));
+        self.out.extend((!text.is_empty()).then_some(' '));
+        self.wrap(measure_text_width(title) + 1, 2, text);
+    }
+
+    /// In a terminal, the cause comes first, and each remedy stands below it.
+    pub(super) fn error(&mut self, title: &str, line: &str) {
+        let ends = NEXT_PART
+            .find_iter(line)
+            .filter(|_| self.width.is_some())
+            .map(|found| found.start() + 1);
+        let mut start = 0;
+        for end in Vec::from_iter(ends.chain([line.len()])) {
+            match start {
+                0 => self.titled(Severity::Critical, title, &line[..end]),
+                _ => self.prose(4, &line[start..end]),
+            }
+            start = end + 1;
+        }
+    }
+
+    /// Ends a line that has reached `column`. A command in backticks counts as one word.
+    fn wrap(&mut self, mut column: usize, indent: usize, text: &str) {
+        let Some(width) = self.width else {
+            return self.row(text);
+        };
+        let (text, mut is_command) = (one_line(text), false);
+        let words = text.split(|letter| {
+            is_command ^= letter == '`';
+            letter == ' ' && !is_command
+        });
+        for (at, word) in words.enumerate() {
+            let length = measure_text_width(word);
+            if at > 0 && column + 1 + length > width {
+                self.out += &format!("\n{:indent$}", "");
+                column = indent;
+            } else if at > 0 {
+                self.out.push(' ');
+                column += 1;
+            }
+            self.out += word;
+            column += length;
+        }
+        self.out.push('\n');
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn written(width: Option<usize>, has_colour: bool) -> Vec<String> {
+        let mut text = Text {
+            out: String::new(),
+            width,
+            has_colour,
+        };
+        text.titled(
+            Severity::Healthy,
+            "Yes.",
+            "Rack \u{1b}[2J runs: see `kraftd status`.",
+        );
+        text.command(2, "kraftd plan --drain 1 --max-moves 20 --json");
+        text.error("kraftd:", "a:1 needs TLS: set a key. Or wait");
+        text.out.lines().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn terminal_gets_colour_and_short_lines_but_whole_commands() {
+        let lines = [
+            "\u{1b}[1m\u{1b}[32mYes.\u{1b}[0m Rack \\u{1b}[2J runs: see",
+            "  `kraftd status`.",
+            "  \u{1b}[36mkraftd plan --drain 1 --max-moves 20 --json\u{1b}[0m",
+            "\u{1b}[1m\u{1b}[31mkraftd:\u{1b}[0m a:1 needs TLS:",
+            "    set a key.",
+            "    Or wait",
+        ];
+        assert_eq!(written(Some(40), true), lines);
+    }
+
+    #[test]
+    fn pipe_gets_plain_whole_lines() {
+        let lines = [
+            "Yes. Rack \\u{1b}[2J runs: see `kraftd status`.",
+            "  kraftd plan --drain 1 --max-moves 20 --json",
+            "kraftd: a:1 needs TLS: set a key. Or wait",
+        ];
+        assert_eq!(written(None, false), lines);
+    }
+}
