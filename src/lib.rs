@@ -31,3 +31,10 @@ pub mod storage;
 pub mod tools;
 pub mod types;
 pub mod wire;
+
+/// Says that the running test lacks `what`. The test harness would capture a `println!`.
+#[cfg(test)]
+fn skip_test(what: &str) {
+    let test = std::thread::current().name().unwrap_or_default().to_owned();
+    runtime::stderr::say(&format!("{test} is skipped: this machine has no {what}."));
+}
