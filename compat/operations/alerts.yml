@@ -41,7 +41,7 @@ tests:
       - expr: count by (alertname, check) (ALERTS{alertstate="firing"})
         eval_time: 5m
         exp_samples:
-          - {labels: '{alertname="KraftProblem",check="metadata-lost"}', value: 1}
+          - {labels: '{alertname="KraftOutage",check="metadata-lost"}', value: 1}
 
   - name: all pods are deleted
     interval: 30s

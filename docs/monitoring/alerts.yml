@@ -289,9 +289,19 @@ groups:
           summary: 'The files of the nodes of {{ $labels.job }} conflict: {{ $labels.check }}'
           description: Run `kraftd status`, which names the nodes and the lines to change.
 
+      - alert: KraftOutage
+        # The listed checks have alerts of their own.
+        expr: max by (job, check) (kraftd_findings{severity="critical", check!~"broker-down|broker-sick|broker-slow|broker-cut-off|disk-filling|producer-flood|authorizer-missing|shared-id|replica-stuck|replica-lagging|followers-lagging|no-candidate|comparing-replicas|reassignment-blocks-writes|stale|incomplete|partial-view|not-ready|certificate|no-leader|commits-stalled|lag|unreachable"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftoutage
+          summary: '{{ $labels.job }} has the critical problem {{ $labels.check }}'
+          description: The status page and `kraftd status` have the cause and the remedy.
+
       - alert: KraftProblem
         # The listed checks have alerts of their own.
-        expr: max by (job, check) (kraftd_findings{severity!="advice", check!~"broker-down|broker-sick|broker-slow|broker-cut-off|disk-filling|producer-flood|authorizer-missing|shared-id|replica-stuck|replica-lagging|followers-lagging|no-candidate|comparing-replicas|reassignment-blocks-writes|stale|incomplete|partial-view|not-ready|certificate|no-leader|commits-stalled|lag|unreachable"}) > 0
+        expr: max by (job, check) (kraftd_findings{severity=~"degraded|unknown", check!~"broker-down|broker-sick|broker-slow|broker-cut-off|disk-filling|producer-flood|authorizer-missing|shared-id|replica-stuck|replica-lagging|followers-lagging|no-candidate|comparing-replicas|reassignment-blocks-writes|stale|incomplete|partial-view|not-ready|certificate|no-leader|commits-stalled|lag|unreachable"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

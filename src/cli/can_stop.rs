@@ -169,7 +169,9 @@ fn print_answer(mut args: CanStopArgs) -> Result<ExitCode, Failure> {
             continue;
         }
         let left = limit.saturating_sub(start.elapsed());
-        if answer.reply == Reply::Yes || answer.is_final || is_in_vain || left.is_zero() {
+        // A broker that is deleting a topic seems to hide it for a moment.
+        let is_final = answer.is_final && (session.is_none() || answer.lines == printed);
+        if answer.reply == Reply::Yes || is_final || is_in_vain || left.is_zero() {
             break answer;
         }
         if answer.lines != printed {

@@ -33,6 +33,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         SourceKind::Nothing => found.extend(obstacle),
         SourceKind::Brokers(view) => {
             found.extend(isolation(subject, view));
+            found.extend(silence(view));
             // No hidden topic changes the state of a topic that the user has named.
             let doubt = match subject.scope {
                 Scope::Cluster => view.doubt(subject.image()),
@@ -41,7 +42,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
             };
             found.extend(
                 doubt
-                    .filter(|_| !view.is_isolated())
+                    .filter(|_| !view.is_isolated() && !view.is_unanswered)
                     .map(|doubt| unknown(Check::PartialView, doubt.text, doubt.advice)),
             );
             if source
@@ -110,6 +111,18 @@ fn first_commit(subject: &Subject<'_>) -> Option<Finding> {
                   check the logs and the connections of those that lag.";
     (has_waited && report.high_watermark < 0)
         .then(|| Finding::new(Check::CommitsStalled, Severity::Critical, text, advice))
+}
+
+fn silence(view: &BrokerView) -> Option<Finding> {
+    let error = view.error.as_ref().filter(|_| view.is_unanswered)?;
+    let text = format!("No broker answers, so all else is the last known state. {error}.");
+    let advice = "Check that the brokers run, and that this machine reaches them with its login.";
+    Some(Finding::new(
+        Check::NoBroker,
+        Severity::Critical,
+        text,
+        advice,
+    ))
 }
 
 /// The broker could pass no request on to a controller. Unless a leader has answered this process,

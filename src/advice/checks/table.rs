@@ -7,7 +7,8 @@ use std::fmt;
 
 use crate::advice::facts::needs::Need;
 
-/// Fires for the problems without an alert of their own.
+/// Fires for the problems without an alert of their own. `KraftOutage` replaces it for a Critical
+/// one.
 pub const GENERAL_ALERT: &str = "KraftProblem";
 
 /// How other code treats the findings of a check.
@@ -91,6 +92,7 @@ checks! {
         ComparingReplicas "comparing-replicas" [Metadata Leader] => KraftPartitionsOffline;
         ReassignmentBlocksWrites "reassignment-blocks-writes" [Moves TopicSettings]
             => KraftPartitionsBelowMinIsr;
+        NoBroker "no-broker" [];
         Stale "stale" [] => KraftNodeNotReady;
         Incomplete "incomplete" [] => KraftViewIncomplete;
         PartialView "partial-view" [] => KraftViewIncomplete;

@@ -23,6 +23,8 @@ pub struct BrokerView {
     pub is_current: bool,
     /// Why no broker has renewed the image: a sentence without its full stop.
     pub error: Option<String>,
+    /// No known broker has answered any request of the last reading.
+    pub is_unanswered: bool,
     /// For each broker, the number of topics in its log directories that the image lacks.
     pub hidden_topics: BTreeMap<i32, Fact<usize>>,
     pub topics_without_settings: usize,

@@ -31,7 +31,7 @@ pub struct Answer {
     pub reply: Reply,
     /// Waiting cannot turn it into a yes.
     pub is_final: bool,
-    /// It waits only for followers that do not advance.
+    /// It waits only for followers that do not advance, or for the topics of a node that stops.
     pub is_stuck: bool,
     /// The reason first. Names from the cluster are not escaped.
     pub lines: Vec<String>,
@@ -74,11 +74,8 @@ impl Question<'_> {
     /// # Errors
     /// A sentence if a node or the rack does not exist.
     pub fn answer(&self, evidence: Evidence<'_>) -> Result<Answer, Failure> {
-        let ids = self.ids(evidence);
-        let (image, nodes) = (
-            evidence.image,
-            ids.map_err(|it| FailureKind::NotFound.with(it))?,
-        );
+        let (image, ids) = (evidence.image, self.ids(evidence));
+        let nodes = ids.map_err(|why| FailureKind::NotFound.with(why))?;
         let defaults = Defaults::new(
             image,
             self.min_isr.or_else(|| evidence.facts.min_isr(image)),
@@ -115,10 +112,10 @@ impl Question<'_> {
         let of_partitions = text::partitions(evidence, &forecast, self);
         let claimed = text::claimed_id(evidence, &nodes).into_iter();
         let mut objections = Vec::from_iter(claimed.chain(left).chain(voters).chain(of_partitions));
+        let limit = limits::objection(evidence, &nodes).filter(|_| objections.is_empty());
+        let is_limited = limit.is_some();
         if objections.is_empty() {
-            objections.extend(
-                limits::objection(evidence, &nodes).or_else(|| text::assumed_min_isr(&forecast)),
-            );
+            objections.extend(limit.or_else(|| text::assumed_min_isr(&forecast)));
             if !unseen.is_empty() {
                 let worst = without(&(&silent | &unseen), 0);
                 objections.extend(text::unseen(&worst, &unseen));
@@ -129,7 +126,7 @@ impl Question<'_> {
         let mut answer = Answer {
             reply: objections.first().map_or(Reply::Yes, |it| it.reply),
             is_final: objections.iter().any(|it| it.is_final),
-            is_stuck: !wait_for.is_empty() && wait_for.iter().all(is_stuck),
+            is_stuck: is_limited || (!wait_for.is_empty() && wait_for.iter().all(is_stuck)),
             lines: Vec::from_iter(objections.into_iter().flat_map(|it| it.lines)),
             offset: Some(evidence.offset).filter(|_| evidence.facts.source.broker_view().is_none()),
             nodes,

@@ -18,8 +18,12 @@ const COUNTS: [&str; 9] = [
 ];
 
 /// Parts of the names that need the metadata log.
-const OF_LOG: [&str; 9] = [
+const OF_LOG: [&str; 13] = [
     "kraftd_log_",
+    "kraftd_new_producers",
+    "_newactivecontrollerscount",
+    "_election_latency_",
+    "_uncommitted_voter_change",
     "kraftd_sick_brokers",
     "kraftd_demoted_brokers",
     "_log_end_",
@@ -55,6 +59,9 @@ impl Unknown {
             return unknown;
         };
         unknown.absent.extend(OF_LOG);
+        unknown
+            .absent
+            .extend(view.is_unanswered.then_some("_activebrokercount"));
         unknown.bounds.push("_currentmetadataversion");
         if view.report.is_none() {
             unknown.absent.extend(OF_REPORT);

@@ -29,6 +29,9 @@ const TICK: Duration = Duration::from_millis(TICK_MS);
 /// A node publishes its readings after so many ticks.
 const TICKS_PER_REPORT: usize = 4;
 
+/// Without the log, no record shows a change of a broker's settings.
+const SETTINGS_MS: u64 = 60_000;
+
 pub struct Measurement {
     pub meter: Meter,
     pool: Arc<Pool>,
@@ -172,6 +175,11 @@ impl Duty {
                 let (settings, listener) = (self.settings.clone(), self.listener.clone());
                 Measurement::new(meter, settings, status.cluster_id.clone(), listener)
             });
+            if live.status().brokers.is_some() {
+                running
+                    .meter
+                    .read_settings_by(running.now().plus_ms(SETTINGS_MS));
+            }
             for _ in 0..TICKS_PER_REPORT {
                 running.start_jobs(&live.published().image, warn_percent);
                 running.collect().await;

@@ -253,7 +253,7 @@ impl Fallback {
                     .await
                     .is_ok();
                 began.set(Instant::now());
-                view.min_isr = live.min_isr(self.settings.min_isr());
+                view.min_isr = live.min_isr(None).or(view.min_isr);
                 let result = view
                     .renew(if is_wanted { Depth::All } else { Depth::Due })
                     .await;

@@ -1,6 +1,8 @@
 //! The changes that an observer has seen at the brokers, in the format of a metadata log. So the
 //! timeline and the pages read them like any log. The offsets are the journal's own.
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use tempfile::TempDir;
@@ -37,6 +39,8 @@ impl Journal {
         state: Vec<Vec<u8>>,
         time: Timestamp,
     ) -> Result<Self, Failure> {
+        // A cleaner of temporary files may have removed the empty directory.
+        let _ = DirBuilder::new().mode(0o700).create(parent);
         let dir = tempfile::tempdir_in(parent)
             .map_err(|error| format!("Cannot write to {}: {error}", parent.display()))?;
         let mut snapshot = SnapshotWriter::create(dir.path(), START, time, time, &[])?;

@@ -95,10 +95,10 @@ impl Connection {
                 from_ref(&shapes::METADATA_RESPONSE),
             )
             .await?;
-        let closed = response
-            .topics
-            .iter()
-            .filter(|topic| topic.topic_authorized_operations & MAY_DESCRIBE_CONFIGS == 0);
+        let closed = response.topics.iter().filter(|topic| {
+            topic.topic_authorized_operations & MAY_DESCRIBE_CONFIGS == 0
+                && topic.error_code != ErrorCode::UnknownTopicOrPartition.code()
+        });
         Ok(closed
             .filter_map(|topic| Some(topic.name.as_ref()?.to_string()))
             .collect())

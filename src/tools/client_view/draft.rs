@@ -119,6 +119,11 @@ impl Draft {
         })
     }
 
+    pub(super) fn remove_named(&mut self, name: &str) -> Result<(), Failure> {
+        let id = self.image().topic_by_name(name).map(|topic| topic.id());
+        id.map_or(Ok(()), |id| self.remove_topic(id))
+    }
+
     pub(super) fn retain_topics(&mut self, ids: &BTreeSet<Uuid>) -> Result<(), Failure> {
         let known = self.image().topics_unordered().map(|topic| topic.id());
         let gone = Vec::from_iter(known.filter(|id| !ids.contains(id)));
@@ -138,9 +143,7 @@ impl Draft {
     ) -> Result<(), Failure> {
         let topic_id = new.topic_id;
         if self.image().topic_by_id(topic_id).is_none() {
-            if let Some(replaced) = self.image().topic_by_name(name) {
-                self.remove_topic(replaced.id())?;
-            }
+            self.remove_named(name)?;
             self.add(TopicRecord {
                 name: name.to_owned(),
                 topic_id,

@@ -8,6 +8,7 @@ use crate::records::{Endpoint, PartitionRecord};
 use crate::server::brokers::listing::Reassignments;
 use crate::server::peer::{Cluster, Connection, PeerError};
 use crate::tools::brokers::MIN_ISR;
+use crate::types::ErrorCode;
 use crate::types::ids::DIR_UNASSIGNED;
 use crate::types::layers::{Layer, Place};
 use crate::types::{Failure, NodeId, SecurityProtocol, Uuid};
@@ -168,8 +169,8 @@ impl Listing<'_> {
     }
 }
 
-/// Sets the values in effect on the topics. A topic without a `min.insync.replicas` of its own gets
-/// at least `min_isr`.
+/// Sets the values in effect on the topics. The brokers' files can differ, so a
+/// `min.insync.replicas` from a file is at least `min_isr`.
 pub(super) async fn read_settings(
     connection: &mut Connection,
     draft: &mut Draft,
@@ -187,7 +188,13 @@ pub(super) async fn read_settings(
             .await
             .map_err(failed)?;
         for topic in some {
-            let settings = found.remove(topic).and_then(Result::ok).unwrap_or_default();
+            let result = found.remove(topic);
+            // The topic was deleted after the listing.
+            if let Some(Err(ErrorCode::UnknownTopicOrPartition)) = result {
+                draft.remove_named(topic)?;
+                continue;
+            }
+            let settings = result.and_then(Result::ok).unwrap_or_default();
             for key in KEYS {
                 let layer = settings.get(key).and_then(|layers| layers.first());
                 draft.set_setting(
@@ -203,9 +210,34 @@ pub(super) async fn read_settings(
 
 fn value(key: &str, layer: &Layer, min_isr: Option<usize>) -> Option<String> {
     match (key, layer.place) {
-        (_, Place::Own) | (CLEANUP, _) => Some(layer.value.clone()),
+        (_, Place::Own | Place::Cluster) | (CLEANUP, _) => Some(layer.value.clone()),
         (MIN_ISR, _) => Some(layer.value.parse().ok().max(min_isr)?.to_string()),
         // The file of a broker does not decide on elections.
-        (_, place) => (place == Place::Cluster).then(|| layer.value.clone()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_minimum_from_a_file_is_raised_to_that_of_other_brokers() {
+        let of = |place| {
+            value(
+                MIN_ISR,
+                &Layer {
+                    key: MIN_ISR.to_owned(),
+                    value: "1".to_owned(),
+                    place,
+                },
+                Some(2),
+            )
+            .unwrap()
+        };
+        assert_eq!(
+            [Place::Own, Place::Cluster, Place::File, Place::Default].map(of),
+            ["1", "1", "2", "2"]
+        );
     }
 }

@@ -42,7 +42,9 @@ const SETTINGS_PAUSE: Duration = Duration::from_secs(30);
 const PAUSE_PER_TOPIC: Duration = Duration::from_millis(20);
 /// A cold broker needs seconds for its first long list.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(15);
-/// The brokers that one reading tries, and the listings while brokers come and go.
+/// For so long, a reading tries further brokers.
+const ROUND_TIME: Duration = Duration::from_secs(15);
+/// The brokers that a report tries, and the listings while brokers come and go.
 const ATTEMPTS: usize = 3;
 
 /// How much a reading renews.
@@ -74,6 +76,8 @@ pub(crate) struct ClientView {
     hidden: HiddenTopics,
     /// The broker's metadata had reached this offset before the last listing.
     offset: i64,
+    /// A failed listing is too costly to repeat at each broker.
+    has_begun_listing: bool,
     listing_due: Instant,
     settings_due: Instant,
 }
@@ -100,6 +104,7 @@ impl ClientView {
             reports: Reports::default(),
             hidden: HiddenTopics::default(),
             offset: -1,
+            has_begun_listing: false,
             listing_due: now,
             settings_due: now,
         }
@@ -124,20 +129,27 @@ impl ClientView {
     /// Tries other brokers while the view is not current. After an error, the last image stays.
     pub(crate) async fn renew(&mut self, depth: Depth) -> Result<(), Failure> {
         let (mut answers, mut first_error, mut best) = (0, None, None);
-        for _ in 0..ATTEMPTS {
+        let deadline = Instant::now() + ROUND_TIME;
+        self.limits.is_unanswered = true;
+        // The first attempt may fail only because its connection is old.
+        for _ in 0..=self.addresses.len() {
             match self.read(depth).await {
                 Ok(()) if self.limits.is_current || self.limits.is_quorum_hidden() => return Ok(()),
                 Ok(()) => (answers, best) = (answers + 1, Some(self.limits.clone())),
                 Err(why) => {
                     let text = format!("Cannot query a broker at {}: {why}", self.addresses[0]);
                     first_error.get_or_insert(text);
+                    answers += usize::from(self.has_begun_listing);
                 }
             }
             // If two brokers lack a leader, the quorum is the likely cause.
-            if answers == 2 {
+            if answers >= 2 {
                 break;
             }
             self.change_broker();
+            if Instant::now() > deadline {
+                break;
+            }
         }
         if let Some(limits) = best {
             self.limits = limits;
@@ -155,6 +167,7 @@ impl ClientView {
 
     async fn read(&mut self, depth: Depth) -> Result<(), Failure> {
         let address = self.addresses[0].clone();
+        self.has_begun_listing = false;
         let mut connection = match self.connection.take().filter(Connection::is_logged_in) {
             Some(open) => open,
             None => Connection::open(&self.settings, &address)
@@ -239,7 +252,7 @@ impl ClientView {
             sleep(CATCH_UP_POLL).await;
         };
         let limits = &mut self.limits;
-        (limits.address, limits.error) = (address, None);
+        (limits.address, limits.error, limits.is_unanswered) = (address, None, false);
         limits.has_zookeeper = connection.has_zookeeper();
         limits.is_current = committed.is_some_and(|end| offset >= end - 1);
         limits.refusal = report.as_ref().err().copied();
@@ -301,6 +314,7 @@ impl ClientView {
     }
 
     async fn list(&mut self, connection: &mut Connection) -> Result<(), Failure> {
+        self.has_begun_listing = true;
         let mut draft = self.list_partitions(connection).await?;
         let are_settings_due = self.settings_due <= Instant::now();
         let topics = draft

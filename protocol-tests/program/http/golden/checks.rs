@@ -40,12 +40,14 @@ fn each_problem_has_an_alert() {
         );
         with_own.extend((!check.is_advice() && alert != GENERAL_ALERT).then(|| check.name()));
     }
-    assert_part(
-        ALERTS,
-        r#"{severity!="advice", check!~""#,
-        "\"",
-        &with_own.join("|"),
-    );
+    for severities in [r#"="critical""#, r#"=~"degraded|unknown""#] {
+        assert_part(
+            ALERTS,
+            &format!("{{severity{severities}, check!~\""),
+            "\"",
+            &with_own.join("|"),
+        );
+    }
 }
 
 #[test]

@@ -111,6 +111,10 @@ impl Brokers {
         Self { shared, followers }
     }
 
+    pub(super) fn stop(&self) {
+        self.shared.has_ended.store(true, Relaxed);
+    }
+
     /// The requests that isolated brokers have got.
     pub(super) fn unanswered(&self) -> usize {
         self.shared.unanswered.load(Relaxed)
@@ -119,7 +123,7 @@ impl Brokers {
 
 impl Drop for Brokers {
     fn drop(&mut self) {
-        self.shared.has_ended.store(true, Relaxed);
+        self.stop();
         for follower in self.followers.drain(..) {
             let _ = follower.join();
         }
@@ -165,7 +169,10 @@ impl Shared {
     /// Answers one request.
     fn serve(&self, broker: &Broker, stream: &mut TcpStream) -> Option<()> {
         let mut length = [0; 4];
-        stream.read_exact(&mut length).ok()?;
+        stream
+            .read_exact(&mut length)
+            .ok()
+            .filter(|()| !self.has_ended.load(Relaxed))?;
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
         stream.read_exact(&mut frame).ok()?;
         let (mut start, mut frame) = (&frame.clone()[..], Bytes::from(frame));

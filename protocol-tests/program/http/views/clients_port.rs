@@ -65,12 +65,16 @@ fn old_metadata_is_never_healthy() {
 }
 
 #[test]
-fn another_broker_replaces_one_with_old_metadata() {
+fn another_broker_replaces_a_stale_one_until_none_answers() {
     let site = Site::start(Setup {
         brokers: |[first, ..]| first.is_stale = true,
         ..HEALTHY
     });
     await_answer(&site, "status", "", r#""verdict":"healthy""#);
+    site.running.stop();
+    let page = site.client(View::ClientObserver).unwrap();
+    let metrics = page.await_text("/metrics", r#"{check="no-broker",severity="critical"} 1"#);
+    assert!(!metrics.body.contains(OFFLINE));
 }
 
 #[test]

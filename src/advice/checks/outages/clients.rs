@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::advice::checks::table::Check;
 use crate::advice::facts::broker::BrokerFacts;
+use crate::advice::facts::condition::Condition;
 use crate::advice::facts::fact::Fact;
 use crate::advice::facts::subject::Subject;
 use crate::advice::facts::survey::PartitionName;
@@ -47,9 +48,9 @@ pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
             examples(&brokers, brokers.len()),
         );
         let text = format!("The certificate of {noun} {names} {state}.");
-        let advice = "Open connections keep working, so restart no client. Replace the key store, \
-                      and restart the brokers one at a time. kraftd sees only the listener that it \
-                      uses: check the others too.";
+        let advice = "Open connections keep working, so restart no client. Replace the key stores. \
+                      If replication uses an expired one, a restarted broker cannot copy from the \
+                      others: let Kafka reload them instead. kraftd sees only one listener.";
         Some(Finding {
             brokers,
             ..Finding::new(Check::BrokerCertificate, severity, text, advice)
@@ -107,7 +108,7 @@ pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
-    of_stalls(
+    let mut found = of_stalls(
         subject,
         |broker| &broker.transactions,
         |_, first, names| {
@@ -125,5 +126,15 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
             );
             Finding::new(Check::TransactionHanging, Severity::Critical, text, advice)
         },
-    )
+    );
+    // Below min ISR, no transaction can end.
+    let rejects_writes = |name: &str| {
+        subject
+            .counts
+            .topics
+            .get(name)
+            .is_some_and(|counts| counts[Condition::UnderMinIsr as usize] > 0)
+    };
+    found.retain(|hang| !hang.topics.iter().all(|name| rejects_writes(name)));
+    found
 }

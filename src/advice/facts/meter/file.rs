@@ -55,9 +55,13 @@ impl File {
         self.next <= now
     }
 
+    pub(super) fn read_by(&mut self, time: Instant) {
+        self.next = self.next.min(time);
+    }
+
     pub(super) fn retry_by(&mut self, time: Instant) {
         if self.settings.gap().is_some() {
-            self.next = self.next.min(time);
+            self.read_by(time);
         }
     }
 

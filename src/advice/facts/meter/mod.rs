@@ -138,6 +138,12 @@ impl Meter {
         });
     }
 
+    pub fn read_settings_by(&mut self, time: Instant) {
+        self.brokers
+            .values_mut()
+            .for_each(|known| known.file.read_by(time));
+    }
+
     fn follow_brokers(&mut self, image: &Image, now: Instant) {
         let is_first = self.brokers.is_empty();
         if self.brokers.len() > image.brokers().len() {
