@@ -128,9 +128,10 @@ impl RemoteArgs {
         match found {
             Err(it) if is_tolerable(it) => Ok(None),
             // The exit code of `Unreachable` stands for controllers.
-            Err(it) if it.kind == FailureKind::Unreachable => {
-                Err(format!("{it}. If no broker runs, use --bootstrap-controller").into())
-            }
+            Err(it) if it.kind == FailureKind::Unreachable => Err(format!(
+                "{it}. Name several brokers. If no broker runs, use --bootstrap-controller"
+            )
+            .into()),
             Err(it) => Err(it.text.clone().into()),
             Ok(it) => Ok(Some(it)),
         }

@@ -43,9 +43,9 @@ pub struct Doubt {
     pub is_final: bool,
 }
 
-const GRANT: &str =
-    "Give the login DESCRIBE and DESCRIBE_CONFIGS on the cluster and on all topics.";
-const USE_LOG: &str = "The controllers know more: use --bootstrap-controller.";
+const GRANT: &str = "The login needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and on all \
+    topics, and no ACL that denies them: see docs/clients-port.md.";
+const USE_LOG: &str = "Until that changes, only the controllers' log can tell.";
 
 impl Doubt {
     const fn of_right(text: String) -> Self {
@@ -139,7 +139,8 @@ impl BrokerView {
             )));
         }
         let why = topics.gap()?;
-        let text = format!("Broker {broker} may have topics that this login cannot see: {why}.");
+        let text =
+            format!("Broker {broker} has not listed its topics, so some may be hidden: {why}.");
         Some(if matches!(why, Reason::Denied(_)) {
             Doubt::of_right(text)
         } else {

@@ -197,7 +197,7 @@ impl Subject<'_> {
                     .filter(|(reason, _)| *reason == Reason::NotAsked)
                 {
                     *reason = Reason::Other(
-                        "only a node that queries the brokers watches for long enough".to_owned(),
+                        "only `kraftd observe` or a controller watches for long enough".to_owned(),
                     );
                 }
                 missing

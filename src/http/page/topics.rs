@@ -30,6 +30,9 @@ const ASSUMED: &str = "For topics without min.insync.replicas. The brokers' file
 /// The four counts, each a link to its partitions.
 pub(super) fn conditions(page: &Page<'_>) -> Markup {
     let assumed = page.facts.metadata.counts.default_min_isr.assumed();
+    // The brokers tell the value in effect for each topic.
+    let brokers = page.facts.cluster.source.broker_view();
+    let assumed = assumed.filter(|_| brokers.is_none_or(|view| view.topics_without_settings > 0));
     html! {
         nav.counts aria-label="Partitions that need attention" {
             @for condition in Condition::ALL {

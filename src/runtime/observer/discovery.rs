@@ -117,7 +117,10 @@ impl Observer {
         why_hidden: Option<Failure>,
     ) -> Result<String, Failure> {
         if let Some(why) = why_hidden {
-            standby.ok_or_else(|| why.clone())?.set_obstacle(&why.text);
+            standby
+                .filter(|_| !self.needs_log())
+                .ok_or_else(|| why.clone())?
+                .set_obstacle(&why.text);
             monitor.set_obstacle(Some("It waits for the response of a broker"));
             return std::future::pending().await;
         }
@@ -139,6 +142,10 @@ impl Observer {
         servers.sort();
         servers.dedup();
         Ok(id)
+    }
+
+    const fn needs_log(&self) -> bool {
+        self.follow.is_some() || self.rehearse.is_some()
     }
 
     /// With a `standby`, closed controllers do not end the observer.
@@ -172,6 +179,9 @@ impl Observer {
             // A stored copy shows the last state during an outage of the controllers.
             let is_closed = obstacle <= Obstacle::FetchDenied
                 && (obstacle != Obstacle::NoResponse || stored.is_none());
+            if is_closed && attempts == 0 && standby.is_some() && self.needs_log() {
+                tracing::warn!("--follow and --rehearse wait for the metadata log: {why}");
+            }
             let standby = standby.filter(|_| is_closed && known.is_some());
             standby.inspect(|standby| standby.set_obstacle(&why));
             match (obstacle, known) {
@@ -188,9 +198,7 @@ impl Observer {
                 (Obstacle::Denied, None) => return Err(FailureKind::Hidden.with(why)),
                 (_, Some(id)) => {
                     tracing::info!("{why}; continuing with the id {id}");
-                    if is_closed && self.follow.is_some() {
-                        tracing::warn!("--follow needs the log, which only the controllers serve");
-                    }
+
                     return Ok((id.clone(), home.controllers()));
                 }
                 (_, None) if attempts.is_multiple_of(10) => tracing::warn!("{why}; trying again"),

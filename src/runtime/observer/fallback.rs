@@ -55,17 +55,14 @@ impl Standby {
 }
 
 impl Observer {
-    /// `None` without brokers or HTTP, and if the observer has a task that needs the log.
+    /// `None` without brokers or HTTP.
     pub(super) async fn start_fallback(
         &self,
         log: &Arc<Live>,
         monitor: &Monitor,
         clock: Clock,
     ) -> Result<Option<Standby>, Failure> {
-        let entrance = self
-            .brokers
-            .as_ref()
-            .filter(|_| self.follow.is_none() && self.rehearse.is_none());
+        let entrance = self.brokers.as_ref();
         let Some((entrance, http)) = entrance.zip(monitor.substitute()) else {
             return Ok(None);
         };
