@@ -169,7 +169,10 @@ impl Scene {
                     .kraftd(&["can-stop", "--json", "--all", "--node", &joined(ids)]);
             answer = ended.out.parse().map_err(|_| format!("{ended:?}"))?;
             let is_sure = answer["silent"] == json!([]) && answer["answer"] != "unknown";
-            is_sure.then_some(()).ok_or(ended.out)
+            // On a busy machine, a cold follower can leave an ISR for a moment.
+            let was_whole = before.values().all(|(row, _)| row.is_all_in_sync());
+            let has_changed = was_whole && answer["waitFor"] != json!([]);
+            (is_sure && !has_changed).then_some(()).ok_or(ended.out)
         });
         println!("forecast: {answer}");
         let mut wanted = before.clone();
