@@ -34,7 +34,14 @@ struct Report {
 }
 
 fn report(subject: Subject<'_>) -> Report {
-    let findings = diagnose(&subject, &Default::default()).findings().to_vec();
+    let mut findings = diagnose(&subject, &Default::default()).findings().to_vec();
+    // These repeat a note of the leader. The finding about the absent broker has the remedy.
+    findings.retain(|found| {
+        !matches!(
+            found.check,
+            Check::ShutdownHeld | Check::RegistrationRefused
+        )
+    });
     let (mut remedies, mut offline) = (Vec::new(), Vec::new());
     for finding in &findings {
         let mut own = finding.remedies.clone();
