@@ -449,9 +449,17 @@ fn last_of_three_voters_names_the_missing_ones() {
     }
 
     two.server.signal(Signal::KILL);
-    client
-        .await_text("/", "Voter 2 does not respond at ")
-        .assert(200, "Degraded");
+    // If that voter has led, an election comes first.
+    let await_page = |title: &str, id: usize| {
+        let parts = [
+            format!("<title>{title}"),
+            format!("Voter {id} does not respond at "),
+        ];
+        client.await_reply("/", |page| {
+            parts.iter().all(|part| page.body.contains(part))
+        });
+    };
+    await_page("Degraded", 2);
     // A frozen process still accepts connections.
     one.server.signal(Signal::STOP);
     for id in [1, 2] {
@@ -459,9 +467,7 @@ fn last_of_three_voters_names_the_missing_ones() {
         client
             .await_text("/readyz", &text)
             .assert(503, "needs 2 of 3 voters");
-        client
-            .await_text("/", &format!("Voter {id} does not respond at "))
-            .assert(200, "No leader");
+        await_page("No leader", id);
     }
     let quorum = client.get("/api/v1/quorum").json();
     assert!(quorum["leaderId"].is_null());
