@@ -182,8 +182,11 @@ impl Observer {
             if is_closed && attempts == 0 && standby.is_some() && self.needs_log() {
                 tracing::warn!("--follow and --rehearse wait for the metadata log: {why}");
             }
-            let standby = standby.filter(|_| is_closed && known.is_some());
-            standby.inspect(|standby| standby.set_obstacle(&why));
+            let standby = standby
+                .filter(|_| is_closed)
+                .inspect(|standby| standby.set_obstacle(&why));
+            // Without an id, no broker has answered either, so the usual pauses and errors apply.
+            let standby = standby.filter(|_| known.is_some());
             match (obstacle, known) {
                 _ if standby.is_some() && attempts == 0 => tracing::info!("{why}; trying again"),
                 _ if standby.is_some() => {}

@@ -84,8 +84,8 @@ fn brokers_without_a_quorum_are_an_outage_and_get_one_query_each() {
         ..HEALTHY
     });
     let page = site.client(View::ClientObserver).unwrap();
-    // The observer tries the brokers in turn, and returns to the first ones.
-    for broker in site.brokers.iter().chain(&site.brokers) {
+    // The observer tries the brokers in turn, and returns to the first one.
+    for broker in site.brokers.iter().chain(&site.brokers[..1]) {
         page.await_text(
             "/api/v1/status",
             &format!(":{} gets no answer from an active", broker.port),
