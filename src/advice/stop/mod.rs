@@ -112,10 +112,10 @@ impl Question<'_> {
         let of_partitions = text::partitions(evidence, &forecast, self);
         let claimed = text::claimed_id(evidence, &nodes).into_iter();
         let mut objections = Vec::from_iter(claimed.chain(left).chain(voters).chain(of_partitions));
-        let limit = limits::objection(evidence, &nodes).filter(|_| objections.is_empty());
-        let is_limited = limit.is_some();
+        let hidden = limits::objection(evidence, &nodes).filter(|_| objections.is_empty());
+        let is_limited = hidden.is_some();
         if objections.is_empty() {
-            objections.extend(limit.or_else(|| text::assumed_min_isr(&forecast)));
+            objections.extend(hidden.or_else(|| text::assumed_min_isr(&forecast)));
             if !unseen.is_empty() {
                 let worst = without(&(&silent | &unseen), 0);
                 objections.extend(text::unseen(&worst, &unseen));

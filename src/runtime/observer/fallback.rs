@@ -192,12 +192,11 @@ impl Fallback {
     /// Waits for a view that is better than the log's. While the quorum is down, the log's last
     /// state is as good, and the node knows which voters are missing.
     async fn first_view(&self) -> ClientView {
-        let cluster_id = self
-            .log
-            .status()
-            .cluster_id
-            .clone()
-            .max(self.identity.cluster_id.clone());
+        let ids = [&self.log.status().cluster_id, &self.identity.cluster_id].map(String::clone);
+        let cluster_id = ids
+            .into_iter()
+            .find(|id| !id.is_empty())
+            .unwrap_or_default();
         let mut view = ClientView::new(self.login.clone(), self.servers.clone(), cluster_id);
         (view.records, view.min_isr) = (Some(Vec::new()), self.settings.min_isr());
         let mut pause = PERIOD;

@@ -37,7 +37,7 @@ const CATCH_UP_POLL: Duration = Duration::from_millis(150);
 /// The pauses between two listings grow with the cluster, so that their share of a broker's time
 /// stays the same.
 const LISTING_PAUSE: Duration = Duration::from_secs(2);
-const PAUSE_PER_PARTITION: Duration = Duration::from_micros(150);
+const PAUSE_PER_PARTITION: Duration = Duration::from_micros(300);
 const SETTINGS_PAUSE: Duration = Duration::from_secs(30);
 const PAUSE_PER_TOPIC: Duration = Duration::from_millis(20);
 /// A cold broker needs seconds for its first long list.
@@ -115,8 +115,13 @@ impl ClientView {
         for _ in 0..ATTEMPTS {
             let address = &self.addresses[0];
             match self.reports.next(&self.settings, address).await {
-                Ok(response) => {
-                    let mut answer = VoterFacts::forwarded(response.ok()?, address)?;
+                // Only this broker may lack a leader, so the next call goes to another one.
+                Ok(Err(_)) => {
+                    self.change_broker();
+                    return None;
+                }
+                Ok(Ok(response)) => {
+                    let mut answer = VoterFacts::forwarded(response, address)?;
                     answer.view.as_mut().ok()?.cluster_id = Some(self.cluster_id.clone());
                     return Some(answer);
                 }
