@@ -51,54 +51,43 @@ impl Image {
     pub(super) fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ReplayFault> {
         let at = self.topics.find_id(record.topic_id);
         let at = at.ok_or(ReplayFault::UnknownTopic(record.topic_id))?;
-        let invalid = |field, value: i64| ReplayFault::InvalidValue {
-            record: "PARTITION_RECORD",
-            field,
-            value,
-        };
-        let index = u32::try_from(record.partition_id)
-            .map_err(|_| invalid("partitionId", i64::from(record.partition_id)))?;
-        let recovering = recovering(record.leader_recovery_state).ok_or_else(|| {
-            invalid(
-                "leaderRecoveryState",
-                i64::from(record.leader_recovery_state),
-            )
-        })?;
-        let directories = directories_for(&record.replicas, &record.directories)?;
-        let pools = &mut self.topics.pools;
-        let elr = record.eligible_leader_replicas.as_deref().unwrap_or(&[]);
-        let last_known_elr = record.last_known_elr.as_deref().unwrap_or(&[]);
-        let fields = [
-            &*record.adding_replicas,
-            &*record.removing_replicas,
-            elr,
-            last_known_elr,
-        ];
-        let [adding, removing, elr_id, last_known_elr] = fields.map(|list| match list {
-            [] => 0,
-            _ => pools.lists.intern(list),
-        });
-        let rest = Rest {
-            directories: pools.intern_directories(&record.replicas, &directories),
-            adding,
-            removing,
-            elr: elr_id,
-            last_known_elr,
-            recovering,
-        };
-        let row = PartitionRow {
-            replicas: pools.replicas.intern(&*record.replicas),
-            isr: pools.intern_isr(&record.replicas, &record.isr),
-            rest: pools.rest.intern(&rest),
-            brokers: BrokerBits::EMPTY,
-            leader: record.leader,
-            leader_epoch: record.leader_epoch,
-            partition_epoch: record.partition_epoch,
-        };
-        let named = [&record.replicas[..], &record.isr, elr, &[record.leader]];
-        self.topics.set_row(at, index, row, &named);
+        let row = new_row(record, &mut self.topics.pools)?;
+        self.topics.set_row(
+            at,
+            record.partition_id.cast_unsigned(),
+            row,
+            &named_by(record),
+        );
         self.topics.sweep_if_due();
         Ok(())
+    }
+
+    /// See [`super::replayer::Replayer::new_partitions`]. Leaves each unusual or invalid record to
+    /// [`Self::replay`].
+    pub(super) fn append_partitions<'a>(
+        &mut self,
+        records: impl Iterator<Item = &'a Record>,
+    ) -> usize {
+        let records = records.map_while(|record| match record {
+            Record::Partition(partition) if !record.has_unknown_tags() => Some(partition),
+            _ => None,
+        });
+        let mut records = records.peekable();
+        let Some(mut new) = records
+            .peek()
+            .and_then(|first| self.topics.new_rows(first.topic_id))
+        else {
+            return 0;
+        };
+        while let Some(record) = records.next()
+            && new.is_next(record.topic_id, record.partition_id)
+            && let Ok(row) = new_row(record, &mut self.topics.pools)
+        {
+            new.push(row, &named_by(record));
+        }
+        let count = self.topics.append(&new);
+        self.topics.sweep_for_rows(count);
+        count
     }
 
     pub(super) fn change_partition(
@@ -155,6 +144,68 @@ impl Image {
         self.topics.sweep_if_due();
         Ok(())
     }
+}
+
+/// The brokers for the filters.
+fn named_by(record: &PartitionRecord) -> [&[i32]; 4] {
+    let elr = record
+        .eligible_leader_replicas
+        .as_deref()
+        .unwrap_or_default();
+    [
+        &record.replicas,
+        &record.isr,
+        elr,
+        std::slice::from_ref(&record.leader),
+    ]
+}
+
+/// Adds nothing to `pools` for an invalid record.
+fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, ReplayFault> {
+    let invalid = |field, value: i64| ReplayFault::InvalidValue {
+        record: "PARTITION_RECORD",
+        field,
+        value,
+    };
+    if record.partition_id < 0 {
+        return Err(invalid("partitionId", i64::from(record.partition_id)));
+    }
+    let recovering = recovering(record.leader_recovery_state).ok_or_else(|| {
+        invalid(
+            "leaderRecoveryState",
+            i64::from(record.leader_recovery_state),
+        )
+    })?;
+    let directories = directories_for(&record.replicas, &record.directories)?;
+    let elr = record.eligible_leader_replicas.as_deref().unwrap_or(&[]);
+    let last_known_elr = record.last_known_elr.as_deref().unwrap_or(&[]);
+    let fields = [
+        &*record.adding_replicas,
+        &*record.removing_replicas,
+        elr,
+        last_known_elr,
+    ];
+    let [adding, removing, elr_id, last_known_elr] = fields.map(|list| match list {
+        [] => 0,
+        _ => pools.lists.intern(list),
+    });
+    let rest = Rest {
+        directories: pools.intern_directories(&record.replicas, &directories),
+        adding,
+        removing,
+        elr: elr_id,
+        last_known_elr,
+        recovering,
+    };
+    Ok(PartitionRow {
+        replicas: pools.replicas.intern(&*record.replicas),
+        isr: pools.intern_isr(&record.replicas, &record.isr),
+        rest: pools.rest.intern(&rest),
+        brokers: BrokerBits::EMPTY,
+        leader: record.leader,
+        leader_epoch: record.leader_epoch,
+        partition_epoch: record.partition_epoch,
+    })
 }
 
 /// Applies a change to a row. It increments the partition epoch, and the leader epoch if the record

@@ -213,6 +213,21 @@ impl Replayer {
         self.visit(Ok(record), offset, &mut ())
     }
 
+    /// Replays the first of `records` together, as far as they are the next partitions of one
+    /// topic, and returns their number. Most records of a snapshot can take this faster way.
+    pub fn new_partitions<'a>(
+        &mut self,
+        records: impl Iterator<Item = (&'a Record, Offset)> + Clone,
+    ) -> usize {
+        let count = self
+            .image
+            .append_partitions(records.clone().map(|(record, _)| record));
+        if let Some((_, offset)) = records.take(count).last() {
+            self.end = offset.next();
+        }
+        count
+    }
+
     /// [`Self::record`] with a visitor, for a record or the reason why it could not be decoded.
     pub fn visit(
         &mut self,

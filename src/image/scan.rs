@@ -43,6 +43,18 @@ impl FoundPartition<'_> {
     }
 }
 
+impl<'a> TopicRef<'a> {
+    /// The partitions in order of their index.
+    #[inline]
+    pub fn found_partitions(self) -> impl Iterator<Item = FoundPartition<'a>> {
+        self.partitions().map(move |(index, state)| FoundPartition {
+            topic: self,
+            index,
+            state,
+        })
+    }
+}
+
 /// The position at which an interrupted scan continues. It stays valid when the image changes, but
 /// the scan may miss partitions that were created meanwhile.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -120,6 +132,7 @@ impl Scan<'_> {
 impl<'a> Iterator for Scan<'a> {
     type Item = (ScanPosition, FoundPartition<'a>);
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             while self.group.is_empty() && !self.slots.is_empty() {
@@ -264,6 +277,21 @@ impl Image {
     ) -> impl Iterator<Item = FoundPartition<'_>> {
         self.scan(Among::Naming(broker), move |state| {
             state.replicas().contains(&broker.0)
+        })
+    }
+
+    /// The partitions with a replica on one of `brokers`, and some others. The scan reads few lists
+    /// of replicas, so it suits a rule that looks at each [`Partition::shape`] only once.
+    pub fn partitions_possibly_on(
+        &self,
+        brokers: &[i32],
+    ) -> impl Iterator<Item = FoundPartition<'_>> {
+        let among = match brokers {
+            [only] => Among::Naming(NodeId(*only)),
+            _ => Among::All,
+        };
+        self.scan(among, |state| {
+            brokers.iter().any(|id| state.row.brokers.may_contain(*id))
         })
     }
 

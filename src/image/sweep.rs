@@ -45,6 +45,13 @@ impl Topics {
         }
     }
 
+    /// The same after a change of several rows.
+    pub(super) fn sweep_for_rows(&mut self, count: usize) {
+        if self.sweep != Sweep::Idle || self.is_overgrown() {
+            (0..count).for_each(|_| self.sweep_if_due());
+        }
+    }
+
     fn is_overgrown(&self) -> bool {
         let (rows, pools) = (self.partition_count(), &self.pools);
         pools.lists.is_sweep_due(rows)

@@ -164,12 +164,17 @@ impl Topic {
     }
 
     /// The rows in order of their index.
+    #[inline]
     pub(super) fn rows(&self) -> impl Iterator<Item = (PartitionId, &PartitionRow)> + Clone {
-        let sparse = self.sparse.iter().flat_map(|sparse| sparse.iter());
-        (0..)
-            .map(PartitionId)
-            .zip(self.dense.iter())
-            .chain(sparse.map(|(index, row)| (PartitionId(*index), row)))
+        let (mut next, mut run) = (0, self.first_rows());
+        std::iter::from_fn(move || {
+            if run.is_empty() {
+                (next, run) = self.run_from(next)?;
+            }
+            let row = run.split_off_first()?;
+            next += 1;
+            Some((PartitionId((next - 1) as i32), row))
+        })
     }
 
     /// The rows that lie side by side with the first one: all rows of a small topic.
@@ -234,6 +239,33 @@ impl Topic {
         if sparse.is_empty() {
             self.sparse = None;
         }
+    }
+}
+
+/// The next partitions of one topic. Appending them together allocates the topic's rows only once.
+pub(super) struct NewRows {
+    slot: usize,
+    topic_id: Uuid,
+    first: usize,
+    rows: SmallVec<[PartitionRow; 16]>,
+    named: TopicBits,
+    leaders: TopicBits,
+}
+
+impl NewRows {
+    pub(super) fn is_next(&self, topic_id: Uuid, index: i32) -> bool {
+        topic_id == self.topic_id && usize::try_from(index) == Ok(self.first + self.rows.len())
+    }
+
+    pub(super) fn push(&mut self, mut row: PartitionRow, named: &[&[i32]]) {
+        for ids in named {
+            for id in *ids {
+                row.brokers.add(*id);
+                self.named.add(*id);
+            }
+        }
+        self.leaders.add(row.leader);
+        self.rows.push(row);
     }
 }
 
@@ -374,6 +406,43 @@ impl Topics {
             self.by_folded_name.remove(hash, at);
         }
         Some(topic)
+    }
+
+    /// `None` for an unknown topic, and for one with a gap in its partitions.
+    pub(super) fn new_rows(&self, topic_id: Uuid) -> Option<NewRows> {
+        let slot = self.find_id(topic_id)?;
+        Some(NewRows {
+            slot,
+            topic_id,
+            first: self
+                .slot(slot)
+                .filter(|topic| topic.sparse.is_none())?
+                .len(),
+            rows: SmallVec::new(),
+            named: self.named.get(slot),
+            leaders: self.leaders.get(slot),
+        })
+    }
+
+    /// Returns the number of rows.
+    pub(super) fn append(&mut self, new: &NewRows) -> usize {
+        let Some(topic) = self
+            .slots
+            .get_mut(new.slot)
+            .filter(|_| !new.rows.is_empty())
+        else {
+            return 0;
+        };
+        topic.dense.extend(&new.rows);
+        self.named.set(new.slot, new.named);
+        self.leaders.set(new.slot, new.leaders);
+        self.last_slot = new.slot;
+        self.partition_count += new.rows.len();
+        for row in &new.rows {
+            self.leaderless_count += usize::from(row.leader == NodeId::NONE.0);
+            self.unpreferred_count += usize::from(self.pools.is_unpreferred(row));
+        }
+        new.rows.len()
     }
 
     /// Sets the row of a partition of the topic in slot `at`. `named` has the brokers that the old

@@ -56,6 +56,7 @@ impl<'a> TopicRef<'a> {
     }
 
     /// The partitions in order of their index.
+    #[inline]
     pub fn partitions(self) -> impl Iterator<Item = (PartitionId, Partition<'a>)> {
         let pools = self.pools;
         self.topic
@@ -219,6 +220,7 @@ impl<'a> Partition<'a> {
 
     /// Whether a reassignment adds or removes replicas.
     #[must_use]
+    #[inline]
     pub fn reassigning(self) -> bool {
         let rest = self.rest();
         rest.adding != 0 || rest.removing != 0
@@ -245,6 +247,7 @@ impl<'a> Partition<'a> {
     /// Whether the partition has a leader, its ISR is its list of replicas, and no reassignment
     /// runs. Reads no list.
     #[must_use]
+    #[inline]
     pub fn is_whole(self) -> bool {
         self.row.isr == AS_REPLICAS && self.leader() >= 0 && !self.reassigning()
     }

@@ -12,8 +12,8 @@ use crate::image::replayer::{OnFault, Replayer};
 use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use crate::storage::listing::Location;
-use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind};
+use crate::storage::listing::{Location, checkpoint_name};
+use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind, Step, read_ahead};
 use crate::storage::recovery::recorded_loss::RecordedLoss;
 use crate::types::format::{UNITS, clock, number};
 use crate::types::{Failure, FailureKind, Offset, Timestamp};
@@ -312,30 +312,49 @@ fn cluster_id(location: &Location) -> Option<String> {
     MetaProperties::read(&path).ok()??.cluster_id
 }
 
+/// Decoded records, with the bytes that were read up to them.
+#[derive(Default)]
+struct Decoded {
+    steps: Vec<Step>,
+    done_bytes: u64,
+}
+
 fn replay_all(
     path: &Path,
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Replayer, Failure> {
-    let mut replayer = Replayer::empty(OnFault::SkipLevels);
-    while let Some(step) = replay.next() {
-        let step = step?;
-        let replayed = replayer.record(&step.record.record, step.offset);
-        replayed.map_err(|bad| {
-            let begin = replay.checkpoint().map_or_else(String::new, |id| {
-                format!(
-                    " (the replay started with {:020}-{:010}.checkpoint)",
-                    id.offset.0, id.epoch.0
-                )
-            });
-            FailureKind::Unreadable.with(format!(
-                "{}: {bad}{begin}; `kraftd fsck` shows which file is wrong.",
-                path.display()
-            ))
-        })?;
-        let (total, done) = replay.progress();
-        progress(total, done);
-    }
+    /// Few enough for the processor's cache, and enough for rare handovers between the threads.
+    const STEPS_MAX: usize = 1_024;
+
+    let begin = replay.checkpoint().map_or_else(String::new, |id| {
+        format!(" (the replay started with {})", checkpoint_name(id))
+    });
+    let (mut replayer, (total_bytes, _)) =
+        (Replayer::empty(OnFault::SkipLevels), replay.progress());
+    let decode = |decoded: &mut Decoded| -> Result<bool, Failure> {
+        decoded.steps.clear();
+        replay.fill(&mut decoded.steps, STEPS_MAX)?;
+        (_, decoded.done_bytes) = replay.progress();
+        Ok(decoded.steps.len() == STEPS_MAX)
+    };
+    read_ahead(decode, |decoded| {
+        let mut rest = &decoded.steps[..];
+        while let [step, later @ ..] = rest {
+            replayer
+                .record(&step.record.record, step.offset)
+                .map_err(|bad| {
+                    FailureKind::Unreadable.with(format!(
+                        "{}: {bad}{begin}; `kraftd fsck` shows which file is wrong.",
+                        path.display()
+                    ))
+                })?;
+            let records = later.iter().map(|step| (&step.record.record, step.offset));
+            rest = &later[replayer.new_partitions(records)..];
+        }
+        progress(total_bytes, decoded.done_bytes);
+        Ok(())
+    })?;
     Ok(replayer)
 }
 

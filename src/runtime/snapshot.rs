@@ -1,8 +1,8 @@
 //! Loads the image of a snapshot file.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
+use std::sync::mpsc::Sender;
 
 use super::message::Message;
 use super::progress::Loading;
@@ -11,11 +11,9 @@ use crate::image::Image;
 use crate::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
 use crate::node::{Event, Loaded};
 use crate::records::{Record, VersionedRecord};
+use crate::storage::reader::read_ahead;
 use crate::storage::snapshot::{self, SnapshotFile};
 use crate::types::{Offset, OffsetAndEpoch};
-
-/// Decoded batches that wait for their replay.
-const BATCHES_AHEAD: usize = 2;
 
 /// Loads snapshots on another thread and notifies the core.
 #[derive(Clone)]
@@ -93,47 +91,30 @@ pub(super) fn load(
 ) -> Result<(Image, Option<Incomplete>), String> {
     let path = snapshot::path(dir, id);
     let file = SnapshotFile::open(&path).map_err(|fault| fault.sentence)?;
-    let (sender, batches) = sync_channel(BATCHES_AHEAD);
-    // Freeing the records is work for the thread that has more time.
-    let (returns, used) = channel();
-    let (file, path, loading) = (&file, &path, Loading::start(file.bytes()));
-    std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().name("kraftd-decode".to_owned());
-        let thread = thread.spawn_scoped(scope, move || decode(file, path, sender, &used));
-        let thread = thread.map_err(|error| format!("Cannot start a thread: {error}"))?;
-        let place = (path.as_path(), id.offset.prev());
-        let replayed = replay(batches.into_iter(), &returns, place, skips, loading);
-        let read = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
-        // A fault of the replay is earlier in the file.
-        replayed.and_then(|it| read.map(|()| it))
-    })
-}
-
-/// Ends early if the receiver does.
-fn decode(
-    file: &SnapshotFile,
-    path: &Path,
-    sender: SyncSender<Decoded>,
-    used: &Receiver<Decoded>,
-) -> Result<(), String> {
-    let mut end = 0;
-    for batch in file.batches() {
-        let batch = batch.map_err(|fault| fault.sentence)?;
-        let mut decoded = used.try_recv().unwrap_or_default();
+    let (mut batches, mut end, mut loading) = (file.batches(), 0, Loading::start(file.bytes()));
+    let mut replayer = Replayer::empty(if skips { OnFault::Skip } else { OnFault::Stop });
+    let decode = |decoded: &mut Decoded| {
         decoded.records.clear();
         // Batches follow one another without a gap.
         decoded.position = end;
+        let Some(batch) = batches.next().transpose().map_err(|fault| fault.sentence)? else {
+            return Ok(false);
+        };
         end += batch.size() as u64;
         for record in batch.records().take_while(|_| !batch.is_control()) {
             let record = record.map_err(|fault| format!("{}: {fault}", path.display()))?;
             let value = record.value.as_deref().unwrap_or_default();
             decoded.records.push((record.offset, decode_record(value)));
         }
-        if sender.send(decoded).is_err() {
-            break;
-        }
-    }
-    Ok(())
+        Ok(true)
+    };
+    read_ahead(decode, |batch| {
+        loading.at(batch.position, replayer.image().partition_count());
+        replay(&mut replayer, batch, id.offset.prev())
+            .map_err(|why| format!("{}: {why}", path.display()))
+    })?;
+    let incomplete = replayer.incomplete().cloned();
+    Ok((replayer.into_image(), incomplete))
 }
 
 fn decode_record(value: &[u8]) -> Result<Record, String> {
@@ -156,29 +137,20 @@ impl Visitor for Numbered {
     }
 }
 
-fn replay(
-    batches: impl Iterator<Item = Decoded>,
-    used: &Sender<Decoded>,
-    (path, offset): (&Path, Offset),
-    skips: bool,
-    mut loading: Loading,
-) -> Result<(Image, Option<Incomplete>), String> {
-    let mut replayer = Replayer::empty(if skips { OnFault::Skip } else { OnFault::Stop });
-    for batch in batches {
-        loading.at(batch.position, replayer.image().partition_count());
-        for (number, record) in &batch.records {
-            let replayed = replayer.visit(record.as_ref(), offset, &mut Numbered(*number));
-            replayed.map_err(|bad| {
-                let (path, position, why) = (path.display(), batch.position, bad.cause);
-                let place = format!("record {number} of the snapshot");
-                format!("{path}: {place}, in the batch at byte {position}: {why}")
-            })?;
-        }
-        // The reader may have ended.
-        let _ = used.send(batch);
+fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> Result<(), String> {
+    let mut rest = &batch.records[..];
+    while let [(number, record), later @ ..] = rest {
+        let replayed = replayer.visit(record.as_ref(), offset, &mut Numbered(*number));
+        replayed.map_err(|bad| {
+            let (position, why) = (batch.position, bad.cause);
+            format!("record {number} of the snapshot, in the batch at byte {position}: {why}")
+        })?;
+        let valid = later
+            .iter()
+            .map_while(|(_, record)| Some((record.as_ref().ok()?, offset)));
+        rest = &later[replayer.new_partitions(valid)..];
     }
-    let incomplete = replayer.incomplete().cloned();
-    Ok((replayer.into_image(), incomplete))
+    Ok(())
 }
 
 #[cfg(test)]

@@ -87,6 +87,14 @@ impl Image {
     /// The difference to `after`. Costs nothing for a clone and O(n log n) for unrelated images.
     #[must_use]
     pub fn diff<'a>(&'a self, after: &'a Self) -> Diff<'a> {
+        let mut diff = self.diff_unordered(after);
+        diff.topics.sort_unstable_by_key(|change| change.name);
+        diff
+    }
+
+    /// The same with the topics in the order of storage, in which they are faster to read.
+    #[must_use]
+    pub fn diff_unordered<'a>(&'a self, after: &'a Self) -> Diff<'a> {
         Diff {
             features: self.diff_features(after),
             zk_migration: single(Some(self.zk_migration), Some(after.zk_migration)),

@@ -47,7 +47,7 @@ impl TopicChange<'_> {
     }
 }
 
-/// The topics that differ, by name. Only slots in unshared memory are compared: names are unique,
+/// The topics that differ, by slot. Only slots in unshared memory are compared: names are unique,
 /// so a topic with the same name in the other image cannot be in a shared slot.
 pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
     let mut changes = Vec::new();
@@ -73,7 +73,7 @@ pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
             });
         }
     }
-    changes.sort_unstable_by_key(|change| change.name);
+
     changes
 }
 

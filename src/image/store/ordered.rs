@@ -215,7 +215,11 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
         if entries.len() == entries.capacity() {
             entries.reserve_exact(GROWTH);
         }
-        entries.insert(at, (key, value));
+        // `Vec::insert` is several times slower with musl, which moves the entries byte by byte.
+        entries.push((key, value));
+        for later in (at + 1..entries.len()).rev() {
+            entries.swap(later, later - 1);
+        }
         if entries.len() > CHUNK {
             // Ascending keys, as from a snapshot, result in full chunks.
             let cut = if at == CHUNK { CHUNK } else { CHUNK / 2 };

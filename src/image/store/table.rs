@@ -159,6 +159,17 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
         at
     }
 
+    /// Appends values. An empty table allocates its first chunk only once.
+    pub(in crate::image) fn extend(&mut self, mut values: &[T]) {
+        if self.len() == 0 {
+            let (first, later) = values.split_at(values.len().min(CHUNK));
+            (self.chunks, values) = (Chunks::One(first.into()), later);
+        }
+        for value in values {
+            self.push(value.clone());
+        }
+    }
+
     /// Shortens the table to `length` values.
     pub(super) fn truncate(&mut self, length: usize) {
         if length >= self.len() {

@@ -309,3 +309,47 @@ fn scans_find_partitions_by_broker_and_directory() {
     assert_eq!(found(in_directory(two)), [0]);
     assert_eq!(found(in_directory(one)), [0; 0]);
 }
+
+#[test]
+fn partitions_in_a_run_give_the_same_image_as_one_by_one() {
+    use crate::image::replayer::{OnFault, Replayer};
+
+    let (mut rng, mut appended) = (crate::types::SplitMix::new(1), 0);
+    for _ in 0..200 {
+        let (mut records, mut index) = (vec![topic("a", partition(0).topic_id)], 0);
+        for _ in 0..rng.below(150) {
+            let mut record = partition(index);
+            record.replicas[1] = 10 + rng.below(300) as i32;
+            record.isr.clone_from(&record.replicas);
+            index += 1;
+            match rng.below(100) {
+                0 => index += 1,
+                1 => index -= 3,
+                2 => record.leader_recovery_state = 7,
+                3 => record.topic_id = Uuid::max(),
+                4..20 => record.leader = -1,
+                20..40 => record.leader = record.replicas[1],
+                _ => {}
+            }
+            records.push(record.into());
+        }
+        let [mut single, mut runs] = [OnFault::Skip; 2].map(Replayer::empty);
+        let numbered = Vec::from_iter(records.iter().zip((0..).map(Offset)));
+        for (record, offset) in &numbered {
+            single.record(record, *offset).unwrap();
+        }
+        let mut rest = &numbered[..];
+        while let [(record, offset), later @ ..] = rest {
+            runs.record(record, *offset).unwrap();
+            let count = runs.new_partitions(later.iter().copied());
+            (rest, appended) = (&later[count..], appended + count);
+        }
+        runs.image().check().unwrap();
+        assert_eq!(runs.image(), single.image());
+        assert_eq!(
+            (runs.end(), runs.incomplete()),
+            (single.end(), single.incomplete())
+        );
+    }
+    assert!(appended > 2_000, "{appended}");
+}

@@ -7,6 +7,7 @@
 //! [`Source`] has the files, [`Walk`] returns their batches and damage, [`Replay`] the metadata
 //! records that lead to an offset or a time. `recovery` reads the log through them too.
 
+mod ahead;
 mod cursor;
 pub(super) mod file;
 pub(super) mod frame;
@@ -20,6 +21,7 @@ pub(super) mod walk;
 #[cfg(test)]
 mod tests;
 
+pub use self::ahead::read_ahead;
 pub use self::cursor::Cursor;
 pub use self::file::{MetadataFile, Role};
 pub use self::replay::{Replay, Step, Target};

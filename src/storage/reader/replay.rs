@@ -8,7 +8,7 @@ use super::source::{Source, SourceKind};
 use super::survey::{Survey, survey};
 use super::walk::{Damage, Item, LogWalk, Walk};
 use crate::records::VersionedRecord;
-use crate::records::batch::{Batch, RawRecord, Records};
+use crate::records::batch::{Batch, Records};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::snapshot;
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
@@ -319,11 +319,13 @@ impl<'a> Replay<'a> {
         Ok(None)
     }
 
-    fn step(&mut self) -> Result<Option<Step>> {
-        loop {
+    /// Appends records until `steps` has this length, or no record is left. That copies each record
+    /// less often than the iterator does.
+    pub fn fill(&mut self, steps: &mut Vec<Step>, length: usize) -> Result<()> {
+        while steps.len() < length {
             let Some((path, position, records)) = &mut self.records else {
                 let Some((path, position, batch)) = self.next_batch()? else {
-                    return Ok(None);
+                    break;
                 };
                 if !batch.is_control() {
                     self.records = Some((path, position, batch.records()));
@@ -337,24 +339,23 @@ impl<'a> Replay<'a> {
             // While the checkpoint is read, its records are replayed at its last offset.
             let id = self.checkpoint.filter(|_| self.snapshot.is_some());
             let offset = id.map(|id| id.offset.prev());
-            let step = match record {
-                Ok(record) if offset.unwrap_or(record.offset) > self.last => continue,
-                Ok(record) => decode(&record, offset.unwrap_or(record.offset)),
-                Err(fault) => Err(fault.to_string()),
-            };
-            return step.map(Some).map_err(|what| {
+            let invalid = |what: String| {
                 let sentence = format!("{}: the batch at byte {position}: {what}.", path.display());
                 StorageFault::new(FaultKind::Unsupported, path, sentence)
-            });
+            };
+            let raw = record.map_err(|fault| invalid(fault.to_string()))?;
+            let offset = offset.unwrap_or(raw.offset);
+            if offset > self.last {
+                continue;
+            }
+            match VersionedRecord::decode(raw.value.as_deref().unwrap_or_default()) {
+                Ok(record) => steps.push(Step { offset, record }),
+                Err(fault) => {
+                    return Err(invalid(format!("record at offset {}: {fault}", raw.offset)));
+                }
+            }
         }
-    }
-}
-
-fn decode(record: &RawRecord, offset: Offset) -> std::result::Result<Step, String> {
-    let value = record.value.as_deref().unwrap_or_default();
-    match VersionedRecord::decode(value) {
-        Ok(record) => Ok(Step { offset, record }),
-        Err(fault) => Err(format!("record at offset {}: {fault}", record.offset)),
+        Ok(())
     }
 }
 
@@ -365,7 +366,8 @@ impl Iterator for Replay<'_> {
         if self.has_failed {
             return None;
         }
-        let step = self.step();
+        let mut steps = Vec::new();
+        let step = self.fill(&mut steps, 1).map(|()| steps.pop());
         self.has_failed = step.is_err();
         step.transpose()
     }

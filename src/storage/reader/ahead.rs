@@ -1,0 +1,73 @@
+//! Reads and decodes on a second thread, while the caller's thread builds an image.
+
+use std::panic::resume_unwind;
+use std::sync::mpsc::{channel, sync_channel};
+
+/// Filled buffers that wait for the consumer.
+const BUFFERS_AHEAD: usize = 4;
+
+/// Passes each buffer from `fill` to `consume`, until `fill` returns false. The buffers return to
+/// `fill`, so that the thread that has allocated their content also frees it.
+///
+/// # Errors
+/// The first error in the order of the data: `consume` still gets the buffer of a failed `fill`.
+pub fn read_ahead<T: Default + Send, E: From<String> + Send>(
+    mut fill: impl FnMut(&mut T) -> Result<bool, E> + Send,
+    mut consume: impl FnMut(&T) -> Result<(), E>,
+) -> Result<(), E> {
+    let (sender, filled) = sync_channel(BUFFERS_AHEAD);
+    let (returns, used) = channel();
+    let read = move || loop {
+        let mut buffer = used.try_recv().unwrap_or_default();
+        let has_more = fill(&mut buffer);
+        if sender.send(buffer).is_err() || !has_more? {
+            return Ok(());
+        }
+    };
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name("kraftd-decode".to_owned());
+        let thread = thread.spawn_scoped(scope, read);
+        let thread = thread.map_err(|error| format!("Cannot start a thread: {error}"))?;
+        let consumed = filled.into_iter().try_for_each(|buffer| {
+            consume(&buffer)?;
+            // The reader may have ended.
+            let _ = returns.send(buffer);
+            Ok(())
+        });
+        let read = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+        consumed.and(read)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn earliest_error_ends_both_threads() {
+        for (unreadable, invalid, last, result) in [
+            (0, 0, 100, Ok(())),
+            (7, 0, 7, Err("unreadable")),
+            (0, 7, 7, Err("invalid")),
+            (8, 7, 7, Err("invalid")),
+            (7, 7, 7, Err("invalid")),
+        ] {
+            let (mut count, mut seen) = (0, Vec::new());
+            let fill = |buffer: &mut u32| {
+                count += 1;
+                *buffer = count;
+                (count != unreadable)
+                    .then_some(count < 100)
+                    .ok_or_else(|| "unreadable".to_owned())
+            };
+            let ended = read_ahead(fill, |buffer| {
+                seen.push(*buffer);
+                (*buffer != invalid)
+                    .then_some(())
+                    .ok_or_else(|| "invalid".to_owned())
+            });
+            assert_eq!(ended, result.map_err(str::to_owned));
+            assert_eq!(seen, Vec::from_iter(1..=last));
+        }
+    }
+}
