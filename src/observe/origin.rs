@@ -46,17 +46,17 @@ impl Origin {
 
     /// The image at `at`, by default at the end.
     pub fn load(&self, at: Option<At>, progress: Progress<'_>) -> Result<Past, Failure> {
-        self.read(|path| past::load(path, at.unwrap_or_else(|| self.end()), progress))
+        self.read_past(|path| past::load(path, at.unwrap_or_else(|| self.end()), progress))
     }
 
     /// The image at the end, also if it has a [`Past::unknown_level`].
     pub fn load_for_diagnosis(&self, progress: Progress<'_>) -> Result<Past, Failure> {
-        self.read(|path| past::load_past_levels(path, self.end(), progress))
+        self.read_past(|path| past::load_past_levels(path, self.end(), progress))
     }
 
     /// The same with [`Past::timeline`].
     pub fn load_with_timeline(&self, progress: Progress<'_>) -> Result<Past, Failure> {
-        self.read(|path| {
+        self.read_past(|path| {
             let until = self.committed().map_or(Offset(i64::MAX), Offset::next);
             // Both read the log at the same time. Its end is known only afterwards.
             let (past, guess) = std::thread::scope(|scope| {
@@ -74,6 +74,16 @@ impl Origin {
             let timeline = Some(timeline).filter(is_whole).unwrap_or_default();
             Ok(Past { timeline, ..past })
         })
+    }
+
+    /// The files of a copy do not show how far the cluster has committed.
+    fn read_past(
+        &self,
+        read: impl FnOnce(&Path) -> Result<Past, Failure>,
+    ) -> Result<Past, Failure> {
+        let mut past = self.read(read)?;
+        past.provenance.committed = self.committed().or(past.provenance.committed);
+        Ok(past)
     }
 
     /// Calls `read` with the files, those in a backup too. Errors name what the user typed.

@@ -1,13 +1,15 @@
-//! Copies all the log that the leader has. A new replica would get only the newest snapshot and
-//! the log after it (KIP-630).
+//! Copies the leader's log without running a node, on request all of it. A new replica would get
+//! only the newest snapshot and the log after it (KIP-630).
 //!
 //! The leader sends a snapshot for a Fetch at offset 0, but records for any later offset in its
 //! log if the request names the leader's own epoch as the last one.
 
 use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::config::HostPort;
 use crate::node::PeerAnswer;
@@ -30,17 +32,32 @@ const SEGMENT_BYTES: u64 = 64 << 20;
 const BYTES_MAX: u64 = 16 << 30;
 /// How many epochs are tried for the snapshot at the start of the log.
 const EPOCHS_MAX: usize = 100;
+/// The last round of a search begins after the election of Java's voters.
+const ROUNDS: usize = 3;
+const ROUND_TIME: Duration = Duration::from_millis(1_500);
 /// The leader does not list such a reader as an observer.
 const READER: ReplicaKey = ReplicaKey {
     id: NodeId::NONE,
     directory: Uuid::nil(),
 };
 
+/// What a copy is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// A command reads the newest snapshot and the log after it.
+    State,
+    /// A command reads the whole log and the snapshot before it.
+    History,
+    /// A node keeps the history, and starts from the newest snapshot.
+    Node,
+}
+
 /// A connection to the leader.
 pub(super) struct Leader {
     connection: Connection,
     cluster_id: String,
     epoch: Epoch,
+    purpose: Purpose,
 }
 
 impl Leader {
@@ -49,9 +66,10 @@ impl Leader {
         settings: &PeerSettings,
         servers: &[HostPort],
         cluster_id: &str,
+        purpose: Purpose,
     ) -> Option<Self> {
         let mut attempts = JoinSet::new();
-        let attempt = |to| Self::connect(settings.clone(), to, cluster_id.to_owned());
+        let attempt = |to| Self::connect(settings.clone(), to, cluster_id.to_owned(), purpose);
         let mut known = servers.to_vec();
         for server in servers {
             attempts.spawn(attempt(server.clone()));
@@ -74,6 +92,7 @@ impl Leader {
         settings: PeerSettings,
         to: HostPort,
         cluster_id: String,
+        purpose: Purpose,
     ) -> Result<Self, Option<HostPort>> {
         let mut connection = Connection::open(&settings, &to).await.map_err(|_| None)?;
         let hint = connection.fetch_in(0).await.map_err(|_| None)?.hint;
@@ -82,6 +101,7 @@ impl Leader {
             connection: connection.allowing_slow_responses(),
             cluster_id,
             epoch: hint.epoch,
+            purpose,
         };
         match leader.fetch(Offset::ZERO, Epoch(0), 1).await {
             Ok(_) => Ok(leader),
@@ -89,9 +109,9 @@ impl Leader {
         }
     }
 
-    /// Writes the committed log and the snapshot before it into the empty `dir`, and with
-    /// `adds_newest` the newest snapshot. Returns the end of the log, exclusive.
-    pub(super) async fn copy(mut self, dir: &Path, adds_newest: bool) -> Result<Offset, Failure> {
+    /// Writes snapshots and the committed log into the empty `dir`. Returns the end of the log,
+    /// exclusive.
+    pub(super) async fn copy(mut self, dir: &Path) -> Result<Offset, Failure> {
         let first = self.fetch(Offset::ZERO, Epoch(0), 1).await?;
         let (start, end) = (first.log_start, Offset(first.high_watermark));
         if end <= Offset::ZERO || first.snapshot.is_some_and(|it| it.offset > end) {
@@ -99,14 +119,17 @@ impl Leader {
         }
         let (from, base) = match first.snapshot {
             None => (Offset::ZERO, None),
-            Some(newest) if start >= newest.offset => {
+            Some(newest) if start >= newest.offset || self.purpose == Purpose::State => {
                 self.require_snapshot(dir, newest).await?;
                 (newest.offset, Some(newest))
             }
             Some(_) if start == Offset::ZERO => (Offset(1), None),
             Some(newest) => (start, Some(self.oldest_snapshot(dir, start, newest).await?)),
         };
-        if let Some(newest) = first.snapshot.filter(|it| adds_newest && Some(*it) != base) {
+        if let Some(newest) = first
+            .snapshot
+            .filter(|id| self.purpose == Purpose::Node && Some(*id) != base)
+        {
             self.require_snapshot(dir, newest).await?;
         }
         self.copy_log(dir, from, base, end).await?;
@@ -147,6 +170,7 @@ impl Leader {
         end: Offset,
     ) -> Result<(), Failure> {
         let (mut next, mut log) = (from, Log::new(dir));
+        let mut has_metadata = base.is_some_and(|id| id.offset > Offset::ZERO);
         while next < end {
             let epoch = match base {
                 Some(base) if next == base.offset => base.epoch,
@@ -168,6 +192,7 @@ impl Leader {
                     _ => {}
                 }
                 log.append(&batch)?;
+                has_metadata |= !batch.is_control();
                 next = batch.end_offset();
             }
             log.flush()?;
@@ -176,6 +201,11 @@ impl Leader {
                     "the leader sent no records from offset {next} on"
                 )));
             }
+        }
+        if !has_metadata {
+            return Err(failed(
+                "the first leader has not committed any metadata yet",
+            ));
         }
         log.finish(next)
     }
@@ -238,8 +268,13 @@ impl Leader {
             let mut file = begun.map_or_else(|| CopiedSnapshot::create(dir, id), Ok)?;
             file.append(&slice.bytes[..])?;
             if position >= slice.size {
-                file.finish()?;
-                SnapshotFile::open(&snapshot::path(dir, id))?.verify()?;
+                if self.purpose == Purpose::Node {
+                    file.finish()?;
+                    SnapshotFile::open(&snapshot::path(dir, id))?.verify()?;
+                } else {
+                    // The command verifies what it reads.
+                    file.finish_unsynced()?;
+                }
                 return Ok(true);
             }
             begun = Some(file);
@@ -257,6 +292,19 @@ impl Leader {
             _ => Err(failed("response of another API")),
         }
     }
+}
+
+/// Begins a search anew if it takes long: a frozen leader never responds, and the other voters soon
+/// name its successor. On a slower link, the result is `None`.
+pub(super) async fn in_short_rounds<T, F: Future<Output = Option<T>>>(
+    search: impl Fn() -> F,
+) -> Option<T> {
+    for _ in 0..ROUNDS {
+        if let Ok(found) = timeout(ROUND_TIME, search()).await {
+            return found;
+        }
+    }
+    None
 }
 
 /// A response may end inside a batch.
@@ -343,5 +391,24 @@ impl<'a> Log<'a> {
             self.roll(end)?;
         }
         self.close()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn search_that_waits_for_a_frozen_leader_begins_anew() {
+        let is_frozen = Cell::new(true);
+        let search = || async {
+            match is_frozen.take() {
+                true => std::future::pending().await,
+                false => Some("successor"),
+            }
+        };
+        assert_eq!(in_short_rounds(search).await, Some("successor"));
     }
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use self::download::Leader;
+use self::download::{Leader, Purpose};
 use self::home::Home;
 use self::stall::Stall;
 use super::client::Client;
@@ -148,11 +148,11 @@ impl Observer {
         loop {
             let config = &self.client.config;
             home.prepare(cluster_id, config.node_id, &config.quorum.bootstrap_servers)?;
-            if self.wants_history && home.is_empty() {
+            if (self.wants_history || self.copies_once) && home.is_empty() {
                 monitor.set_obstacle(Some("It looks for the leader and copies its log"));
                 let copied = tokio::select! {
                     () = shell.signals.stop.received() => return Ok(None),
-                    copied = self.download(&home, cluster_id) => copied,
+                    copied = self.download(&home, cluster_id, self.copies_once) => copied,
                 };
                 match copied {
                     Ok(end) if self.copies_once => return Ok(Some(end.prev())),
@@ -172,7 +172,7 @@ impl Observer {
                 Cause::Copied => {
                     let mut end = live.published().end;
                     if self.wants_history && live.published().log_start > Offset::ZERO {
-                        match self.download(&home, cluster_id).await {
+                        match self.download(&home, cluster_id, false).await {
                             Ok(newer) => end = newer,
                             Err(why) => stderr::say(&format!("kraftd: {NO_HISTORY}: {why}")),
                         }
@@ -189,14 +189,28 @@ impl Observer {
         }
     }
 
-    /// Replaces the log with all that the leader has, and returns its end.
-    async fn download(&self, home: &Home<'_>, cluster_id: &str) -> Result<Offset, Failure> {
+    /// Replaces the log with a copy of the leader's, and returns its end. With `hurries`, the
+    /// search for the leader does not wait for a frozen controller.
+    async fn download(
+        &self,
+        home: &Home<'_>,
+        cluster_id: &str,
+        hurries: bool,
+    ) -> Result<Offset, Failure> {
         let servers = &self.client.config.quorum.bootstrap_servers;
-        let leader = Leader::find(&self.client.settings, servers, cluster_id).await;
+        let purpose = match (self.copies_once, self.wants_history) {
+            (false, _) => Purpose::Node,
+            (true, true) => Purpose::History,
+            (true, false) => Purpose::State,
+        };
+        let find = || Leader::find(&self.client.settings, servers, cluster_id, purpose);
+        let leader = match hurries {
+            true => download::in_short_rounds(find).await,
+            false => find().await,
+        };
         let leader = leader.ok_or("no leader responded")?;
-        // With the newest snapshot, a node starts without replaying everything.
-        let adds_newest = !self.copies_once;
-        home.replace_log(async move |dir| leader.copy(dir, adds_newest).await)
+
+        home.replace_log(async move |dir| leader.copy(dir).await)
             .await
     }
 
@@ -216,7 +230,10 @@ impl Observer {
                 );
                 home.clear()?;
                 let cluster_id = home.identity()?.and_then(|it| it.cluster_id);
-                if let Err(why) = self.download(home, &cluster_id.unwrap_or_default()).await {
+                if let Err(why) = self
+                    .download(home, &cluster_id.unwrap_or_default(), false)
+                    .await
+                {
                     tracing::info!("{NO_HISTORY}: {why}");
                 }
                 shell::open(options, sender, &shell.thread).await?

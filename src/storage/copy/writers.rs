@@ -94,8 +94,15 @@ impl CopiedSnapshot {
 
     /// After a power cut, the snapshot is complete or missing.
     pub fn finish(self) -> Result<()> {
-        let synced = self.file.sync_all();
-        let renamed = synced.and_then(|()| fs::rename(&self.part.path, &self.path));
+        self.file
+            .sync_all()
+            .map_err(cannot("write to", &self.part.path))?;
+        self.finish_unsynced()
+    }
+
+    /// For a copy that does not outlive its process.
+    pub fn finish_unsynced(self) -> Result<()> {
+        let renamed = fs::rename(&self.part.path, &self.path);
         renamed.map_err(cannot("write to", &self.part.path))
     }
 }
