@@ -1,5 +1,6 @@
 //! Findings that the user has accepted. They leave the verdict, but stay counted.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use jiff::civil::DateTime;
@@ -8,6 +9,7 @@ use regex::Regex;
 
 use super::checks::table::{Check, Trait};
 use super::finding::{Finding, Severity};
+use super::verdict::Verdict;
 use crate::types::{Failure, Timestamp, quote};
 
 /// The key in the file of a node or of a profile.
@@ -60,7 +62,7 @@ fn rule(text: &str) -> Result<Rule, Failure> {
         .map_or((rest, None), |(name, target)| (name, Some(target)));
     let unknown = || {
         format!(
-            "'{}' is no check: use a name from `kraftd status --json`",
+            "'{}' is no check: use a name that `kraftd status` prints in brackets",
             quote(name)
         )
     };
@@ -68,7 +70,7 @@ fn rule(text: &str) -> Result<Rule, Failure> {
     let target = match target.map(|target| target.split_once('=')) {
         None => Target::All,
         Some(Some(("broker", id))) if !check.has(Trait::OfTopics) => {
-            Target::Broker(id.parse().map_err(|_| invalid())?)
+            Target::Broker(id.parse().ok().filter(|id| *id >= 0).ok_or_else(invalid)?)
         }
         Some(Some(("topic", pattern))) if check.has(Trait::OfTopics) => {
             Target::Topics(topics(pattern).ok_or_else(invalid)?)
@@ -115,8 +117,34 @@ impl Acceptance {
         rules.map(|rule| &rule.target)
     }
 
-    pub(super) fn names(&self, check: Check, now: Timestamp) -> bool {
-        self.targets(check, now).next().is_some()
+    /// Whether rules accept some topics of a check, and none accepts the whole check.
+    pub(super) fn selects_topics(&self, check: Check, now: Timestamp) -> bool {
+        let mut targets = self.targets(check, now).peekable();
+        targets.peek().is_some() && targets.all(|target| matches!(target, Target::Topics(_)))
+    }
+
+    /// Explains each rule that accepts nothing, although its check has a finding.
+    pub fn notes(&self, verdict: &Verdict, now: Timestamp) -> BTreeSet<String> {
+        let note = |&Rule {
+                        check,
+                        ref target,
+                        until,
+                    }: &Rule| {
+            let is_of_check = |found: &&Finding| found.check == check;
+            let found = verdict.findings().iter().find(is_of_check)?;
+            let why = match target {
+                _ if verdict.accepted().iter().any(|other| other.check == check) => return None,
+                _ if until.is_some_and(|end| end <= now) => "has ended",
+                Target::Topics(_) => "matches none of its topics; only * is a wildcard",
+                Target::Broker(_) if found.brokers.is_empty() => {
+                    "names a broker, but the finding does not"
+                }
+                Target::Broker(_) if may_accept(found) => "does not name all nodes of the finding",
+                Target::All | Target::Broker(_) => "cannot accept a Critical or Unknown finding",
+            };
+            Some(format!("the rule for {check} {why}"))
+        };
+        self.rules.iter().filter_map(note).collect()
     }
 
     pub(super) fn covers_topic(&self, check: Check, topic: &str, now: Timestamp) -> bool {
@@ -124,7 +152,6 @@ impl Acceptance {
             .any(|target| matches!(target, Target::Topics(pattern) if pattern.is_match(topic)))
     }
 
-    /// No rule covers an outage, or a lack of evidence.
     pub(super) fn covers(&self, finding: &Finding, now: Timestamp) -> bool {
         let targets = || self.targets(finding.check, now);
         let has_broker =
@@ -138,8 +165,13 @@ impl Acceptance {
                     .topics
                     .iter()
                     .all(|topic| self.covers_topic(finding.check, topic, now)));
-        is_named && matches!(finding.severity, Severity::Degraded | Severity::Advice)
+        is_named && may_accept(finding)
     }
+}
+
+/// No rule covers an outage, or a lack of evidence.
+const fn may_accept(finding: &Finding) -> bool {
+    matches!(finding.severity, Severity::Degraded | Severity::Advice)
 }
 
 #[cfg(test)]
@@ -193,6 +225,7 @@ mod tests {
             ("single-replica:topic=", "write CHECK"),
             ("single-replica:topic=a.+", "write CHECK"),
             ("single-replica:until=2h", "write CHECK"),
+            ("broker-down:broker=-4", "write CHECK"),
             ("single-replica:broker=1", "not about single brokers"),
             ("broker-down:topic=a", "not about single topics"),
         ] {

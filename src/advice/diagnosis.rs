@@ -82,7 +82,7 @@ fn run_rules(subject: &Subject<'_>, survey: &Survey, acceptance: &Acceptance) ->
         Scope::Broker(id) => other.brokers.contains(&id),
     }));
     found.extend(conflicts::findings(subject));
-    listeners::add_findings(subject, &mut found);
+    listeners::add_findings(subject, acceptance, &mut found);
     causes::connect(subject, &mut found);
     second_process::add_findings(subject, &mut found);
     found

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::checks::table::Check;
 use super::facts::condition::Condition;
-use super::facts::survey::{Listed, PartitionName};
+use super::facts::listed::{Listed, PartitionName};
 use super::facts::timeline::Since;
 use super::remedies::{self, Bootstrap, Remedy};
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::facts::condition::Condition;
 use super::facts::counts::Counts;
-use super::facts::survey::{Listed, names};
+use super::facts::listed::{Listed, names};
 use super::facts::timeline::Since;
 use super::finding::{Finding, Severity};
 use super::remedies::explain::Explanation;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::checks::table::Check;
 use super::facts::condition::Condition;
-use super::facts::survey::Listed;
+use super::facts::listed::Listed;
 use super::finding::{Finding, Severity};
 use super::remedies::Shared;
 use super::remedies::explain::Explanation;

@@ -7,8 +7,9 @@ use crate::types::Failure;
 
 #[derive(Debug, Args)]
 pub(super) struct IgnoreArgs {
-    /// Accept findings unless they are Critical: CHECK, CHECK:topic=PATTERN or CHECK:broker=ID,
-    /// each with an optional :until=DATE. Separate rules by commas, or repeat the option.
+    /// Accept findings unless they are Critical or Unknown: CHECK, CHECK:topic=PATTERN or
+    /// CHECK:broker=ID, each with an optional :until=DATE. Separate rules by commas, or repeat the
+    /// option.
     #[arg(long, value_name = "RULE", value_parser = checked)]
     ignore: Vec<String>,
 }

@@ -28,7 +28,7 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
     text, effects        the cause, and {state, count, text} of its partitions
     advice, commands     what to do
     actions              the same as names, such as start-broker
-    brokers, controller, topics   what it concerns
+    brokers, controller, topics, partitions   what it concerns
   affected               partitions under offline, underMinIsr, underReplicated and reassigning
   truncated              a list was cut at 100 entries; --all prevents that
   explanations           with --topic: {partition, state, since, sinceExact, after, text,
@@ -99,15 +99,16 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
         scope: args.scope(),
         lists_all: args.all,
     };
-    match subject.why_invalid() {
-        Some(sentence) => Err(FailureKind::NotFound.with(sentence)),
-        None => Ok(print(
-            args,
-            &all,
-            &subject,
-            &diagnose(&subject, &args.ignore.acceptance()?),
-        )),
+    if let Some(sentence) = subject.why_invalid() {
+        return Err(FailureKind::NotFound.with(sentence));
     }
+    let acceptance = args.ignore.acceptance()?;
+    let verdict = diagnose(&subject, &acceptance);
+    acceptance
+        .notes(&verdict, now)
+        .iter()
+        .for_each(|note| report::note(note));
+    Ok(print(args, &all, &subject, &verdict))
 }
 
 fn print(args: &StatusArgs, all: &Collected, subject: &Subject<'_>, verdict: &Verdict) -> ExitCode {

@@ -29,11 +29,13 @@ const PERIOD: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(10);
 /// After so many records the counts are updated early. Their image shares less and less memory with
 /// the node's, and a request just after a failure would have to compare all changes.
-const UPDATE_RECORDS: i64 = 20_000;
+const UPDATE_RECORDS: i64 = 5_000;
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
-/// How long a request, or a step in the background, reads the log for the series.
+/// How long a step in the background reads the log for the series.
 const SERIES_TIME: Duration = Duration::from_millis(20);
+/// How long a request does so.
+const REQUEST_SERIES_TIME: Duration = Duration::from_millis(5);
 
 /// What HTTP reads of a node.
 pub struct Sources {
@@ -118,7 +120,8 @@ impl Reader {
     /// The series, as far as the log is read after a short time.
     pub(super) fn series(&self) -> Arc<Series> {
         if let Ok(mut follower) = self.series_follower.try_lock()
-            && (self.extend_series(&mut follower) || self.series.load().period.is_none())
+            && (self.extend_series(&mut follower, REQUEST_SERIES_TIME)
+                || self.series.load().period.is_none())
         {
             self.series_wanted.notify_one();
         }
@@ -126,8 +129,8 @@ impl Reader {
     }
 
     /// Returns whether more can be read.
-    fn extend_series(&self, follower: &mut SeriesFollower) -> bool {
-        let has_more = follower.catch_up(&self.live.published(), SERIES_TIME);
+    fn extend_series(&self, follower: &mut SeriesFollower, time: Duration) -> bool {
+        let has_more = follower.catch_up(&self.live.published(), time);
         self.series.store(Arc::new(follower.series()));
         has_more
     }
@@ -140,7 +143,7 @@ impl Reader {
             let work = move || {
                 let mut follower = lock(&reader.series_follower);
                 follower.begin(reader.live.dir(), &reader.live.published());
-                reader.extend_series(&mut follower)
+                reader.extend_series(&mut follower, SERIES_TIME)
             };
             let pause = match worker.run(work).await {
                 Ok(true) => PAUSE,

@@ -3,8 +3,8 @@
 use super::elections::{LOSS_MS, recent, with_topics};
 use super::table::Check;
 use crate::advice::facts::layout::TRANSACTIONS;
+use crate::advice::facts::listed::PartitionName;
 use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::PartitionName;
 use crate::advice::facts::timeline::Since;
 use crate::advice::finding::Finding;
 use crate::advice::remedies::Action;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::table::Check;
+use crate::advice::acceptance::Acceptance;
 use crate::advice::facts::subject::{Subject, brokers_have};
 use crate::advice::finding::{Finding, Severity};
 use crate::advice::remedies::Action;
@@ -14,7 +15,11 @@ const TUNNEL: &str = "That is normal behind a tunnel or a port-forward. Otherwis
     are wrong, and clients fail too: correct advertised.listeners, and restart the brokers.";
 
 /// Brokers that fail at the same step are one finding.
-pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
+pub(crate) fn add_findings(
+    subject: &Subject<'_>,
+    acceptance: &Acceptance,
+    findings: &mut Vec<Finding>,
+) {
     let active = subject
         .image()
         .brokers()
@@ -32,10 +37,13 @@ pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
             Some(reason @ Reason::NoListener(_)) => (None, reason),
             _ => continue,
         };
-        // A process that hangs or has died fails at every listener.
+        // A process that hangs or has died fails at every listener. An accepted finding must not
+        // hide that clients fail.
         let is_of_process = |found: &&mut Finding| {
             let hangs = found.check == Check::BrokerSick && step == Some(CallStep::Request);
-            found.brokers == [id] && (hangs || found.check == Check::BrokerSilent)
+            found.brokers == [id]
+                && (hangs || found.check == Check::BrokerSilent)
+                && !acceptance.covers(found, subject.now)
         };
         match findings.iter_mut().find(is_of_process) {
             Some(found) => found.advice += &format!(" {}", sentence(&[id], reason)),

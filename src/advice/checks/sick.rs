@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::table::Check;
 use crate::advice::facts::condition::Condition;
+use crate::advice::facts::listed::Listed;
 use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::{Cause, Listed, Lists, Scope};
+use crate::advice::facts::survey::{Cause, Lists, Scope};
 use crate::advice::finding::{Effect, Finding, Severity};
 use crate::advice::remedies::{Action, Remedy};
 use crate::advice::stop::Cost;
@@ -148,7 +149,7 @@ fn evidence(it: &Diagnosis, is_active: bool) -> String {
 fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
     let id = sick.broker.0;
     let counts = |it: Partition<'_>| {
-        it.replicas().contains(&id)
+        it.has_replica(id)
             && !matches!(subject.scope, Scope::Broker(only) if !it.replicas().contains(&only))
     };
     let is_cause = |it: Partition<'_>| match sick.illness {
@@ -159,9 +160,7 @@ fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
     let topics = subject.image().topics_unordered();
     let topics =
         topics.filter(|it| !matches!(subject.scope, Scope::Topic(only) if only != it.name()));
-    let mut topics =
-        Vec::from_iter(topics.filter(|topic| topic.partitions().any(|it| counts(it.1))));
-    topics.sort_unstable_by_key(|it| it.name());
+
     let (mut blocked, mut short) = (Listed::default(), Listed::default());
     for topic in topics {
         let min_isr = subject.counts.default_min_isr.with_config(topic.config());

@@ -87,7 +87,7 @@ fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Acti
     let resource = ConfigResource::topic(topic);
     Some(match weakness {
         // The change would stop writes, or clear the eligible leaders of an offline partition.
-        Weakness::WeakMinIsr if subject.counts.topics.contains_key(topic) => return None,
+        Weakness::WeakMinIsr if subject.counts.of_name(topic).is_some() => return None,
         Weakness::WeakMinIsr => Action::SetConfig(resource, MIN_ISR.into(), "2".into()),
         Weakness::UncleanElection => Action::SetConfig(resource, UNCLEAN.into(), "false".into()),
         // Any application can use the name `_schemas`.
@@ -117,7 +117,7 @@ pub(crate) fn findings(
     let mut found = Vec::from_iter(assumed_min_isr(subject, survey));
     for (&weakness, all) in &subject.counts.weaknesses {
         let is_moving = |name: &Arc<str>| {
-            let counts = subject.counts.topics.get(name);
+            let counts = subject.counts.of_name(name);
             counts.is_some_and(|it| it[Condition::Reassigning as usize] > 0)
         };
         let mut all = Cow::Borrowed(all);
@@ -125,7 +125,7 @@ pub(crate) fn findings(
             all.to_mut().retain(|name| !is_moving(name));
         }
         let (check, ..) = words(weakness);
-        if accepted.names(check, subject.now) {
+        if accepted.selects_topics(check, subject.now) {
             let covered = all
                 .to_mut()
                 .extract_if(.., |name| accepted.covers_topic(check, name, subject.now));

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::reorder::Reorder;
+use crate::advice::facts::listed::PartitionName;
 use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::PartitionName;
 use crate::advice::remedies::candidates::{change, elected, guess, is_compared, is_new};
 use crate::controller::partitions::election::Election;
 use crate::controller::partitions::replica::ReplicaPhase;

@@ -1,6 +1,6 @@
 //! A temporary order of replicas, and the way back.
 
-use crate::advice::facts::survey::PartitionName;
+use crate::advice::facts::listed::PartitionName;
 use crate::image::Partition;
 use crate::types::Uuid;
 

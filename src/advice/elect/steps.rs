@@ -2,8 +2,8 @@
 
 use super::case::{Case, Outcome, wins};
 use super::reorder::Reorder;
+use crate::advice::facts::listed::PartitionName;
 use crate::advice::facts::quorum::QuorumView;
-use crate::advice::facts::survey::PartitionName;
 use crate::controller::RECORDS_PER_OPERATION_MAX;
 use crate::image::{FoundPartition, Image};
 use crate::types::{Failure, NodeId, PartitionId};

@@ -1,15 +1,16 @@
 //! Counts over all partitions. An update reads only what has changed.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 
+use super::by_shape::SHAPES_MAX;
 use super::condition::{ByCondition, Condition};
 use super::layout::{Layout, Weakness};
-use super::survey::{LISTED_MAX, Scope, Survey};
+use super::listed::LISTED_MAX;
+use super::survey::{Scope, Survey};
 use crate::controller::configs::min_isr::{Defaults, MinIsr};
 use crate::image::diff::{TopicChange, TopicChangeKind};
 use crate::image::{Broker, Image, Partition, TopicRef, configs};
@@ -22,8 +23,8 @@ pub struct Counts {
     image: Image,
     pub default_min_isr: Defaults,
     total: ByCondition,
-    /// Only topics that need attention.
-    pub topics: BTreeMap<Arc<str>, ByCondition>,
+    /// By id; only topics that need attention.
+    topics: IndexMap<Uuid, ByCondition, FixedState>,
     /// Only brokers with replicas, registered or not.
     pub brokers: BTreeMap<i32, Load>,
     layout: Layout,
@@ -77,27 +78,46 @@ impl Counts {
         }
     }
 
-    /// Whether a topic belongs to Kafka or a tool. Lists have such topics after those of the users.
-    pub fn is_internal(topic: &str) -> bool {
-        topic.starts_with("__")
+    /// `None` if the topic needs no attention.
+    pub fn of_topic(&self, topic: TopicRef<'_>) -> Option<&ByCondition> {
+        self.topics.get(&topic.id())
     }
 
-    /// The topics that need attention, by name, with the internal ones last.
-    pub fn troubled(&self) -> impl Iterator<Item = (&Arc<str>, &ByCondition)> {
-        let part = move |wanted| {
-            self.topics
-                .iter()
-                .filter(move |it| Self::is_internal(it.0) == wanted)
-        };
-        part(false).chain(part(true))
+    pub fn of_name(&self, topic: &str) -> Option<&ByCondition> {
+        self.of_topic(self.image.topic_by_name(topic)?)
     }
 
-    /// Reads only the topics that need attention.
+    /// The topics that need attention, in the order of storage.
+    pub fn troubled(&self) -> impl Iterator<Item = (TopicRef<'_>, &ByCondition)> {
+        let topics = self.image.topics_unordered();
+        topics
+            .filter_map(|topic| Some((topic, self.of_topic(topic)?)))
+            .take(self.topics.len())
+    }
+
     pub(crate) fn survey(&self, scope: Scope<'_>, limit: usize) -> Survey {
-        let names = self.troubled().map(|it| it.0);
-        let names = names.filter(|name| !matches!(scope, Scope::Topic(only) if *only != ***name));
-        let topics = names.filter_map(|name| self.image.topic_by_name(name));
-        Survey::of(&self.image, topics, &self.default_min_isr, scope, limit)
+        let (image, defaults) = (&self.image, &self.default_min_isr);
+        let topics = match scope {
+            Scope::Topic(name) => Vec::from_iter(image.topic_by_name(name)),
+            // Looking up a topic takes about as long as passing eight.
+            _ if self.topics.len() * 8 < image.topic_count() => self
+                .topics
+                .keys()
+                .filter_map(|id| image.topic_by_id(*id))
+                .collect(),
+            Scope::Broker(id) => {
+                return Survey::of(
+                    image,
+                    image.partitions_possibly_on(&[id]),
+                    defaults,
+                    scope,
+                    limit,
+                );
+            }
+            Scope::Cluster => image.topics_unordered().collect(),
+        };
+        let partitions = topics.into_iter().flat_map(TopicRef::found_partitions);
+        Survey::of(image, partitions, defaults, scope, limit)
     }
 
     pub(crate) fn cached_survey(&self) -> &Survey {
@@ -129,7 +149,7 @@ impl Counts {
             return self.count(image.topics_unordered(), 1);
         }
         let before = std::mem::replace(&mut self.image, image.clone());
-        let diff = before.diff(image);
+        let diff = before.diff_unordered(image);
         let keys = diff.configs.iter().map(|change| change.key);
         let configured = keys.filter(|it| it.kind == configs::TOPIC);
         let mut whole: BTreeSet<&str> = configured.map(|it| it.name).collect();
@@ -170,17 +190,15 @@ impl Counts {
         if !pairs.clone().all(|it| it.is_some_and(is_alike)) {
             return false;
         }
-        let mut own = match self.topics.entry(topic.shared_name()) {
-            Entry::Occupied(entry) => entry,
-            Entry::Vacant(entry) => entry.insert_entry(ByCondition::default()),
-        };
+        let own = self.topics.entry(topic.id()).or_default();
         for (old, new) in pairs.flatten() {
-            for (it, sign) in [(old, -1), (new, 1)] {
-                count_state(it, min_isr, [own.get_mut(), &mut self.total], loads, sign);
+            for (state, sign) in [(old, -1), (new, 1)] {
+                count_conditions(state, min_isr, [own, &mut self.total], sign);
+                count_state(state, loads, sign);
             }
         }
-        if *own.get() == ByCondition::default() {
-            own.remove();
+        if *own == ByCondition::default() {
+            self.topics.swap_remove(&topic.id());
         }
         true
     }
@@ -188,16 +206,29 @@ impl Counts {
     /// Adds topics (`sign` 1) or removes them (-1).
     fn count<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
         let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
-        topics.for_each(|topic| self.count_topic(topic, &mut loads, sign));
+        // Partitions with the same shape load the brokers alike, so each shape is read only once.
+        let (mut shapes, mut topics) = (IndexMap::<_, _, FixedState>::default(), topics.peekable());
+        while let Some(topic) = topics.next() {
+            self.count_topic(topic, sign);
+            topic.partitions().for_each(|(_, state)| {
+                let (_, times) = shapes.entry(state.shape()).or_insert((state, 0));
+                *times += sign;
+            });
+            if shapes.len() >= SHAPES_MAX || topics.peek().is_none() {
+                for (_, (state, times)) in shapes.drain(..) {
+                    count_replicas(state, &mut loads, times);
+                    count_state(state, &mut loads, times);
+                }
+            }
+        }
         self.brokers = loads.into_iter().collect();
     }
 
-    fn count_topic(&mut self, topic: TopicRef<'_>, loads: &mut Loads, sign: isize) {
+    fn count_topic(&mut self, topic: TopicRef<'_>, sign: isize) {
         let min_isr = self.default_min_isr.with_config(topic.config());
         let mut own = ByCondition::default();
-        for (_, it) in topic.partitions() {
-            count_replicas(it, loads, sign);
-            count_state(it, min_isr, [&mut own, &mut self.total], loads, sign);
+        for (_, state) in topic.partitions() {
+            count_conditions(state, min_isr, [&mut own, &mut self.total], sign);
         }
         for weakness in self.layout.weaknesses(topic, topic.config(), min_isr) {
             let topics = self.weaknesses.entry(weakness).or_default();
@@ -207,9 +238,9 @@ impl Counts {
             };
         }
         if sign < 0 {
-            self.topics.remove(topic.name());
+            self.topics.swap_remove(&topic.id());
         } else if own != ByCondition::default() {
-            self.topics.insert(topic.shared_name(), own);
+            self.topics.insert(topic.id(), own);
         }
     }
 }
@@ -217,48 +248,53 @@ impl Counts {
 /// By broker. Each replica is a lookup.
 type Loads = IndexMap<i32, Load, FixedState>;
 
-const fn step(count: &mut usize, sign: isize) {
-    *count = count.saturating_add_signed(sign);
+const fn step(count: &mut usize, times: isize) {
+    *count = count.saturating_add_signed(times);
 }
 
-/// Adds the replicas of a partition (`sign` 1) or removes them (-1).
-fn count_replicas(partition: Partition<'_>, loads: &mut Loads, sign: isize) {
+/// Adds the replicas of a partition so many times. A negative number removes them.
+fn count_replicas(partition: Partition<'_>, loads: &mut Loads, times: isize) {
     let replicas = partition.replicas().iter().zip(partition.directories());
     for (at, (broker, directory)) in replicas.enumerate() {
         let load = loads.entry(*broker).or_default();
         step(
             load.by_directory.entry(directory.as_u128()).or_default(),
-            sign,
+            times,
         );
-        step(&mut load.preferred, sign * isize::from(at == 0));
+        step(&mut load.preferred, times * isize::from(at == 0));
     }
 }
 
-/// The same for what depends on its leader and its ISR.
-fn count_state(
+fn count_conditions(
     partition: Partition<'_>,
     min_isr: MinIsr<'_>,
     [own, total]: [&mut ByCondition; 2],
-    loads: &mut Loads,
-    sign: isize,
+    times: isize,
 ) {
-    for condition in Condition::ALL.into_iter().filter(|_| !partition.is_whole()) {
+    if partition.is_whole() {
+        return;
+    }
+    for condition in Condition::ALL {
         if condition.applies(partition, min_isr) {
-            step(&mut own[condition as usize], sign);
-            step(&mut total[condition as usize], sign);
+            step(&mut own[condition as usize], times);
+            step(&mut total[condition as usize], times);
         }
     }
+}
+
+/// Like [`count_replicas`], for what depends on the leader and the ISR.
+fn count_state(partition: Partition<'_>, loads: &mut Loads, times: isize) {
     let (leader, replicas) = (partition.leader(), partition.replicas());
     if replicas.contains(&leader) {
-        step(&mut loads.entry(leader).or_default().leaders, sign);
+        step(&mut loads.entry(leader).or_default().leaders, times);
     }
     for id in replicas.iter().filter(|id| !partition.isr().contains(id)) {
-        step(&mut loads.entry(*id).or_default().out_of_sync, sign);
+        step(&mut loads.entry(*id).or_default().out_of_sync, times);
     }
     if let Some(first) = replicas.first().filter(|it| **it != leader && leader >= 0)
         && partition.isr().contains(first)
     {
-        step(&mut loads.entry(*first).or_default().displaced, sign);
+        step(&mut loads.entry(*first).or_default().displaced, times);
     }
 }
 

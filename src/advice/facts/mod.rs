@@ -2,6 +2,7 @@
 
 pub mod broker;
 pub mod broker_view;
+pub(crate) mod by_shape;
 pub(super) mod cluster;
 pub(super) mod condition;
 pub(super) mod counts;
@@ -10,6 +11,7 @@ pub(super) mod endings;
 pub(super) mod fact;
 pub(super) mod isr_order;
 pub(super) mod layout;
+pub mod listed;
 pub mod members;
 pub mod meter;
 pub mod needs;

@@ -4,12 +4,13 @@ use std::borrow::Cow;
 
 use super::cluster::ClusterFacts;
 use super::counts::Counts;
+use super::listed::{LISTED_MAX, Listed};
 use super::quorum::QuorumView;
-use super::survey::{LISTED_MAX, Listed, Scope, Survey};
+use super::survey::{Scope, Survey};
 use super::timeline::{BrokerEvent, Timeline};
 use crate::image::{FoundPartition, Image};
 use crate::types::format::{EXAMPLES_MAX, age_ms, examples};
-use crate::types::{NodeId, NoteKind, PartitionId, Timestamp};
+use crate::types::{NodeId, NoteKind, Timestamp};
 
 /// A broker that is fenced for this long was probably retired.
 const RETIRED_MS: u64 = 3_600_000;
@@ -153,15 +154,7 @@ impl<'a> Subject<'a> {
     }
 
     pub fn partitions(&self, listed: &Listed) -> impl Iterator<Item = FoundPartition<'a>> {
-        let image = self.image();
-        listed.names().filter_map(|name| {
-            let (topic, index) = (image.topic_by_name(&name.topic)?, PartitionId(name.index));
-            Some(FoundPartition {
-                topic,
-                index,
-                state: topic.partition(index)?,
-            })
-        })
+        listed.find_in(self.image())
     }
 }
 

@@ -1,20 +1,15 @@
 //! The partitions that need attention, by cause.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::sync::Arc;
 
 use smallvec::{SmallVec, smallvec};
 
+use super::by_shape::ByShape;
 use super::condition::Condition;
-use crate::controller::configs::min_isr::Defaults;
+use super::listed::Listed;
+use crate::controller::configs::min_isr::{Defaults, MinIsr};
 use crate::controller::partitions::replica::ReplicaPhase;
-use crate::image::{FoundPartition, Image, Partition, TopicRef};
-use crate::types::format::{EXAMPLES_MAX, examples};
-use crate::types::{Json, PartitionId};
-
-/// The length of lists, unless all entries are requested.
-pub(crate) const LISTED_MAX: usize = 100;
+use crate::image::{FoundPartition, Image, Partition};
 
 /// The part of the cluster that is checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,81 +19,6 @@ pub enum Scope<'a> {
     Topic(&'a str),
     /// A broker, and the partitions of which it has a replica.
     Broker(i32),
-}
-
-/// Written `orders-3`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartitionName {
-    pub topic: Arc<str>,
-    pub index: i32,
-}
-
-impl PartitionName {
-    pub(crate) fn of(topic: TopicRef<'_>, PartitionId(index): PartitionId) -> Self {
-        let topic = topic.shared_name();
-        Self { topic, index }
-    }
-}
-
-impl fmt::Display for PartitionName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.topic, self.index)
-    }
-}
-
-/// A number of partitions, and the first of them by topic and index. A million take a few MB, and
-/// clones share those.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Listed {
-    pub count: usize,
-    /// Each topic with the position of its first index.
-    topics: Arc<Vec<(Arc<str>, usize)>>,
-    indexes: Arc<Vec<i32>>,
-}
-
-impl Listed {
-    pub(crate) fn add(
-        &mut self,
-        limit: usize,
-        FoundPartition { topic, index, .. }: FoundPartition<'_>,
-    ) {
-        self.count += 1;
-        if self.count <= limit {
-            if self.topics.last().is_none_or(|it| *it.0 != *topic.name()) {
-                Arc::make_mut(&mut self.topics).push((topic.shared_name(), self.indexes.len()));
-            }
-            Arc::make_mut(&mut self.indexes).push(index.0);
-        }
-    }
-
-    pub fn names(&self) -> impl Iterator<Item = PartitionName> {
-        let ends = self.topics.iter().skip(1).map(|it| it.1);
-        let topics = self.topics.iter().zip(ends.chain([self.indexes.len()]));
-        topics.flat_map(|((topic, start), end)| {
-            self.indexes[*start..end]
-                .iter()
-                .map(|&index| PartitionName {
-                    topic: Arc::clone(topic),
-                    index,
-                })
-        })
-    }
-
-    pub(crate) fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<str>> {
-        self.topics.iter().map(|it| &it.0)
-    }
-
-    pub(crate) fn is_cut(&self) -> bool {
-        self.count > self.indexes.len()
-    }
-
-    pub(crate) fn examples(&self) -> String {
-        examples(&Vec::from_iter(self.names().take(EXAMPLES_MAX)), self.count)
-    }
-}
-
-pub(crate) fn names(listed: &Listed) -> Json<'_> {
-    Json::array(listed.names().map(|it| it.to_string()))
 }
 
 /// Why a partition lacks a leader or a replica.
@@ -134,53 +54,68 @@ impl Survey {
     /// Lists have at most `limit` entries.
     pub(crate) fn of<'a>(
         image: &'a Image,
-        topics: impl Iterator<Item = TopicRef<'a>>,
+        partitions: impl Iterator<Item = FoundPartition<'a>>,
         defaults: &Defaults,
         scope: Scope<'_>,
         limit: usize,
     ) -> Self {
-        let mut survey = Self::default();
-        for topic in topics {
-            let min_isr = defaults.with_config(topic.config());
-            for (index, partition) in topic.partitions().filter(|it| !it.1.is_whole()) {
-                if matches!(scope, Scope::Broker(id) if !partition.has_replica(id)) {
-                    continue;
-                }
-                let add = |it: &mut Listed| {
-                    it.add(
-                        limit,
-                        FoundPartition {
-                            topic,
-                            index,
-                            state: partition,
-                        },
-                    )
-                };
-                let mut worst = None;
-                for condition in Condition::ALL {
-                    if condition.applies(partition, min_isr) {
-                        add(&mut survey.affected[condition as usize]);
-                        worst.get_or_insert(condition);
-                    }
-                }
-                if let Some(worst) = worst.filter(|it| *it != Condition::Reassigning) {
-                    for cause in causes(image, partition) {
-                        add(&mut survey.causes.entry(cause).or_default()[worst as usize]);
-                    }
-                }
-                let is_down = |id: &i32| !image.may_lead(partition, *id);
-                // A list that shrinks needs all its remaining replicas in sync.
-                let (adding, removing) = (partition.adding(), partition.removing());
-                let is_needed = |id: &&i32| {
-                    adding.contains(id) || (adding.len() < removing.len() && !removing.contains(id))
-                };
-                let mut needed = partition.replicas().iter().filter(is_needed);
-                if partition.reassigning() && (partition.leader() < 0 || needed.any(is_down)) {
-                    add(&mut survey.stuck);
-                }
-            }
-        }
+        let (mut survey, mut troubles) = (Self::default(), ByShape::new());
+        partitions
+            .filter(|found| !found.state.is_whole())
+            .for_each(|found| {
+                let min_isr = defaults.with_config(found.topic.config());
+                let trouble = troubles.get(found.state, min_isr.own, || match scope {
+                    Scope::Broker(id) if !found.state.has_replica(id) => Trouble::default(),
+                    _ => Trouble::of(image, found.state, min_isr),
+                });
+                survey.add(trouble, found, limit);
+            });
         survey
+    }
+
+    fn add(&mut self, trouble: &Trouble, found: FoundPartition<'_>, limit: usize) {
+        for condition in &trouble.conditions {
+            self.affected[*condition as usize].add(limit, found);
+        }
+        for cause in &trouble.causes {
+            self.causes.entry(*cause).or_default()[trouble.conditions[0] as usize]
+                .add(limit, found);
+        }
+        if trouble.is_stuck {
+            self.stuck.add(limit, found);
+        }
+    }
+}
+
+/// What is wrong with one partition.
+#[derive(Default)]
+struct Trouble {
+    /// The worst first.
+    conditions: SmallVec<[Condition; 4]>,
+    /// Of the worst condition.
+    causes: SmallVec<[Cause; 4]>,
+    is_stuck: bool,
+}
+
+impl Trouble {
+    fn of(image: &Image, partition: Partition<'_>, min_isr: MinIsr<'_>) -> Self {
+        let mut conditions = SmallVec::from(Condition::ALL);
+        conditions.retain(|condition| condition.applies(partition, min_isr));
+        let is_down = |id: &i32| !image.may_lead(partition, *id);
+        // A list that shrinks needs all its remaining replicas in sync.
+        let (adding, removing) = (partition.adding(), partition.removing());
+        let is_needed = |id: &&i32| {
+            adding.contains(id) || (adding.len() < removing.len() && !removing.contains(id))
+        };
+        let mut needed = partition.replicas().iter().filter(is_needed);
+        Self {
+            causes: match conditions.first() {
+                None | Some(Condition::Reassigning) => SmallVec::new(),
+                Some(_) => causes(image, partition),
+            },
+            conditions,
+            is_stuck: partition.reassigning() && (partition.leader() < 0 || needed.any(is_down)),
+        }
     }
 }
 

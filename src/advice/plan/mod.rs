@@ -15,8 +15,8 @@ use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};
 pub use self::space::Space;
+use super::facts::listed::{LISTED_MAX, Listed, PartitionName};
 use super::facts::subject::brokers_have;
-use super::facts::survey::{LISTED_MAX, Listed, PartitionName};
 use crate::advice::facts::quorum::QuorumView;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::safeguards::Policy;

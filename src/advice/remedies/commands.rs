@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde_json::{Value, json};
 
 use super::{Action, Bootstrap, Remedy};
-use crate::advice::facts::survey::PartitionName;
+use crate::advice::facts::listed::PartitionName;
 use crate::controller::configs::own::APART;
 use crate::controller::configs::releases::has_kafka_3;
 use crate::controller::security::authorize::{

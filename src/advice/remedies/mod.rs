@@ -7,7 +7,7 @@ pub mod explain;
 pub mod premise;
 mod shared;
 
-use crate::advice::facts::survey::PartitionName;
+use crate::advice::facts::listed::PartitionName;
 use crate::image::{Acl, ConfigResource, QuotaEntity};
 use crate::types::split::Choice;
 use crate::types::{NodeId, ReplicaKey};

@@ -1,7 +1,7 @@
 //! One command in place of the same remedy for each partition of a topic.
 
 use super::{Action, Bootstrap, MayLose, Remedy};
-use crate::advice::facts::survey::PartitionName;
+use crate::advice::facts::listed::PartitionName;
 use crate::types::format::{count, examples};
 
 /// The partitions of one run of a tool, well below the records that one request may write.

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use foldhash::quality::FixedState;
-use indexmap::{IndexMap, IndexSet};
+use indexmap::IndexSet;
 
-use crate::advice::facts::survey::Listed;
+use crate::advice::facts::by_shape::ByShape;
+use crate::advice::facts::listed::Listed;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::{Effect, Outcome, State, Stop, allows_unclean};
-use crate::image::{FoundPartition, Partition};
+use crate::image::{FoundPartition, TopicRef};
 use crate::types::Diagnosis;
 
 /// The outcomes in their order, with their keys in JSON.
@@ -20,9 +21,6 @@ pub(super) const OUTCOMES: [(Outcome, &str); 5] = [
     (Outcome::DelaysRecovery, "delaysRecovery"),
     (Outcome::NoReserve, "noReserve"),
 ];
-
-/// Most partitions of a large cluster look like others. A forecast keeps so many results.
-const EFFECTS_MAX: usize = 20_000;
 
 #[derive(Default)]
 pub(super) struct Forecast {
@@ -62,83 +60,105 @@ impl Forecast {
         limit: usize,
     ) -> Self {
         let ids = Vec::from_iter(nodes.iter().copied());
-        let is_touched = |state: Partition<'_>| ids.iter().any(|id| state.has_replica(*id));
-        let topics = rules.image.topics_unordered();
-        let topics = topics.filter(|topic| topic.partitions().any(|(_, it)| is_touched(it)));
-        let mut topics = Vec::from_iter(topics);
-        topics.sort_by_cached_key(|topic| topic.name());
-        let mut effects = IndexMap::<_, _, FixedState>::default();
-        let mut forecast = Self::default();
+
         let allows_unclean = allows_unclean(rules.image);
-        for topic in topics {
-            let config = topic.config();
-            let stop = Stop {
-                rules,
-                stops: &|id| nodes.contains(&id),
-                is_silent: &|id| silent.contains(&id),
-                is_starting: &|id| starting.contains(&id),
-                sick,
-                min_isr: defaults.with_config(config),
-                allows_unclean: allows_unclean(config),
-            };
-            for (index, state) in topic.partitions().filter(|(_, state)| is_touched(*state)) {
-                let found = FoundPartition {
-                    topic,
-                    index,
-                    state,
-                };
-                if effects.len() == EFFECTS_MAX {
-                    effects.clear();
-                }
-                let known = effects.entry((state.shape(), stop.min_isr.own, stop.allows_unclean));
-                let effect = known.or_insert_with(|| stop.effect(found));
-                forecast.add(&stop, found, effect.as_ref(), limit);
-            }
+        let stops = |id| ids.contains(&id);
+        let (is_silent, is_starting) = (|id| silent.contains(&id), |id| starting.contains(&id));
+        let stop_of = |topic: TopicRef<'_>| Stop {
+            rules,
+            stops: &stops,
+            is_silent: &is_silent,
+            is_starting: &is_starting,
+            sick,
+            min_isr: defaults.with_config(topic.config()),
+            allows_unclean: allows_unclean(topic.config()),
+        };
+        let (mut forecast, mut shares) = (Self::default(), ByShape::new());
+        for found in rules.image.partitions_possibly_on(&ids) {
+            forecast.add(
+                Share::cached(&mut shares, &stop_of(found.topic), found),
+                found,
+                limit,
+            );
+        }
+        for found in forecast.changed.find_in(rules.image) {
+            let share = Share::cached(&mut shares, &stop_of(found.topic), found);
+            let effect = share.effect.as_ref().expect("only an effect is a change");
+            let (position, _) = forecast.states.insert_full(effect.after.clone());
+            forecast.after.push(position as u32);
         }
         forecast
     }
 
-    fn add(
-        &mut self,
-        stop: &Stop<'_>,
-        found: FoundPartition<'_>,
-        effect: Option<&Effect>,
-        limit: usize,
-    ) {
-        let partition = found.state;
-        let replicas = partition.replicas().iter();
-        self.replicas += replicas.filter(|id| (stop.stops)(**id)).count();
-        let Some(effect) = effect else {
+    fn add(&mut self, share: &Share, found: FoundPartition<'_>, limit: usize) {
+        self.replicas += share.replicas;
+        let Some(effect) = &share.effect else {
             return;
         };
-        let after = &effect.after;
-        self.leaders += usize::from((stop.stops)(partition.leader()) && after.leader >= 0);
+        self.leaders += usize::from(share.moves_leader);
         match (effect.outcome, &effect.missing) {
             (outcome, _) if effect.is_cure => {
-                let runs =
-                    |id: &i32| !(stop.stops)(*id) && stop.rules.image.may_lead(partition, *id);
                 let is_offline = outcome == Some(Outcome::GoesOffline);
-                self.stranded += usize::from(is_offline && partition.replicas().iter().any(runs));
+                self.stranded += usize::from(is_offline && share.has_other_replica);
             }
             (_, Some(missing)) => {
                 self.avoidable += 1;
                 self.wait_for.extend(missing);
             }
-            (None | Some(Outcome::NoReserve), _) => {
-                let is_known = stop.min_isr.known_on_leader(after.leader).is_some();
-                self.assumed += usize::from(!is_known);
-            }
+            (None | Some(Outcome::NoReserve), _) => self.assumed += usize::from(share.is_assumed),
             (Some(Outcome::LosesData), _) => self.always_risks_data = true,
             (Some(_), _) => self.unavoidable.add(limit, found),
         }
         if let Some(outcome) = effect.outcome {
             self.outcomes[outcome as usize].add(limit, found);
         }
-        let is_same = || after.leader == partition.leader() && after.isr == partition.isr();
-        if self.after.len() < limit && !is_same() {
+        if share.is_changed {
             self.changed.add(limit, found);
-            self.after
-                .push(self.states.insert_full(after.clone()).0 as u32);
+        }
+    }
+}
+
+/// What one partition adds to a forecast.
+struct Share {
+    effect: Option<Effect>,
+    /// On the nodes.
+    replicas: usize,
+    moves_leader: bool,
+    /// A replica runs on a broker that stays.
+    has_other_replica: bool,
+    /// The minimum of the next leader is unknown.
+    is_assumed: bool,
+    is_changed: bool,
+}
+
+impl Share {
+    fn cached<'a>(
+        known: &'a mut ByShape<(Option<usize>, bool), Self>,
+        stop: &Stop<'_>,
+        found: FoundPartition<'_>,
+    ) -> &'a Self {
+        let settings = (stop.min_isr.own, stop.allows_unclean);
+        known.get(found.state, settings, || Self::of(stop, found))
+    }
+
+    fn of(stop: &Stop<'_>, found: FoundPartition<'_>) -> Self {
+        let (old, effect) = (found.state, stop.effect(found));
+        let (leader, isr) = match &effect {
+            Some(Effect { after, .. }) => (after.leader, &after.isr[..]),
+            None => (old.leader(), old.isr()),
+        };
+        let stays = |id: &i32| !(stop.stops)(*id) && stop.rules.image.may_lead(old, *id);
+        Self {
+            replicas: old
+                .replicas()
+                .iter()
+                .filter(|id| (stop.stops)(**id))
+                .count(),
+            moves_leader: (stop.stops)(old.leader()) && leader >= 0,
+            has_other_replica: old.replicas().iter().any(stays),
+            is_assumed: stop.min_isr.known_on_leader(leader).is_none(),
+            is_changed: leader != old.leader() || isr != old.isr(),
+            effect,
         }
     }
 }

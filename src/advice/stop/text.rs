@@ -10,10 +10,11 @@ use crate::advice::checks::topics::STATE_MIN_ISR;
 use crate::advice::facts::condition::Condition;
 use crate::advice::facts::counts::Counts;
 use crate::advice::facts::layout::Weakness;
+use crate::advice::facts::listed::Listed;
 use crate::advice::facts::progress;
 use crate::advice::facts::quorum::QuorumView;
 use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::facts::survey::{Listed, Scope};
+use crate::advice::facts::survey::Scope;
 use crate::advice::facts::timeline::Timeline;
 use crate::controller::partitions::stop::Outcome;
 use crate::image::BrokerPhase;
@@ -119,8 +120,12 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
         }
         _ => return format!("Wait for broker {id}, which is stopped or still starting."),
     }
-    let all = || evidence.image.partitions().map(|it| it.state);
-    let own = || all().filter(|it| it.replicas().contains(&id));
+    let own = || {
+        evidence
+            .image
+            .partitions_with_replica(NodeId(id))
+            .map(|found| found.state)
+    };
     if own().any(|it| !evidence.image.has_online_replica(it, id)) {
         return format!("Repair the offline log directory of broker {id}; see `kraftd status`.");
     }

@@ -366,4 +366,19 @@ fn accepted_topics_leave_the_finding_of_the_others() {
         verdict.accepted[0].topics,
         ["scratch-1", "scratch-2"].map(Into::into)
     );
+    for (rules, accepted, why) in [
+        ("single-replica:topic=scratch-*,single-replica", 1, None),
+        ("single-replica:until=1970-01-01", 0, Some("has ended")),
+        (
+            "single-replica:topic=scratch-.*",
+            0,
+            Some("matches none of its topics; only * is a wildcard"),
+        ),
+    ] {
+        let (subject, rules) = (cluster.subject(Scope::Cluster), rules.parse().unwrap());
+        let verdict = diagnose(&subject, &rules);
+        let note = why.map(|why| format!("the rule for single-replica {why}"));
+        assert_eq!(rules.notes(&verdict, subject.now).pop_first(), note);
+        assert_eq!(verdict.accepted.len(), accepted);
+    }
 }

@@ -199,6 +199,21 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
     cluster.facts.quorum = QuorumView::new(None, Vec::new(), fetches);
     assert_eq!(cluster.checks(), ["broker-silent"]);
     assert_eq!(cluster.finding("broker-silent").brokers, [2]);
+
+    // Clients fail there too, which the user has not accepted.
+    cluster.topic("t", &[&[2, 1]]);
+    let reason = crate::types::reason::Reason::NoListener("OUTSIDE".into());
+    cluster.facts.brokers.entry(2).or_default().entrance = Fact::Missing(reason);
+    for (rules, first) in [
+        ("", Check::BrokerSilent),
+        ("broker-silent", Check::ListenerUnreachable),
+    ] {
+        let verdict = diagnose(&cluster.subject(Scope::Cluster), &rules.parse().unwrap());
+        assert_eq!(
+            Vec::from_iter(verdict.problems().map(|found| found.check)),
+            [first]
+        );
+    }
 }
 
 #[test]
@@ -484,5 +499,26 @@ fn only_replica_is_emptied_if_its_broker_loses_a_directory_before_or_after() {
             is_emptied,
             "{steps}"
         );
+    }
+}
+
+#[test]
+fn list_has_the_first_partitions_in_any_order_of_visits() {
+    let mut cluster = Cluster::new("abc");
+    for name in ["b", "__own", "a"] {
+        cluster.topic(name, &[&[1], &[2]]);
+    }
+    let sorted = ["a-0", "a-1", "b-0", "b-1", "__own-0", "__own-1"];
+    let mut rng = crate::types::SplitMix::new(1);
+    for limit in (0..8).cycle().take(400) {
+        let mut rest = Vec::from_iter(cluster.subject(Scope::Cluster).image().partitions());
+        let mut listed = Listed::default();
+        while !rest.is_empty() {
+            listed.add(limit, rest.remove(rng.below(rest.len() as u64) as usize));
+        }
+        let names = Vec::from_iter(listed.names().map(|name| name.to_string()));
+        assert_eq!(names, sorted[..limit.min(6)]);
+        assert_eq!((listed.count, listed.is_cut()), (6, limit < 6));
+        assert_eq!(listed.topics().len(), names.len().div_ceil(2));
     }
 }

@@ -3,28 +3,21 @@
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, optional, state};
+use crate::advice::facts::by_shape::ByShape;
+use crate::advice::facts::listed::{Listed, is_internal};
 use crate::advice::remedies::explain::onset;
-use crate::advice::{Condition, Counts, Severity, Since};
+use crate::advice::{Condition, Severity, Since};
 use crate::controller::partitions::replica::ReplicaPhase;
 use crate::http::response::Error;
-use crate::image::{FoundPartition, Partition, TopicRef};
-use crate::types::NodeId;
+use crate::image::{FoundPartition, Partition};
+
 use crate::types::ids::base64url;
 
 const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
                        --under-min-isr-partitions lists more: also offline partitions, and those \
                        with fewer replicas than min.insync.replicas.";
 
-pub(super) fn all_of(topic: TopicRef<'_>) -> impl Iterator<Item = FoundPartition<'_>> {
-    let partitions = topic.partitions();
-    partitions.map(move |(index, it)| FoundPartition {
-        topic,
-        index,
-        state: it,
-    })
-}
-
-pub(super) fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
+fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
     let state = Some(found.state).filter(|state| !state.is_whole())?;
     let min_isr = page
         .facts
@@ -44,16 +37,27 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
         .find(|it| page.query.get("state") == Some(it.key()));
     let condition = condition.ok_or_else(|| Error::invalid("Unknown state of partitions."))?;
     let (counts, matches) = (&page.facts.metadata.counts, page.matcher());
-    let names = counts
-        .troubled()
-        .filter(|(name, it)| it[condition as usize] > 0 && matches(name));
-    let topics = names.filter_map(|(name, _)| page.image.topic_by_name(name));
+    let (mut topics, mut total) = (Vec::new(), 0);
+    for (topic, own) in counts.troubled() {
+        if own[condition as usize] > 0 && matches(topic.name()) {
+            total += own[condition as usize];
+            topics.push((is_internal(topic.name()), topic.name()));
+        }
+    }
+    // Each topic has at least one row.
+    page.sort_visible(Size::Full, &mut topics);
+    let topics = topics
+        .iter()
+        .filter_map(|(_, name)| page.image.topic_by_name(name));
     let found = topics.flat_map(|topic| {
-        let min_isr = counts.min_isr(topic.name());
-        all_of(topic).filter(move |found| condition.applies(found.state, min_isr))
+        let min_isr = counts.default_min_isr.with_config(topic.config());
+        topic
+            .found_partitions()
+            .filter(move |found| condition.applies(found.state, min_isr))
     });
+    let found = found.take(page.rows(Size::Full).end);
     Ok(html! {
-        (table(page, condition.label(), found))
+        (counted_table(page, condition.label(), found, total))
         @if condition == Condition::UnderMinIsr { p.aside { (MIN_ISR) } }
     })
 }
@@ -61,22 +65,30 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
 /// Those in trouble first, the worst first.
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     let matches = page.matcher();
-    let own = page.image.partitions_with_replica(NodeId(id));
-    let mut rows = Vec::from_iter(
-        own.filter(|found| matches(found.topic.name()))
-            .map(|found| {
-                let rank = worst(page, found).map_or(u8::MAX, |condition| condition as u8);
-                let name = found.topic.name();
-                (rank, Counts::is_internal(name), name, found.index)
-            }),
-    );
-    page.sort_visible(Size::Full, &mut rows);
-    let visible = rows.iter().take(page.rows(Size::Full).end);
-    let found = visible.filter_map(|(.., name, index)| {
-        page.image
-            .partition(page.image.topic_by_name(name)?.id(), *index)
-    });
-    counted_table(page, "with a replica on this broker", found, rows.len())
+    let (defaults, mut ranks) = (&page.facts.metadata.counts.default_min_isr, ByShape::new());
+    let mut lists = <[Listed; Condition::ALL.len() + 1]>::default();
+    let limit = page.rows(Size::Full).end;
+    for found in page.image.partitions_possibly_on(&[id]) {
+        let rank = ranks.get(
+            found.state,
+            defaults.with_config(found.topic.config()).own,
+            || {
+                let rank = worst(page, found).map_or(Condition::ALL.len(), |worst| worst as usize);
+                found.state.has_replica(id).then_some(rank)
+            },
+        );
+        if let Some(rank) = rank.filter(|_| matches(found.topic.name())) {
+            lists[rank].add(limit, found);
+        }
+    }
+    let found = lists.iter().flat_map(|listed| listed.find_in(page.image));
+    let total = lists.iter().map(|listed| listed.count).sum();
+    counted_table(
+        page,
+        "with a replica on this broker",
+        found.take(limit),
+        total,
+    )
 }
 
 pub(super) fn table<'a>(

@@ -7,7 +7,8 @@ use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, config_value, optional, short_value, state, text};
 use super::{acls, changes, deleted, partitions, verdict};
-use crate::advice::{Condition, Counts, Scope, Severity};
+use crate::advice::facts::listed::is_internal;
+use crate::advice::{Condition, Scope, Severity};
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::topic::{Layers, Source, effective};
 use crate::http::response::Error;
@@ -64,27 +65,23 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
 pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
     let (matches, search, sort) = (page.matcher(), page.search(), page.query.get("sort"));
     let counts = &page.facts.metadata.counts;
-    let worst = |name: &str| {
-        let found = Condition::ALL.into_iter().zip(*counts.topics.get(name)?);
+    let worst = |topic: TopicRef<'_>| {
+        let found = Condition::ALL.into_iter().zip(*counts.of_topic(topic)?);
         found.into_iter().find(|(_, count)| *count > 0)
     };
     let rank = |topic: TopicRef<'_>| match sort {
         Some("name") => 0,
         Some("partitions") => topic.partition_count(),
         _ if !search.is_empty() => usize::from(topic.name().starts_with(search)),
-        _ if counts.topics.is_empty() => 0,
-        _ => {
-            let own = partitions::all_of(topic).filter_map(|found| partitions::worst(page, found));
-            own.map(|worst| Condition::ALL.len() - worst as usize)
-                .max()
-                .unwrap_or(0)
-        }
+        _ => worst(topic).map_or(0, |(condition, _)| {
+            Condition::ALL.len() - condition as usize
+        }),
     };
     let topics = page
         .image
         .topics_unordered()
         .filter(|it| matches(it.name()));
-    let is_last = |name| sort.is_none() && Counts::is_internal(name);
+    let is_last = |name| sort.is_none() && is_internal(name);
     let mut found: Vec<_> = topics
         .map(|it| (Reverse(rank(it)), is_last(it.name()), it.name()))
         .collect();
@@ -112,7 +109,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
             html! { span.whole { (page.topic_link(name)) } },
             optional(topic.map(|it| number(it.partition_count()))),
             optional(first.map(|(_, it)| it.replicas().len().saturating_sub(it.adding().len()))),
-            match worst(name) {
+            match topic.and_then(worst) {
                 Some((it, count)) => state(
                     Severity::of(it),
                     format!("{} {}", number(count), it.label()),
@@ -155,7 +152,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
         div.columns {
             div {
                 @if let Some(topic) = topic {
-                    @let all = partitions::all_of(topic);
+                    @let all = topic.found_partitions();
                     @let found = all.filter(|found| matches(&found.index.to_string()));
                     (verdict::of(page, Scope::Topic(name)))
                     (partitions::table(page, &note, found))

@@ -6,8 +6,8 @@ use crate::advice::checks::table::Check;
 use crate::advice::facts::broker::BrokerFacts;
 use crate::advice::facts::condition::Condition;
 use crate::advice::facts::fact::Fact;
+use crate::advice::facts::listed::PartitionName;
 use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::PartitionName;
 use crate::advice::finding::{Finding, Severity};
 use crate::advice::remedies::Action;
 use crate::image::Broker;
@@ -98,7 +98,9 @@ pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
         |id, _, names| {
             let text = format!("The group coordinator of broker {id} has not loaded {names}.");
             let advice = "The consumer groups of those partitions cannot join or commit. The \
-                          broker's log says why: search for \"Failed to load\".";
+                          broker's log says why: search for \"Failed to load\". Without such a \
+                          line, compare offsets.topic.num.partitions on all brokers with the \
+                          partitions of that topic.";
             Finding {
                 remedies: vec![Action::Inspect(id).into()],
                 ..Finding::new(Check::CoordinatorFailed, Severity::Critical, text, advice)
@@ -131,8 +133,7 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
     let rejects_writes = |name: &str| {
         subject
             .counts
-            .topics
-            .get(name)
+            .of_name(name)
             .is_some_and(|counts| counts[Condition::UnderMinIsr as usize] > 0)
     };
     found.retain(|hang| !hang.topics.iter().all(|name| rejects_writes(name)));

@@ -1,0 +1,33 @@
+//! Most partitions of a large cluster look like others, so a rule can reuse its results.
+
+use std::hash::Hash;
+
+use foldhash::fast::FixedState;
+use indexmap::IndexMap;
+
+use crate::image::Partition;
+
+/// With hundreds of brokers, nearly each partition has its own shape.
+pub(super) const SHAPES_MAX: usize = 20_000;
+
+/// Results for the partitions of one image. `Settings` is what the rule reads of their topic.
+pub(crate) struct ByShape<Settings, T>(IndexMap<([u32; 4], Settings), T, FixedState>);
+
+impl<Settings: Hash + Eq, T> ByShape<Settings, T> {
+    pub(crate) fn new() -> Self {
+        Self(IndexMap::default())
+    }
+
+    #[inline]
+    pub(crate) fn get(
+        &mut self,
+        state: Partition<'_>,
+        settings: Settings,
+        rule: impl FnOnce() -> T,
+    ) -> &T {
+        if self.0.len() == SHAPES_MAX {
+            self.0.clear();
+        }
+        self.0.entry((state.shape(), settings)).or_insert_with(rule)
+    }
+}
