@@ -104,6 +104,18 @@ fn mistake_is_refused_by_file_line_and_key_without_a_secret() {
             "line 4: ssl.key.pasword is unknown",
         ),
         (
+            "security.protocol=SSL\\\nssl.key.password=hunter2".to_owned(),
+            "line 4: security.protocol goes on with another setting",
+        ),
+        (
+            "client.id=a ssl.key.password=hunter2".to_owned(),
+            "line 4: client.id goes on",
+        ),
+        (
+            "kraftd.ignor=few-voters".to_owned(),
+            "line 4: kraftd.ignor is unknown",
+        ),
+        (
             "ssl.truststore.location=ca.pem".to_owned(),
             "line 4: ssl.truststore.location is relative",
         ),
@@ -149,7 +161,7 @@ fn show_hides_secrets_and_delete_spares_other_files() {
     let login = [
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n",
         JAAS,
-        " username=a password=hunter2;\nbasic.auth.user.info=a:hunter2",
+        " username=a password=hunter2;\nbasic.auth.user.info=a:hunter2\nhunter2.2024",
     ];
     fs::write(home.path().join("login"), login.concat()).unwrap();
     command(

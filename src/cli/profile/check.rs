@@ -1,6 +1,9 @@
 //! The files of a profile. A mistake is refused by its line and its key, without a secret.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use regex::Regex;
 
 use crate::advice::acceptance::{self, Acceptance};
 use crate::config::{self, Line, keys};
@@ -42,7 +45,8 @@ const OF_CLIENTS: [&str; 6] = [
 ];
 /// An unknown key with such a start is a mistake. Others can be of producers or consumers.
 const STARTS: [&str; 4] = ["bootstrap.", "sasl.", "security.", "ssl."];
-const USUAL: [&str; 6] = [
+const USUAL: [&str; 7] = [
+    acceptance::KEY,
     "default.api.timeout.ms",
     "request.timeout.ms",
     "sasl.jaas.config",
@@ -50,6 +54,28 @@ const USUAL: [&str; 6] = [
     "ssl.truststore.location",
     "ssl.keystore.type",
 ];
+
+/// A value with a further key after it.
+static JOINED: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"(ssl|sasl)\.[\w.]+\s*=|\s[\w.]+\s*=").expect("a valid pattern"));
+
+/// The ends of the keys whose values `show` prints. Any other key may hold a secret.
+const PUBLIC: [&str; 10] = [
+    CONTROLLERS.key,
+    BROKERS.key,
+    acceptance::KEY,
+    "client.id",
+    ".algorithm",
+    ".location",
+    ".mechanism",
+    ".ms",
+    ".protocol",
+    ".type",
+];
+
+pub(super) fn is_public(key: &str) -> bool {
+    PUBLIC.iter().any(|end| key.ends_with(end))
+}
 
 pub(super) fn read(file: PathBuf, role: Role) -> Result<Side, String> {
     let lines = config::read_lines(&file)?;
@@ -77,10 +103,10 @@ pub(super) fn read(file: PathBuf, role: Role) -> Result<Side, String> {
         };
         Vec::from_iter(error.lines().map(place)).join("\n")
     })?;
-    let ignore = lines
-        .into_iter()
-        .rfind(|line| line.key == acceptance::KEY)
-        .map(|line| line.value);
+    let rules = lines.into_iter().filter(|line| line.key == acceptance::KEY);
+    let ignore = rules
+        .map(|line| line.value)
+        .reduce(|first, next| format!("{first},{next}"));
     Ok(Side {
         file,
         servers,
@@ -117,6 +143,9 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
         // Such a line can be a part of a password or of a private key.
         _ if !is_known && !is_key => {
             "is no setting; if it continues a value, end the previous line with \\".to_owned()
+        }
+        _ if is_public(key) && JOINED.is_match(&line.value) => {
+            format!("{key} goes on with another setting; give each a line, without \\ at its end")
         }
         Some(name) if !is_known => format!("{key} is unknown; write {name}"),
         _ if !is_known && STARTS.iter().any(|start| key.starts_with(start)) => {

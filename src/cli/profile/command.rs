@@ -10,7 +10,7 @@ use clap::{ArgGroup, Args, Subcommand};
 
 use super::check::{BROKERS, CONTROLLERS, Role, Side};
 use super::{CURRENT, Profile, Profiles};
-use crate::advice::acceptance;
+
 use crate::cli::ignore::IgnoreArgs;
 use crate::cli::{path, report};
 use crate::config;
@@ -23,20 +23,6 @@ const VARIABLES: [&str; 5] = [
     "KRAFTD_BOOTSTRAP_SERVER",
     "KRAFTD_COMMAND_CONFIG",
     "KRAFTD_BROKER_CONFIG",
-];
-
-/// The ends of the keys whose values `show` prints. Any other key may hold a secret.
-const PUBLIC: [&str; 10] = [
-    CONTROLLERS.key,
-    BROKERS.key,
-    acceptance::KEY,
-    "client.id",
-    ".algorithm",
-    ".location",
-    ".mechanism",
-    ".ms",
-    ".protocol",
-    ".type",
 ];
 
 /// Arguments of `profile`.
@@ -166,7 +152,12 @@ fn show(profiles: &Profiles, name: Option<String>) -> Result<ExitCode, Failure> 
     for side in profile.controllers.iter().chain(&profile.brokers) {
         text += &format!("# {}\n", side.file.display());
         for line in config::read_lines(&side.file)? {
-            let is_public = PUBLIC.iter().any(|end| line.key.ends_with(end));
+            let is_public = super::check::is_public(&line.key);
+            // A word alone on a line can be the password of the line before.
+            if !is_public && line.value.trim_matches('=').is_empty() {
+                text += &format!("# line {} has no value\n", line.number);
+                continue;
+            }
             let value = if is_public { &line.value } else { "[hidden]" };
             text += &(one_line(&format!("{}={value}", line.key)) + "\n");
         }
