@@ -9,12 +9,12 @@ use clap::Args;
 use super::network::with_client;
 use super::past::Past;
 use super::remote::{self, FetchArgs};
+use super::terminal::Text;
 use super::{path, progress, quorum, report};
 use crate::advice::elect::{self, Admin, Case, Options, Refusals, Reorder, Report, Restored};
 use crate::advice::{ClusterFacts, Counts, Defaults, PartitionName, Scope, Subject};
 use crate::config::HostPort;
 use crate::image::Image;
-use crate::observe::text::one_line;
 use crate::runtime::{Client, ClientOptions};
 use crate::server::peer::{Changes, Connection};
 use crate::tools::elect::answers::{self, Listener};
@@ -136,7 +136,12 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
     let text = match args.json {
         true => found.json().line(),
         false => {
-            String::from_iter(found.lines(args.all).iter().map(|it| one_line(it) + "\n")).into()
+            let mut out = Text::for_stdout();
+            for line in found.lines(args.all) {
+                let sentence = line.trim_start();
+                out.prose(line.len() - sentence.len(), sentence);
+            }
+            out.out.into()
         }
     };
     let code = if found.is_done() { 0 } else { 2 };

@@ -124,6 +124,7 @@ kraftd observe --follow: a line for each change
     gap                  firstOffset and lastOffset of records that are not available, and
                          netChanges: the next lines of this offset are their combined effect
   rescue                 only in an election that overrules Kafka's choice: the rescue record
+  comparison             only in an election after a comparison of the replicas: how it ended
   takenBack              with --source: true in the copy of a line whose record was never committed
 
 kraftd fsck --json: one object
@@ -142,8 +143,8 @@ kraftd quorum --json: one object; with --watch, one on each line. Unknown values
   timestamp, clusterId, leaderId, epoch, highWatermark
   controllers            each with id, address, directoryId, isVoter, error (why it did not
                          respond); its own role, epoch, leaderId, highWatermark and voters; and
-                         logEndOffset, lag (in records), lagMs, lastContactMs
-  observers              each with id, directoryId, logEndOffset, lag, lagMs, lastContactMs
+                         logEndOffset, lag (in records), lagMs, lastContactMs, implementation
+  observers              each with id, kind, directoryId, logEndOffset, lag, lagMs, lastContactMs
   findings               each with check (the rule's name), node, what, advice, commands
   isOutside              no advertised address works from here: the report is incomplete
   denied                 the operations on the cluster that this user lacks

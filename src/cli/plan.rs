@@ -11,6 +11,7 @@ use regex::Regex;
 
 use super::broker_session::BrokerSession;
 use super::remote::SourceArgs;
+use super::terminal::Text;
 use super::{network, path, quorum, report};
 use crate::advice::QuorumView;
 use crate::advice::plan::{Goal, Move, Plan, Request, Space};
@@ -246,6 +247,8 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
     if plan.moves.len() > BATCH && args.batches.is_none() {
         lines.push("That is much for one step: see --batches.".to_owned());
     }
+    let mut out = Text::for_stderr();
+    lines.iter().for_each(|line| out.prose(0, line));
     let change = |[old, new]: [usize; 2]| format!("{} -> {}", number(old), number(new));
     let row = |a: &str, b: &str, c: &str| format!("{a:>8}  {b:>18}  {c:>18}");
     let last = |text: &str| {
@@ -255,10 +258,11 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
             String::new()
         }
     };
-    lines.push(row("BROKER", "REPLICAS", "PREFERRED LEADERS") + &last("RECEIVES"));
+    out.row(&(row("BROKER", "REPLICAS", "PREFERRED LEADERS") + &last("RECEIVES")));
     for it in &plan.loads {
         let (replicas, leaders) = (change(it.replicas), change(it.leaders));
-        lines.push(row(&it.broker.to_string(), &replicas, &leaders) + &last(&bytes(it.bytes)));
+        out.row(&(row(&it.broker.to_string(), &replicas, &leaders) + &last(&bytes(it.bytes))));
     }
-    lines.join("\n")
+    out.out.pop();
+    out.out
 }

@@ -1,16 +1,16 @@
 //! `kraftd protections`: which protections each voter has, or a controller's file would have.
 
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
 
 use super::remote::{self, FetchArgs};
+use super::terminal::Text;
 use super::{configuration, network, path, quorum, report};
+use crate::advice::Severity;
 use crate::advice::protections::Table;
 use crate::config::Finding;
-use crate::observe::text::one_line;
 use crate::runtime;
 use crate::storage::listing::PARTITION_DIR;
 use crate::types::protection::{Force, Protection};
@@ -95,39 +95,50 @@ fn of_file(file: &Path, fetch: &FetchArgs) -> Result<Table, Failure> {
     Ok(Table([(config.node_id, standings)].into()))
 }
 
+const fn severity(force: Force) -> Option<Severity> {
+    match force {
+        Force::On => Some(Severity::Healthy),
+        Force::Off => Some(Severity::Degraded),
+        Force::Unknown => Some(Severity::Unknown),
+        Force::Unused => None,
+    }
+}
+
 fn text(table: &Table, is_of_file: bool) -> String {
-    let mut text = format!("{:18}", "PROTECTION");
+    let mut out = Text::for_stdout();
     let headings = Vec::from_iter(table.0.keys().map(|id| format!("VOTER {id}  ")));
-    let _ = writeln!(text, "{}WHAT IT DOES", headings.concat());
+    out.row(&format!(
+        "{:18}{}WHAT IT DOES",
+        "PROTECTION",
+        headings.concat()
+    ));
     for protection in Protection::ALL {
-        let _ = write!(text, "{:18}", protection.name());
+        let mut cells = vec![(None, format!("{:18}", protection.name()))];
         for (column, heading) in table.0.values().zip(&headings) {
-            let _ = write!(
-                text,
-                "{:1$}",
-                column[protection as usize].force.name(),
-                heading.len()
-            );
+            let force = column[protection as usize].force;
+            cells.push((
+                severity(force),
+                format!("{:1$}", force.name(), heading.len()),
+            ));
         }
-        let _ = writeln!(text, "{}", protection.purpose());
+        out.row_with_prose(&cells, protection.purpose());
     }
     for gap in table.gaps() {
-        let _ = writeln!(
-            text,
-            "\n{}: {}.",
-            gap.headline(),
-            one_line(&gap.example.reason)
-        );
+        out.row("");
+        out.prose(0, &format!("{}: {}.", gap.headline(), gap.example.reason));
         if !gap.example.remedy.is_empty() {
-            let _ = writeln!(text, "  {}", one_line(&gap.example.remedy));
+            out.prose(2, &gap.example.remedy);
         }
     }
     if table.force() == Force::On {
-        text += match is_of_file {
-            true => "\nWith this file, kraftd has all default protections.",
-            false => "\nAll voters have all default protections.",
+        let who = if is_of_file {
+            "With this file, kraftd has"
+        } else {
+            "All voters have"
         };
-        text += " The unused ones are optional: see docs/guide/protections.md\n";
+        let rest = "The unused ones are optional: see docs/guide/protections.md";
+        out.row("");
+        out.prose(0, &format!("{who} all default protections. {rest}"));
     }
-    text
+    out.out
 }

@@ -25,7 +25,7 @@ pub(super) struct RemoteArgs {
     #[arg(long, value_name = "HOST:PORT", group = "address")]
     bootstrap_controller: Option<String>,
     /// Brokers of a running cluster, separated by commas. The command asks them where the
-    /// controllers are.
+    /// controllers are. Without access to the controllers, most commands use what the brokers know.
     #[arg(long, value_name = "HOST:PORT", group = "address")]
     bootstrap_server: Option<String>,
     /// A client's properties file with security.protocol, ssl.*, sasl.* and timeouts.

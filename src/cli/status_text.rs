@@ -76,8 +76,8 @@ impl Report<'_> {
         let (verdict, subject) = (self.verdict, self.subject);
         for finding in verdict.problems() {
             let title = format!("{}:", finding.severity.title());
-            self.out
-                .titled(finding.severity, &title, &headline(finding, subject));
+            let text = format!("{} [{}]", headline(finding, subject), finding.check);
+            self.out.titled(finding.severity, &title, &text);
             self.details(finding, 2);
         }
         match verdict.severity() {

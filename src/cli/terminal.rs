@@ -89,6 +89,22 @@ impl Text {
         self.wrap(measure_text_width(title) + 1, 2, text);
     }
 
+    /// A row of a table whose last cell is prose. That cell wraps within its column, or gets lines
+    /// of its own if the column is narrow.
+    pub(super) fn row_with_prose(&mut self, cells: &[(Option<Severity>, String)], text: &str) {
+        const COLUMN_MIN: usize = 30;
+        let mut column = 0;
+        for (severity, cell) in cells {
+            self.push_styled(severity.map(style).unwrap_or_default(), &one_line(cell));
+            column += measure_text_width(cell);
+        }
+        if self.width.is_some_and(|width| column + COLUMN_MIN > width) {
+            self.out.push('\n');
+            return self.prose(2, text);
+        }
+        self.wrap(column, column, text);
+    }
+
     /// In a terminal, the cause comes first, and each remedy stands below it.
     pub(super) fn error(&mut self, title: &str, line: &str) {
         let ends = NEXT_PART
@@ -148,6 +164,10 @@ mod tests {
         );
         text.command(2, "kraftd plan --drain 1 --max-moves 20 --json");
         text.error("kraftd:", "a:1 needs TLS: set a key. Or wait");
+        text.row_with_prose(
+            &[(None, "on  ".into())],
+            "a cell that is too long for the rest of its row",
+        );
         text.out.lines().map(str::to_owned).collect()
     }
 
@@ -160,6 +180,8 @@ mod tests {
             "\u{1b}[1m\u{1b}[31mkraftd:\u{1b}[0m a:1 needs TLS:",
             "    set a key.",
             "    Or wait",
+            "on  a cell that is too long for the rest",
+            "    of its row",
         ];
         assert_eq!(written(Some(40), true), lines);
     }
@@ -170,6 +192,7 @@ mod tests {
             "Yes. Rack \\u{1b}[2J runs: see `kraftd status`.",
             "  kraftd plan --drain 1 --max-moves 20 --json",
             "kraftd: a:1 needs TLS: set a key. Or wait",
+            "on  a cell that is too long for the rest of its row",
         ];
         assert_eq!(written(None, false), lines);
     }
