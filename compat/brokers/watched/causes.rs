@@ -62,7 +62,7 @@ pub(super) fn refused_topic(site: &mut Site) -> String {
         let response = call(stream, 3, &request.with_key("shop".into()));
         response.is_ok_and(|response| response.error_code == 0)
     };
-    site.add_lines(VICTIM, &format!("{key}=4\noffsets.topic.num.partitions=1"));
+    site.add_lines(VICTIM, &format!("{key}=4"));
     site.restart(VICTIM);
     until("a refusal", TIMEOUT, || {
         assert!(!has_offsets(site));
