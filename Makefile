@@ -303,7 +303,7 @@ package: cargo python ## static binary, Debian package and container image in ta
 	  CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 python3 packaging/build.py
 
 .PHONY: bench
-bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins http pages answers", "crash", "outages" or "elections", SCALE=partitions)
+bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins handshakes http pages answers", "crash", "outages" or "elections", SCALE=partitions)
 ifeq ($(WHAT),crash)
 	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") KILLS=$(KILLS) SCENES="$(SCENES)" cargo test --test compat -- --nocapture crashes::bench
 else ifeq ($(WHAT),outages)

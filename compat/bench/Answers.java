@@ -54,7 +54,7 @@ final class Answers {
                 servers.fill(Integer.parseInt(size));
                 String of = Scale.name(Integer.parseInt(size)) + ".";
                 commands(rows, of, servers.metadata().getParent());
-                double[] ms = apiStatusMs(servers);
+                double[] ms = whileRunning(rows, of, servers);
                 rows.add(row(of + "api.status.p50", "ms", "1", Stats.median(ms), "< 100"));
                 rows.add(row(of + "api.status.p90", "ms", "", Stats.quantile(ms, 0.9), "< 100"));
             }
@@ -77,7 +77,9 @@ final class Answers {
             ms.add("balance", commandMs(Set.of(0), "plan", dir.toString(), "--balance"));
         }
         double state = ms.median("state");
-        rows.add(row(of + "state", "ms", "", state, ""));
+        for (String name : List.of("state", "status", "can-stop")) {
+            rows.add(row(of + name, "ms", "", ms.median(name), ""));
+        }
         for (String name : List.of("status", "history")) {
             rows.add(row(of + name + " / state", "times", "1.1", ms.median(name) / state, "< 1.5"));
         }
@@ -100,13 +102,23 @@ final class Answers {
         return (System.nanoTime() - start) / 1e6;
     }
 
-    private double[] apiStatusMs(Servers template) throws Exception {
+    /** Adds the rows of the commands, and returns the times of {@code /api/v1/status}. */
+    private double[] whileRunning(List<Row> rows, String of, Servers template) throws Exception {
         Http http = new Http(paths, repeats);
         List<String> settings = List.of(SETTINGS, http.listener(true));
         try (Servers servers = new Servers(template, Servers.Kind.KRAFTD, "", settings)) {
             Process controller = servers.startController();
             servers.awaitActive(controller).close();
             Servers.await("the status is served", controller, 20, () -> http.get("/api/v1/status"));
+            Scale.Figures live = new Scale.Figures();
+            String address = "--bootstrap-controller=localhost:" + servers.port;
+            for (int i = 0; i < repeats; i++) {
+                live.add("status", commandMs(Set.of(0, 2, 3), "status", address));
+                live.add("can-stop", commandMs(Set.of(2, 3), "can-stop", address, "--node=101"));
+            }
+            for (String name : List.of("status", "can-stop")) {
+                rows.add(row(of + "live." + name, "ms", "", live.median(name), ""));
+            }
             double[] ms = new double[STATUS_REQUESTS];
             for (int i = 0; i < ms.length; i++) {
                 // Every fifth request is the first after a no-op record.

@@ -28,10 +28,10 @@ public final class Bench {
 
     private static final List<String> MEASURES = List.of("idle", "start", "create", "scale", "large",
         "failover", "quorum-create", "fencing", "heartbeats", "creates", "tls", "logins", "http",
-        "pages", "answers", "leaders", "watch");
+        "pages", "answers", "leaders", "watch", "handshakes");
     /** These have no figure of Java's to compare with. */
     private static final List<String> ONLY_KRAFTD =
-        List.of("http", "pages", "answers", "large", "watch");
+        List.of("http", "pages", "answers", "large", "watch", "handshakes");
 
     private final Servers.Paths paths;
     private final List<Row> rows = new ArrayList<>();
@@ -88,6 +88,7 @@ public final class Bench {
             case "creates" -> new Creates(paths).run(rows);
             case "tls" -> new Tls(paths).run(rows);
             case "logins" -> new Logins(paths).run(rows);
+            case "handshakes" -> new Handshakes(paths).run(rows);
             case "http" -> new Http(paths, REPEATS).run(rows);
             case "pages" -> new Http(paths, REPEATS).pages(rows);
             case "answers" -> new Answers(paths, REPEATS).run(rows);

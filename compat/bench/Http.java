@@ -8,7 +8,9 @@ import java.io.OutputStream;
 import java.net.HttpURLConnection;
 import java.net.Proxy;
 import java.net.URI;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.TimeUnit;
 
 /**
@@ -28,6 +30,21 @@ final class Http {
     private static final int CREATES = Integer.getInteger("creates", 500);
     private static final int WARM_UP_SECONDS = 3;
     private static final String LONG_SESSION = "broker.session.timeout.ms=3600000";
+
+    /** In the order of the visits.  */
+    private static final Map<String, String> VIEWS = new LinkedHashMap<>();
+
+    static {
+        VIEWS.put("overview", "/");
+        VIEWS.put("broker", "/?view=broker&name=" + Heartbeats.FENCED);
+        VIEWS.put("neighbour", "/?view=broker&name=" + Heartbeats.FIRST);
+        VIEWS.put("partitions", "/?view=partitions&state=underReplicated");
+        VIEWS.put("topic", "/?view=topic&name=service-0.events-0");
+        VIEWS.put("search", "/?view=search&q=events-7");
+        for (String view : List.of("topics", "brokers", "configs", "acls", "changes")) {
+            VIEWS.put(view, "/?view=" + view);
+        }
+    }
 
     private final Servers.Paths paths;
     private final int repeats;
@@ -75,7 +92,7 @@ final class Http {
             }
         }
         for (String moment : List.of("calm.", "fenced.", "later.")) {
-            for (String view : List.of("overview", "broker", "neighbour")) {
+            for (String view : VIEWS.keySet()) {
                 rows.add(row(Scale.name(size) + "." + moment + view, "ms",
                     figures.median(moment + view), "< 150"));
             }
@@ -83,9 +100,9 @@ final class Http {
     }
 
     private void visit(String moment, Scale.Figures figures) throws IOException {
-        figures.add(moment + "overview", get("/"));
-        figures.add(moment + "broker", get("/?view=broker&name=" + Heartbeats.FENCED));
-        figures.add(moment + "neighbour", get("/?view=broker&name=" + Heartbeats.FIRST));
+        for (var view : VIEWS.entrySet()) {
+            figures.add(moment + view.getKey(), get(view.getValue()));
+        }
     }
 
     private static Row row(String name, String unit, double value, String target) {

@@ -3,6 +3,7 @@
 #   WHAT="idle start create scale"      the benchmarks; also failover, quorum-create (3 voters),
 #                           fencing, heartbeats, creates (1 and 3 voters), tls, logins, http,
 #                           answers (status, history, can-stop, plan and the audit log),
+#                           handshakes (new connections with TLS, and with a SCRAM login),
 #                           leaders (the last new leader, with 30 and 300 brokers),
 #                           pages (the status page around the failure of a broker),
 #                           watch (the cost of looking for sick brokers),
