@@ -185,6 +185,9 @@ pub(super) fn shorter_retention(site: &mut Site) -> String {
         new_end == end && (39_000_000..42_000_000).contains(&kept),
         "{start}..{end}"
     );
+    // A Java broker that replays the life of a topic at its start keeps the settings of the deleted
+    // topic, and applies them to the next topic of that name.
+    run_guide(site, "BYTES=-1", from_guide("retention.bytes=$BYTES"));
     site.job("delete", &[ORDERS]);
     format!("{start} of {end} messages deleted")
 }
