@@ -190,3 +190,19 @@ fn show_hides_secrets_and_delete_spares_other_files() {
     assert_eq!(command(&home, "profile delete one").code, Some(0));
     assert_eq!(fs::read_dir(home.path().join("all")).unwrap().count(), 0);
 }
+
+#[test]
+fn second_save_names_the_rules_that_it_drops() {
+    let home = TempDir::new().unwrap();
+    let save = |more| {
+        command(
+            &home,
+            &format!("profile save one --bootstrap-server a:1 {more}"),
+        )
+    };
+    fs::write(home.path().join("login"), "kraftd.ignore=few-voters").unwrap();
+    assert_eq!(save("--command-config login --ignore rack-loss").err, "");
+    let ended = save("--ignore rack-loss");
+    ended.assert(0, "no longer accepts few-voters");
+    assert!(!ended.err.contains("rack-loss"), "{ended:?}");
+}

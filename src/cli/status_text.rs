@@ -27,7 +27,7 @@ fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let has_upgrade = checks().any(Check::is_upgrade);
     let answers = [
         (is_skewed, balance),
-        (has_upgrade, "No broker supports a newer metadata.version."),
+        (has_upgrade, "The metadata.version is up to date."),
     ];
     let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);
     let survival = (!subject.lacks(Need::TopicSettings)).then(|| survival(subject));
@@ -165,6 +165,8 @@ impl Report<'_> {
             if at == 0 {
                 self.out.row("");
                 self.out.titled(Severity::Advice, "Advice", "");
+            } else {
+                self.out.separate();
             }
             self.out
                 .prose(2, &format!("{} [{}]", finding.text, finding.check));

@@ -70,6 +70,11 @@ impl Text {
         self.out += &(one_line(text) + "\n");
     }
 
+    /// An empty line between items, which wrapped lines would otherwise blur.
+    pub(super) fn separate(&mut self) {
+        self.out.extend(self.width.map(|_| '\n'));
+    }
+
     /// Stays one line, so that it can be copied.
     pub(super) fn command(&mut self, indent: usize, command: &str) {
         self.out += &" ".repeat(indent);

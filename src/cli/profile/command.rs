@@ -1,5 +1,6 @@
 //! `kraftd profile`: lists, saves, selects, shows and deletes profiles.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -89,7 +90,17 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> Result<ExitCode, Failure> {
         None | Some(Action::List) => return list(&profiles),
         Some(Action::Show { name }) => return show(&profiles, name.clone()),
         Some(Action::Delete { name }) => return delete(&profiles, name),
-        Some(Action::Save(args)) => save(&profiles, args).map(|()| &args.name)?,
+        Some(Action::Save(args)) => {
+            let old = rules(&profiles, &args.name);
+            save(&profiles, args)?;
+            for rule in old.difference(&rules(&profiles, &args.name)) {
+                report::note(&format!(
+                    "the profile no longer accepts {rule}; to keep that rule, repeat the command \
+                     with --ignore '{rule}'"
+                ));
+            }
+            &args.name
+        }
         Some(Action::Use { name }) => profiles.read(name).map(|_| name)?,
     };
     let (file, dir) = (profiles.folder()?.join(CURRENT), profiles.path(name)?);
@@ -97,6 +108,19 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> Result<ExitCode, Failure> {
     Ok(report::print(|out| {
         writeln!(out, "The current profile is {name}, in {}", dir.display())
     }))
+}
+
+/// The findings that a valid profile accepts.
+fn rules(profiles: &Profiles, name: &str) -> BTreeSet<String> {
+    let sides = profiles
+        .read(name)
+        .into_iter()
+        .flat_map(|profile| [profile.controllers, profile.brokers]);
+    let all = Vec::from_iter(sides.filter_map(|side| side?.ignore)).join(",");
+    all.split(',')
+        .map(|rule| rule.trim().to_owned())
+        .filter(|rule| !rule.is_empty())
+        .collect()
 }
 
 fn failed(path: &Path, error: &io::Error) -> String {
