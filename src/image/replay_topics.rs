@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use uuid::Uuid;
 
 use super::filters::BrokerBits;
-use super::topics::{BrokerList, PartitionRow, Pools, Rest, Topics};
+use super::topics::{AS_REPLICAS, BrokerList, PartitionRow, Pools, Rest, Topics};
 use super::{Image, Partition, ReplayFault};
 use crate::records::{
     PartitionChangeRecord, PartitionRecord, Record, TopicRecord, VersionedRecord,
@@ -62,7 +62,7 @@ impl Image {
         Ok(())
     }
 
-    /// See [`super::replayer::Replayer::new_partitions`]. Leaves each unusual or invalid record to
+    /// See [`super::replayer::Replayer::in_runs`]. Leaves each unusual or invalid record to
     /// [`Self::replay`].
     pub(super) fn append_partitions<'a>(
         &mut self,
@@ -83,7 +83,9 @@ impl Image {
             && new.is_next(record.topic_id, record.partition_id)
             && let Ok(row) = new_row(record, &mut self.topics.pools)
         {
-            new.push(row, &named_by(record));
+            let [replicas, isr, elr, leader] = named_by(record);
+            let isr = if row.isr == AS_REPLICAS { &[] } else { isr };
+            new.push(row, &[replicas, isr, elr, leader]);
         }
         let count = self.topics.append(&new);
         self.topics.sweep_for_rows(count);

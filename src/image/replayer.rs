@@ -194,18 +194,9 @@ impl Replayer {
 
     /// Replays a batch of the log. A control batch only moves the position.
     pub fn batch(&mut self, batch: &Batch, visitor: &mut impl Visitor) -> Result<(), BadRecord> {
-        self.records_of(batch, None, visitor)?;
+        self.records_of(batch, visitor)?;
         self.advance(batch.end_offset(), batch.max_timestamp());
         Ok(())
-    }
-
-    /// Replays a batch of the snapshot that ends at [`Self::end`].
-    pub fn snapshot_batch(
-        &mut self,
-        batch: &Batch,
-        visitor: &mut impl Visitor,
-    ) -> Result<(), BadRecord> {
-        self.records_of(batch, Some(self.end.prev()), visitor)
     }
 
     /// Replays one record. Those of a snapshot have the last offset that the snapshot contains.
@@ -213,9 +204,24 @@ impl Replayer {
         self.visit(Ok(record), offset, &mut ())
     }
 
-    /// Replays the first of `records` together, as far as they are the next partitions of one
-    /// topic, and returns their number. Most records of a snapshot can take this faster way.
-    pub fn new_partitions<'a>(
+    /// Replays the partitions that continue a known topic together, and passes each other item to
+    /// `replay_one`. Most records of a snapshot take the first way, which is faster.
+    pub fn in_runs<T, E>(
+        &mut self,
+        mut items: &[T],
+        record_of: impl Fn(&T) -> Option<(&Record, Offset)>,
+        mut replay_one: impl FnMut(&mut Self, &T) -> Result<(), E>,
+    ) -> Result<(), E> {
+        while let [first, later @ ..] = items {
+            replay_one(self, first)?;
+            items = &later[self.new_partitions(later.iter().map_while(&record_of))..];
+        }
+        Ok(())
+    }
+
+    /// Replays the first of `records`, as far as they are the next partitions of one topic, and
+    /// returns their number.
+    fn new_partitions<'a>(
         &mut self,
         records: impl Iterator<Item = (&'a Record, Offset)> + Clone,
     ) -> usize {
@@ -262,12 +268,7 @@ impl Replayer {
         (self.end, self.time) = (end, time);
     }
 
-    fn records_of(
-        &mut self,
-        batch: &Batch,
-        fixed_offset: Option<Offset>,
-        visitor: &mut impl Visitor,
-    ) -> Result<(), BadRecord> {
+    fn records_of(&mut self, batch: &Batch, visitor: &mut impl Visitor) -> Result<(), BadRecord> {
         if batch.is_control() {
             return Ok(());
         }
@@ -277,7 +278,7 @@ impl Replayer {
             }
             let decoded = raw.and_then(|it| it.decode());
             let record = decoded.as_ref().map(|it| &it.record);
-            self.visit(record, fixed_offset.unwrap_or(offset), visitor)?;
+            self.visit(record, offset, visitor)?;
         }
         Ok(())
     }

@@ -8,9 +8,9 @@ use super::feed::{Event, Feed, is_needed};
 use super::past::{self, At, Past, Start};
 use crate::image::Image;
 use crate::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
-use crate::records::Record;
 use crate::records::batch::Batch;
-use crate::storage::reader::{Replay, Target};
+use crate::records::{Record, VersionedRecord};
+use crate::storage::reader::{Replay, Target, read_ahead};
 use crate::types::{Failure, FailureKind, Offset};
 
 /// The kinds of events that can be selected.
@@ -147,13 +147,38 @@ pub(super) fn load_checkpoint(
 ) -> Result<Image, Failure> {
     let end = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
     let mut replayer = Replayer::new(Image::empty(), end, OnFault::SkipLevels);
-    while let Some(batch) = replay.checkpoint_batch()? {
-        let (total, done) = replay.progress();
-        progress(total, done);
-        let replayed = replayer.snapshot_batch(&batch, &mut OfTopic(topic));
-        replayed.map_err(|bad| FailureKind::Unreadable.with(describe(bad)))?;
-    }
+    let (total_bytes, _) = replay.progress();
+    let decode = |decoded: &mut Decoded| {
+        decoded.records.clear();
+        let batch = replay.checkpoint_batch()?;
+        if let Some(batch) = batch.as_ref().filter(|batch| !batch.is_control()) {
+            decoded
+                .records
+                .extend(batch.numbered_records().map(|(_, raw)| raw?.decode()));
+        }
+        (_, decoded.done_bytes) = replay.progress();
+        Ok(batch.is_some())
+    };
+    read_ahead(decode, |decoded| {
+        progress(total_bytes, decoded.done_bytes);
+        let replayed = replayer.in_runs(
+            &decoded.records,
+            |read| Some((&read.as_ref().ok()?.record, end.prev())),
+            |replayer, read| {
+                let record = read.as_ref().map(|versioned| &versioned.record);
+                replayer.visit(record, end.prev(), &mut OfTopic(topic))
+            },
+        );
+        replayed.map_err(|bad| FailureKind::Unreadable.with(describe(bad)))
+    })?;
     Ok(replayer.into_image())
+}
+
+/// The records of a batch, with the bytes that were read up to them.
+#[derive(Default)]
+struct Decoded {
+    records: Vec<Result<VersionedRecord, String>>,
+    done_bytes: u64,
 }
 
 struct OfTopic<'a>(Option<&'a str>);

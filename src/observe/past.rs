@@ -339,19 +339,17 @@ fn replay_all(
         Ok(decoded.steps.len() == STEPS_MAX)
     };
     read_ahead(decode, |decoded| {
-        let mut rest = &decoded.steps[..];
-        while let [step, later @ ..] = rest {
-            replayer
-                .record(&step.record.record, step.offset)
-                .map_err(|bad| {
-                    FailureKind::Unreadable.with(format!(
-                        "{}: {bad}{begin}; `kraftd fsck` shows which file is wrong.",
-                        path.display()
-                    ))
-                })?;
-            let records = later.iter().map(|step| (&step.record.record, step.offset));
-            rest = &later[replayer.new_partitions(records)..];
-        }
+        let replayed = replayer.in_runs(
+            &decoded.steps,
+            |step| Some((&step.record.record, step.offset)),
+            |replayer, step| replayer.record(&step.record.record, step.offset),
+        );
+        replayed.map_err(|bad| {
+            FailureKind::Unreadable.with(format!(
+                "{}: {bad}{begin}; `kraftd fsck` shows which file is wrong.",
+                path.display()
+            ))
+        })?;
         progress(total_bytes, decoded.done_bytes);
         Ok(())
     })?;

@@ -138,19 +138,17 @@ impl Visitor for Numbered {
 }
 
 fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> Result<(), String> {
-    let mut rest = &batch.records[..];
-    while let [(number, record), later @ ..] = rest {
-        let replayed = replayer.visit(record.as_ref(), offset, &mut Numbered(*number));
-        replayed.map_err(|bad| {
-            let (position, why) = (batch.position, bad.cause);
-            format!("record {number} of the snapshot, in the batch at byte {position}: {why}")
-        })?;
-        let valid = later
-            .iter()
-            .map_while(|(_, record)| Some((record.as_ref().ok()?, offset)));
-        rest = &later[replayer.new_partitions(valid)..];
-    }
-    Ok(())
+    replayer.in_runs(
+        &batch.records,
+        |(_, record)| Some((record.as_ref().ok()?, offset)),
+        |replayer, (number, record)| {
+            let replayed = replayer.visit(record.as_ref(), offset, &mut Numbered(*number));
+            replayed.map_err(|bad| {
+                let (position, why) = (batch.position, bad.cause);
+                format!("record {number} of the snapshot, in the batch at byte {position}: {why}")
+            })
+        },
+    )
 }
 
 #[cfg(test)]

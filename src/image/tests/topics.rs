@@ -338,12 +338,16 @@ fn partitions_in_a_run_give_the_same_image_as_one_by_one() {
         for (record, offset) in &numbered {
             single.record(record, *offset).unwrap();
         }
-        let mut rest = &numbered[..];
-        while let [(record, offset), later @ ..] = rest {
-            runs.record(record, *offset).unwrap();
-            let count = runs.new_partitions(later.iter().copied());
-            (rest, appended) = (&later[count..], appended + count);
-        }
+        appended += numbered.len();
+        let replayed = runs.in_runs(
+            &numbered,
+            |item| Some(*item),
+            |runs, (record, offset)| {
+                appended -= 1;
+                runs.record(record, *offset)
+            },
+        );
+        replayed.unwrap();
         runs.image().check().unwrap();
         assert_eq!(runs.image(), single.image());
         assert_eq!(
