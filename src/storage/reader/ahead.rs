@@ -4,7 +4,7 @@ use std::panic::resume_unwind;
 use std::sync::mpsc::{channel, sync_channel};
 
 /// Filled buffers that wait for the consumer.
-const BUFFERS_AHEAD: usize = 4;
+const BUFFERS_AHEAD: usize = 2;
 
 /// Passes each buffer from `fill` to `consume`, until `fill` returns false. The buffers return to
 /// `fill`, so that the thread that has allocated their content also frees it.
