@@ -8,7 +8,7 @@ use indexmap::IndexMap;
 
 use super::by_shape::SHAPES_MAX;
 use super::condition::{ByCondition, Condition};
-use super::layout::{Layout, Weakness};
+use super::layout::{Layout, Weakness, Weaknesses};
 use super::listed::LISTED_MAX;
 use super::survey::{Scope, Survey};
 use crate::controller::configs::min_isr::{Defaults, MinIsr};
@@ -99,7 +99,7 @@ impl Counts {
         let (image, defaults) = (&self.image, &self.default_min_isr);
         let topics = match scope {
             Scope::Topic(name) => Vec::from_iter(image.topic_by_name(name)),
-            // Looking up a topic takes about as long as passing eight.
+            // A lookup is slower than a step of a scan, so it suits only few topics.
             _ if self.topics.len() * 8 < image.topic_count() => self
                 .topics
                 .keys()
@@ -206,16 +206,11 @@ impl Counts {
     /// Adds topics (`sign` 1) or removes them (-1).
     fn count<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
         let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
-        // Partitions with the same shape load the brokers alike, so each shape is read only once.
-        let (mut shapes, mut topics) = (IndexMap::<_, _, FixedState>::default(), topics.peekable());
+        let (mut shapes, mut topics) = (Shapes::default(), topics.peekable());
         while let Some(topic) = topics.next() {
-            self.count_topic(topic, sign);
-            topic.partitions().for_each(|(_, state)| {
-                let (_, times) = shapes.entry(state.shape()).or_insert((state, 0));
-                *times += sign;
-            });
+            self.count_topic(topic, &mut shapes, sign);
             if shapes.len() >= SHAPES_MAX || topics.peek().is_none() {
-                for (_, (state, times)) in shapes.drain(..) {
+                for (_, Shape { state, times, .. }) in shapes.drain(..) {
                     count_replicas(state, &mut loads, times);
                     count_state(state, &mut loads, times);
                 }
@@ -224,13 +219,23 @@ impl Counts {
         self.brokers = loads.into_iter().collect();
     }
 
-    fn count_topic(&mut self, topic: TopicRef<'_>, sign: isize) {
+    fn count_topic<'a>(&mut self, topic: TopicRef<'a>, shapes: &mut Shapes<'a>, sign: isize) {
         let min_isr = self.default_min_isr.with_config(topic.config());
         let mut own = ByCondition::default();
+        let mut weaknesses = self.layout.of_settings(topic);
         for (_, state) in topic.partitions() {
             count_conditions(state, min_isr, [&mut own, &mut self.total], sign);
+            let shape = shapes
+                .entry((state.shape(), min_isr.own))
+                .or_insert_with(|| Shape {
+                    state,
+                    times: 0,
+                    weaknesses: self.layout.of_partition(state, min_isr),
+                });
+            shape.times += sign;
+            weaknesses.merge(&shape.weaknesses);
         }
-        for weakness in self.layout.weaknesses(topic, topic.config(), min_isr) {
+        for weakness in weaknesses.found {
             let topics = self.weaknesses.entry(weakness).or_default();
             match sign < 0 {
                 true => topics.remove(topic.name()),
@@ -244,6 +249,16 @@ impl Counts {
         }
     }
 }
+
+/// Partitions that are alike. The counts read only the first of them.
+struct Shape<'a> {
+    state: Partition<'a>,
+    times: isize,
+    weaknesses: Weaknesses,
+}
+
+/// By [`Partition::shape`] and the topic's own `min.insync.replicas`.
+type Shapes<'a> = IndexMap<([u32; 4], Option<usize>), Shape<'a>, FixedState>;
 
 /// By broker. Each replica is a lookup.
 type Loads = IndexMap<i32, Load, FixedState>;

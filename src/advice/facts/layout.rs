@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use crate::controller::configs::min_isr::MinIsr;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::partitions::stop::{allows_unclean, is_true};
-use crate::image::{ConfigMap, Image, TopicRef};
+use crate::image::{Image, Partition, TopicRef};
 
 /// All consumer groups or transactions depend on these.
 pub(crate) const INTERNAL: [&str; 2] = ["__consumer_offsets", TRANSACTIONS];
@@ -43,6 +43,34 @@ pub(crate) enum Weakness {
     NotCompacted,
 }
 
+/// The weaknesses of a topic, or of a part of it.
+#[derive(Default)]
+pub(super) struct Weaknesses {
+    pub(super) found: SmallVec<[Weakness; 10]>,
+    /// The number of replicas of the first partition.
+    replicas: Option<usize>,
+}
+
+impl Weaknesses {
+    fn add(&mut self, weakness: Weakness, applies: bool) {
+        if applies && !self.found.contains(&weakness) {
+            self.found.push(weakness);
+        }
+    }
+
+    #[inline]
+    pub(super) fn merge(&mut self, part: &Self) {
+        self.replicas = self.replicas.or(part.replicas);
+        self.add(
+            Weakness::UnevenReplicas,
+            part.replicas.is_some() && part.replicas != self.replicas,
+        );
+        for weakness in &part.found {
+            self.add(*weakness, true);
+        }
+    }
+}
+
 /// What the weaknesses of all topics depend on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layout {
@@ -69,20 +97,10 @@ impl Layout {
         }
     }
 
-    /// Partitions that are being reassigned are skipped, and so is a minimum that is only assumed.
-    pub(crate) fn weaknesses(
-        &self,
-        topic: TopicRef<'_>,
-        config: Option<&ConfigMap>,
-        min_isr: MinIsr<'_>,
-    ) -> SmallVec<[Weakness; 9]> {
-        let mut found = SmallVec::new();
-        let mut add = |weakness, applies: bool| {
-            if applies && !found.contains(&weakness) {
-                found.push(weakness);
-            }
-        };
-        let own = |key| config?.get(key);
+    pub(super) fn of_settings(&self, topic: TopicRef<'_>) -> Weaknesses {
+        let mut found = Weaknesses::default();
+        let mut add = |weakness, applies| found.add(weakness, applies);
+        let own = |key| topic.config()?.get(key);
         let is_unclean = own(UNCLEAN).map_or(self.allows_unclean, is_true);
         add(Weakness::UncleanElection, is_unclean);
         let is_set = |key| own(key).is_some_and(|it| !it.trim().is_empty());
@@ -96,15 +114,21 @@ impl Layout {
             Weakness::NotCompacted,
             policy.is_some_and(|it| it.contains("delete")),
         );
-        let mut first = None;
-        for (_, partition) in topic.partitions().filter(|(_, it)| !it.reassigning()) {
-            let replicas = partition.replicas();
-            let size = replicas.len();
-            add(Weakness::UnevenReplicas, *first.get_or_insert(size) != size);
-            add(Weakness::SingleReplica, size == 1);
-            if size < 2 {
-                continue;
-            }
+        found
+    }
+
+    /// Skips a partition that is being reassigned, and a minimum that is only assumed.
+    pub(super) fn of_partition(&self, partition: Partition<'_>, min_isr: MinIsr<'_>) -> Weaknesses {
+        let mut found = Weaknesses::default();
+        if partition.reassigning() {
+            return found;
+        }
+        let replicas = partition.replicas();
+        let size = replicas.len();
+        found.replicas = Some(size);
+        let mut add = |weakness, applies| found.add(weakness, applies);
+        add(Weakness::SingleReplica, size == 1);
+        if size > 1 {
             let needed = min_isr.known_on_leader(partition.leader());
             add(Weakness::NoRestart, needed >= Some(size));
             add(Weakness::MinIsrAboveReplicas, needed > Some(size));
