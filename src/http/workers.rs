@@ -1,6 +1,7 @@
 //! The budget of requests: each kind of work has few threads, so that it can neither starve the
 //! controller nor delay the other kinds.
 
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,24 @@ use super::response::Error;
 /// How long a request waits for a thread.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 const BUSY: &str = "Too many requests of this kind; try again.";
+
+/// Runs `aside` on a further thread during `own`, or afterwards if no thread can start.
+pub(super) fn in_parallel<A: Send, B>(
+    aside: impl Fn() -> A + Sync,
+    own: impl FnOnce() -> B,
+) -> (A, B) {
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().spawn_scoped(scope, &aside);
+        let own = own();
+        match thread {
+            Ok(thread) => (
+                thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                own,
+            ),
+            Err(_) => (aside(), own),
+        }
+    })
+}
 
 /// The threads of one kind of work.
 #[derive(Clone)]

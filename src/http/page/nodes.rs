@@ -9,6 +9,7 @@ use super::{changes, partitions, verdict};
 use crate::advice::Severity::{self, Critical, Degraded, Healthy};
 use crate::advice::{Check, Scope, Subject, Verdict, health};
 use crate::http::response::Error;
+use crate::http::workers::in_parallel;
 use crate::image::{Broker, BrokerPhase, Endpoint, FeatureRange};
 use crate::node::Replica;
 use crate::observe::history::Filter;
@@ -260,8 +261,12 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
                 @if let Some(sentence) = subject.why_invalid() {
                     section { p.empty { (sentence) } }
                 } @else {
-                    (verdict::of(page, scope))
-                    (verdict::can_stop(page, id))
+                    @let (forecast, (findings, partitions)) = in_parallel(
+                        || verdict::can_stop(page, id),
+                        || (verdict::of(page, scope), partitions::of_broker(page, id)),
+                    );
+                    (findings)
+                    (forecast)
                     section {
                         dl.facts.pairs {
                             @for (column, cell) in cells.skip(1).filter(|it| !is_blank(&it.1)) {
@@ -269,7 +274,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
                             }
                         }
                     }
-                    (partitions::of_broker(page, id))
+                    (partitions)
                 }
             }
             (changes::feed(page, &filter))

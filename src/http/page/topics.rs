@@ -1,7 +1,7 @@
 //! Topics: the list, the counts of partitions that need attention, and one topic.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use maud::{Markup, html};
 
@@ -62,30 +62,52 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
     }
 }
 
-pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
+/// The worst condition of a topic, with its number of partitions.
+fn worst(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Condition, usize)> {
+    let counts = page.facts.metadata.counts.of_topic(topic)?;
+    Condition::ALL
+        .into_iter()
+        .zip(*counts)
+        .find(|(_, count)| *count > 0)
+}
+
+/// The first `limit` topics that match the search, in the selected order, and the number of all.
+fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
     let (matches, search, sort) = (page.matcher(), page.search(), page.query.get("sort"));
-    let counts = &page.facts.metadata.counts;
-    let worst = |topic: TopicRef<'_>| {
-        let found = Condition::ALL.into_iter().zip(*counts.of_topic(topic)?);
-        found.into_iter().find(|(_, count)| *count > 0)
+    let plain_rank = |topic: TopicRef<'_>| match sort {
+        Some("name") => Some(0),
+        Some("partitions") => Some(topic.partition_count()),
+        _ => (!search.is_empty()).then(|| usize::from(topic.name().starts_with(search))),
     };
-    let rank = |topic: TopicRef<'_>| match sort {
-        Some("name") => 0,
-        Some("partitions") => topic.partition_count(),
-        _ if !search.is_empty() => usize::from(topic.name().starts_with(search)),
-        _ => worst(topic).map_or(0, |(condition, _)| {
-            Condition::ALL.len() - condition as usize
-        }),
-    };
-    let topics = page
-        .image
+    let weight = |condition: Condition| Condition::ALL.len() - condition as usize;
+    let occurs = |condition: &Condition| page.facts.metadata.counts.of(*condition) > 0;
+    let weight_max = Condition::ALL.into_iter().find(occurs).map_or(0, weight);
+    let (mut first, mut total) = (BinaryHeap::new(), 0);
+    page.image
         .topics_unordered()
-        .filter(|it| matches(it.name()));
-    let is_last = |name| sort.is_none() && is_internal(name);
-    let mut found: Vec<_> = topics
-        .map(|it| (Reverse(rank(it)), is_last(it.name()), it.name()))
-        .collect();
-    page.sort_visible(size, &mut found);
+        .filter(|topic| matches(topic.name()))
+        .for_each(|topic| {
+            total += 1;
+            let (name, plain) = (topic.name(), plain_rank(topic));
+            let key = |rank| (Reverse(rank), sort.is_none() && is_internal(name), name);
+            // Most topics come too late even in the worst condition, which saves their lookup.
+            if first.len() == limit && first.peek() < Some(&key(plain.unwrap_or(weight_max))) {
+                return;
+            }
+            let rank = plain.or_else(|| worst(page, topic).map(|(condition, _)| weight(condition)));
+            let own = key(rank.unwrap_or(0));
+            if first.len() < limit {
+                first.push(own);
+            } else if let Some(mut last) = first.peek_mut().filter(|last| own < **last) {
+                *last = own;
+            }
+        });
+    let names = first.into_sorted_vec().into_iter().map(|(.., name)| name);
+    (names.collect(), total)
+}
+
+pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
+    let (found, total) = first_matches(page, page.rows(size).end);
     let columns = [
         "Name|name",
         "Partitions|n",
@@ -93,7 +115,10 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         "State",
         "Set on the topic|mono dim wider",
     ];
-    let mut table = Table::new("Topics", size, columns);
+    let mut table = Table {
+        rows_min: total,
+        ..Table::new("Topics", size, columns)
+    };
     if size == Size::Full {
         let orders = [
             ("", "relevance"),
@@ -102,14 +127,14 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         ];
         table = table.note(html! { "sort by " (page.choices("sort", orders)) });
     }
-    table.render(page, found, |(.., name)| {
+    table.render(page, found, |name| {
         let topic = page.image.topic_by_name(name);
         let first = topic.and_then(|it| it.partitions().next());
         [
             html! { span.whole { (page.topic_link(name)) } },
             optional(topic.map(|it| number(it.partition_count()))),
             optional(first.map(|(_, it)| it.replicas().len().saturating_sub(it.adding().len()))),
-            match topic.and_then(worst) {
+            match topic.and_then(|topic| worst(page, topic)) {
                 Some((it, count)) => state(
                     Severity::of(it),
                     format!("{} {}", number(count), it.label()),
