@@ -100,6 +100,9 @@ fn look_and_watch(
     let Ok(first) = &seen else {
         return Ok(seen);
     };
+    if source.fetch.remote.brokers()?.is_none() {
+        return Ok(seen);
+    }
     let answer = question.answer(first.evidence())?;
     let lacks = |is_known| !first.facts.all_active(&first.image, is_known);
     let extent = watch::Extent {
