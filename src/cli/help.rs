@@ -13,43 +13,43 @@ use super::{access, can_stop, elect, history, protections, rehearse, report, sta
 pub(super) struct HelpArgs {
     /// A command, or json.
     #[arg(value_name = "COMMAND|json")]
-    topic: Option<String>,
+    words: Vec<String>,
 }
 
 /// Prints the requested help.
 pub(super) fn run(args: &HelpArgs, all: &clap::Command) -> ExitCode {
-    match text(args.topic.as_deref(), all.clone()) {
+    match text(&args.words, all.clone()) {
         Ok(text) => report::print(|out| out.write_all(text.as_bytes())),
         Err(error) => usage(&error, all),
     }
 }
 
-fn text(topic: Option<&str>, mut all: clap::Command) -> Result<String, clap::Error> {
+fn text(words: &[String], mut all: clap::Command) -> Result<String, clap::Error> {
     all.build();
-    let help = match topic {
-        None => all.render_long_help(),
-        Some("json") => {
-            return Ok([
-                JSON,
-                status::JSON,
-                history::JSON,
-                access::JSON,
-                can_stop::JSON,
-                elect::JSON,
-                rehearse::JSON,
-                protections::JSON,
-            ]
-            .join("\n"));
-        }
-        Some(name) => match all.find_subcommand_mut(name) {
-            Some(command) => command.render_long_help(),
+    if words == ["json"] {
+        return Ok([
+            JSON,
+            status::JSON,
+            history::JSON,
+            access::JSON,
+            can_stop::JSON,
+            elect::JSON,
+            rehearse::JSON,
+            protections::JSON,
+        ]
+        .join("\n"));
+    }
+    let mut command = all;
+    for name in words {
+        command = match command.find_subcommand(name) {
+            Some(inner) => inner.clone(),
             None => {
                 let what = format!("there is no command {name:?}");
-                return Err(all.error(ErrorKind::InvalidSubcommand, what));
+                return Err(command.error(ErrorKind::InvalidSubcommand, what));
             }
-        },
-    };
-    Ok(help.to_string())
+        };
+    }
+    Ok(command.render_long_help().to_string())
 }
 
 /// Every key that `--json` prints. Tests compare it with actual output.
@@ -312,15 +312,12 @@ mod tests {
             .map(|command| command.get_name().to_owned())
             .collect();
         assert!(names.iter().any(|name| name == "fsck"));
-        for name in names {
-            let text = text(Some(&name), Cli::command()).unwrap();
+        for name in names.into_iter().chain(["profile save".to_owned()]) {
+            let words = Vec::from_iter(name.split(' ').map(str::to_owned));
+            let text = text(&words, Cli::command()).unwrap();
             assert!(text.contains(&format!("Usage: kraftd {name}")), "{text}");
         }
-        assert!(
-            text(None, Cli::command())
-                .unwrap()
-                .contains("Usage: kraftd")
-        );
-        assert!(text(Some("nonsense"), Cli::command()).is_err());
+        assert!(text(&[], Cli::command()).unwrap().contains("Usage: kraftd"));
+        assert!(text(&["nonsense".to_owned()], Cli::command()).is_err());
     }
 }
