@@ -23,10 +23,7 @@ pub(crate) fn connect(subject: &Subject<'_>, findings: &mut [Finding]) {
         {
             cause.severity = cause.severity.min(other.severity);
             if cause.check.has(Trait::Explains) && is_guess(subject, other) {
-                other.advice = format!(
-                    "Mend the cause above ({}) first, and look again.",
-                    cause.check
-                );
+                other.advice = format!("Mend the cause ({}) first, and look again.", cause.check);
                 other.remedies.clone_from(&cause.remedies);
             }
         }

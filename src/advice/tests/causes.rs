@@ -74,7 +74,7 @@ fn brokers_that_fail_alike_point_to_what_they_share() {
         cluster
             .finding("followers-lagging")
             .advice
-            .starts_with("Mend the cause above")
+            .starts_with("Mend the cause")
     );
 }
 
