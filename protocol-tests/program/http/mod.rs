@@ -68,6 +68,37 @@ fn create(kraftd: &Kraftd, names: impl IntoIterator<Item = impl ToString>) {
 }
 
 #[test]
+fn long_list_of_topics_has_those_in_trouble_first() {
+    let (kraftd, client) = start("");
+    let named = |letter| (0..120).map(move |number| format!("{letter}{number:03}"));
+    let first = add_broker(&kraftd, "a");
+    create(&kraftd, named('m').rev());
+    kraftd.call(1, &first.clone().with_want_fence(true));
+    let second = heartbeat(8, kraftd.call(4, &registration(8)).broker_epoch);
+    assert!(!kraftd.call(1, &second).is_fenced);
+    // The topics in trouble come last, both by name and in the image.
+    create(&kraftd, named('z').rev());
+    kraftd.call(1, &first);
+    kraftd.call(1, &second.with_want_fence(true));
+    client.await_text("/api/v1/status", "240 partitions are offline: z000-0");
+    for (sort, letters) in [("", ['z', 'm']), ("&sort=name", ['m', 'z'])] {
+        let mut listed = Vec::new();
+        for page in 1..=3 {
+            let response = client.get(&format!("/?view=topics&page={page}{sort}"));
+            response.assert(200, &format!("Page {page} of 3"));
+            let (_, table) = response.body.split_once("<tbody>").unwrap();
+            listed.extend(
+                table
+                    .split("view=topic&amp;name=")
+                    .skip(1)
+                    .map(|link| link[..4].to_owned()),
+            );
+        }
+        assert_eq!(listed, Vec::from_iter(letters.into_iter().flat_map(named)));
+    }
+}
+
+#[test]
 fn metrics_status_and_page_follow_the_cluster() {
     let (kraftd, client) = start("");
     let heartbeat = add_broker(&kraftd, "a");
