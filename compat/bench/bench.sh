@@ -62,7 +62,7 @@ java -Xmx512m -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error \
 load_after=$(cut -d' ' -f1 /proc/loadavg)
 
 commit=$(git rev-parse --short HEAD 2> /dev/null || echo unknown)
-git diff --quiet HEAD 2> /dev/null || commit+=+changes
+git diff --quiet HEAD -- ':!compat/bench/bench.tsv' 2> /dev/null || commit+=+changes
 machine="$(nproc) x $(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -n 1)"
 echo
 echo "checkout $commit; $kraftd ($(($(stat -c %s "$kraftd") / 1000)) kB); Java is Kafka 4.4.0"
