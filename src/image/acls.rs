@@ -411,6 +411,12 @@ mod tests {
             let all = acls.about(2, "t").filter(is_own);
             assert!(found.into_iter().filter(is_own).eq(all), "{own}");
         }
+        let for_nobody = acls.about_for(2, "t", Some([""; 2]));
+        let names = Vec::from_iter(for_nobody.map(|acl| acl.resource_name.as_str()));
+        assert_eq!(
+            names,
+            [["t"; 3 * OTHERS_MAX], ["*"; 3 * OTHERS_MAX]].concat()
+        );
     }
 
     #[test]

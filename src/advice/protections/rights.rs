@@ -103,9 +103,7 @@ pub type Doubts = BTreeMap<Terms, Option<Arc<str>>>;
 pub fn doubts(image: &Image, user: Option<&str>) -> Doubts {
     let (acls, mut examples) = (image.acls(), BTreeMap::new());
     for topic in image.topics_unordered() {
-        let narrowest = about(acls, Resource::Topic(topic.name()))
-            .map(Pattern::of)
-            .min();
+        let narrowest = Pattern::narrowest(acls, topic.name());
         let example = examples.entry(narrowest).or_insert(topic);
         if example.partitions().all(|(_, state)| state.leader() < 0) {
             *example = topic;
@@ -164,8 +162,7 @@ pub fn sample(
         }
         // The topics with the same narrowest pattern have the same ACLs.
         let (name, topic) = (found.topic.name(), Resource::Topic(found.topic.name()));
-        let narrowest = about(acls, topic).map(Pattern::of).min();
-        if patterns.insert(narrowest)
+        if patterns.insert(Pattern::narrowest(acls, name))
             && !matches!(listed(acls, user, READING, topic), Listed::Allowed)
         {
             doubted.push((name, found));
@@ -195,6 +192,12 @@ enum Pattern<'a> {
 }
 
 impl<'a> Pattern<'a> {
+    /// Reads only a few entries of each pattern: thousands of users may have one for all topics.
+    fn narrowest(acls: &'a Acls, topic: &'a str) -> Option<Self> {
+        let ((kind, name), nobody) = (Resource::Topic(topic).parts(), [""; 2]);
+        acls.about_for(kind, name, Some(nobody)).map(Self::of).min()
+    }
+
     fn of(acl: &'a Acl) -> Self {
         match acl.resource_name.as_str() {
             name if acl.is_prefixed() => Self::Prefixed(std::cmp::Reverse(name)),
