@@ -411,8 +411,8 @@ mod tests {
             let all = acls.about(2, "t").filter(is_own);
             assert!(found.into_iter().filter(is_own).eq(all), "{own}");
         }
-        let for_nobody = acls.about_for(2, "t", Some([""; 2]));
-        let names = Vec::from_iter(for_nobody.map(|acl| acl.resource_name.as_str()));
+        let for_no_user = acls.about_for(2, "t", Some([""; 2]));
+        let names = Vec::from_iter(for_no_user.map(|acl| acl.resource_name.as_str()));
         assert_eq!(
             names,
             [["t"; 3 * OTHERS_MAX], ["*"; 3 * OTHERS_MAX]].concat()

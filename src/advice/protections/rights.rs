@@ -194,8 +194,10 @@ enum Pattern<'a> {
 impl<'a> Pattern<'a> {
     /// Reads only a few entries of each pattern: thousands of users may have one for all topics.
     fn narrowest(acls: &'a Acls, topic: &'a str) -> Option<Self> {
-        let ((kind, name), nobody) = (Resource::Topic(topic).parts(), [""; 2]);
-        acls.about_for(kind, name, Some(nobody)).map(Self::of).min()
+        let ((kind, name), no_user) = (Resource::Topic(topic).parts(), [""; 2]);
+        acls.about_for(kind, name, Some(no_user))
+            .map(Self::of)
+            .min()
     }
 
     fn of(acl: &'a Acl) -> Self {
