@@ -7,6 +7,7 @@ use core::net::IpAddr;
 use std::fmt::{self, Display, Write as _};
 
 use super::security::authorize::{operation_name, pattern_name, permission_name, resource_name};
+use super::topics::leftovers;
 use super::view::Context;
 use crate::controller::configs::own::APART;
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, TopicRef};
@@ -109,10 +110,16 @@ impl Summary {
             (Record::Partition(a), Record::Partition(b)) => a.topic_id == b.topic_id,
             _ => false,
         };
+        let is_deletion = records
+            .first()
+            .is_some_and(|first| matches!(first.record, Record::RemoveTopic(_)));
         for group in records.chunk_by(is_same_change) {
             rest = &rest[group.len()..];
             match &group[0].record {
                 Record::NoOp(_) => {}
+                // The settings of a deleted topic are part of its deletion.
+                Record::Config(_) if is_deletion => {}
+                record if leftovers::is_removal(image, record) => {}
                 Record::Topic(it) => summary.add(fmt::from_fn(|f| created(f, it, rest))),
                 // The partitions of a new topic are part of its creation.
                 Record::Partition(it) => {

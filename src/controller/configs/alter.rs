@@ -115,7 +115,7 @@ pub(super) fn check(
     changes: &[Change],
     implicit: &[Change],
 ) -> Result<(), ApiError> {
-    let before = view.image.config(resource);
+    let before = view.image.config(resource).filter(|_| !new);
     let mut after: BTreeMap<String, String> = before
         .into_iter()
         .flat_map(|map| map.iter())
@@ -147,7 +147,7 @@ pub(super) fn check(
         let is_unchanged = before.and_then(|map| map.get(key)) == Some(value.as_str());
         !is_unchanged || keys::find_in(resource.kind, key).is_some_and(|it| it.read(value).is_ok())
     });
-    check_values(view, resource, &after)?;
+    check_values(view, resource, before, &after)?;
     if !new {
         check_exists(view, resource)?;
     }
@@ -321,6 +321,7 @@ fn is_subset(value: &str, of: &str) -> bool {
 fn check_values(
     view: &View<'_>,
     resource: &ConfigResource,
+    before: Option<&ConfigMap>,
     after: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
     let name = resource.name.as_str();
@@ -331,7 +332,6 @@ fn check_values(
             }
             topic_names::check(name)
                 .map_err(|message| ApiError::new(ErrorCode::InvalidTopicException, message))?;
-            let before = view.image.config(resource);
             topic::validate(view.image, view.settings, before, after)
         }
         configs::BROKER if name.is_empty() => Ok(()),

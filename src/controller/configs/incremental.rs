@@ -107,7 +107,8 @@ fn alter_resource(
     operations: &Operations,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let resource = subject.resource();
-    let before = view.image.config(resource);
+    let new = matches!(subject, Subject::New(_));
+    let before = view.image.config(resource).filter(|_| !new);
     let mut changes = Vec::new();
     for (key, operation) in operations {
         let old = match *resource == ConfigResource::all_brokers() {
@@ -120,7 +121,6 @@ fn alter_resource(
             changes.push((key.clone(), new));
         }
     }
-    let new = matches!(subject, Subject::New(_));
     alter::check(view, context, resource, new, &changes, &[])?;
     Ok(alter::records(view.image, resource, changes))
 }

@@ -7,6 +7,7 @@ use super::logged::{Written, key_of, partition_of};
 use crate::controller::configs::own;
 use crate::controller::partitions::partition_change::NO_LEADER_CHANGE;
 use crate::controller::safeguards::Policy;
+use crate::controller::topics::leftovers;
 use crate::controller::{Request, text};
 use crate::image::{Image, Partition, configs};
 use crate::keys::SICK_BROKERS;
@@ -80,6 +81,7 @@ pub(super) fn belongs_to(earlier: &[Written], next: &Record, batch_start: Offset
 }
 
 /// Takes from the log what a controller is free to choose: ids, and the order of configurations.
+/// Leaves out what kraftd writes only as a reminder for the brokers.
 pub(super) fn comparable(mut own: Vec<VersionedRecord>, log: &[Written]) -> Vec<VersionedRecord> {
     let position = |it: &ConfigRecord| configs_in(log).position(|other| other.name == it.name);
     for record in &mut own {
@@ -92,10 +94,15 @@ pub(super) fn comparable(mut own: Vec<VersionedRecord>, log: &[Written]) -> Vec<
             _ => {}
         }
     }
-    if matches!(log[0].1.record, Record::Config(_)) {
+    let (_, first) = &log[0];
+    own.retain(|written| match (&first.record, &written.record) {
         // These follow all resources of a request, whose bounds the log does not show.
-        own.retain(|it| !matches!(it.record, Record::ClearElr(_)));
-    }
+        (Record::Config(_), Record::ClearElr(_)) => false,
+        (Record::Topic(_) | Record::RemoveTopic(_), Record::Config(setting)) => {
+            setting.value.is_some()
+        }
+        _ => true,
+    });
     let is_config = |it: &VersionedRecord| matches!(it.record, Record::Config(_));
     for run in own.chunk_by_mut(|a, b| is_config(a) && is_config(b)) {
         run.sort_by_key(|it| match &it.record {
@@ -128,6 +135,7 @@ impl Cause {
         match first {
             _ if is_bootstrap(image) || first.is_transaction_mark() => Err(None),
             Record::ProducerIds(_) | Record::ClearElr(_) => Err(None),
+            _ if leftovers::is_removal(image, first) => Err(None),
             _ if image.open_transaction().is_some() => Err(Some("they are inside a transaction")),
             Record::PartitionChange(it) if moves_sick_leader(image, it) => Err(Some(SICK)),
             Record::Config(it) if it.name == SICK_BROKERS => Err(Some(SICK)),

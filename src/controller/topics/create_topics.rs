@@ -10,7 +10,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicN
 use super::mutation_quota::{self, Meter};
 use super::new_partitions::{self, ALL_FENCED, NewPartition};
 use super::protection::Limits;
-use super::topic_names;
+use super::{leftovers, topic_names};
 use crate::controller::configs::incremental::{self, Operation};
 use crate::controller::security::authorize::{self, Audit, Resource};
 use crate::controller::{
@@ -196,7 +196,9 @@ fn create(
         topic_id,
         ..TopicRecord::default()
     };
-    let mut records = vec![Record::Topic(record).at(0)];
+    // A snapshot of Java's controller can have the settings of a deleted topic.
+    let mut records = Vec::from_iter(leftovers::removals(view.image, name));
+    records.push(Record::Topic(record).at(0));
     records.extend(config_records);
     let partitions = (0..).zip(partitions);
     records.extend(partitions.map(|(index, new)| new.record(view.image, topic_id, index)));

@@ -6,6 +6,7 @@ use std::hash::Hash;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
 
+use super::leftovers;
 use super::mutation_quota::{self, Meter};
 use super::protection::Protected;
 use crate::controller::security::authorize::{self, Audit, Operation, Resource};
@@ -23,6 +24,10 @@ const VERSION_OF_DISABLED_CODE: i16 = 3;
 ///
 /// Names and ids are looked up in the committed image, which clients have seen. Then the topics are
 /// deleted from the working image, in which they may not exist any more.
+///
+/// The removals of the topics come first, and always fit into one batch. Those of their settings
+/// follow, perhaps in further batches, so a failover in between leaves no live topic without its
+/// settings. They must not wait for a later step, in which the name could have a new topic.
 ///
 /// # Errors
 /// If deletion is disabled or the request is too large.
@@ -47,7 +52,7 @@ pub(in crate::controller) fn decide(
     let mut results = Vec::new();
     let requested = Requested::read(request, &mut results);
     let names = resolve(view, context, requested, &mut results);
-    let mut records = Vec::with_capacity(names.len());
+    let (mut records, mut settings) = (Vec::with_capacity(names.len()), Vec::new());
     let strict = mutation_quota::DELETE_TOPICS_STRICT;
     let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict);
     let protected = Protected::new(view);
@@ -56,15 +61,19 @@ pub(in crate::controller) fn decide(
             .check(&name)
             .and_then(|()| delete(view, soft, &mut meter, id));
         let error = deleted.map(|record| records.push(record)).err();
+        if error.is_none() {
+            settings.extend(leftovers::removals(view.image, &name));
+        }
         results.push(result(Some(name), id, error));
     }
     bounded(&records)?;
+    records.append(&mut settings);
     // The request order would reveal which name belongs to an id that the client may not describe.
     soft.rng.shuffle(&mut results);
     let reply = DeleteTopicsResponse::default()
         .with_throttle_time_ms(meter.throttle_time_ms())
         .with_responses(results);
-    Ok(Decision::atomic(records, Reply::DeleteTopics(reply)))
+    Ok(Decision::loose(records, Reply::DeleteTopics(reply)))
 }
 
 /// Whether deletion is disabled, or every item is invalid. Java looks the topics up in its queue

@@ -4,6 +4,7 @@ pub(super) mod create_partitions;
 pub(super) mod create_topics;
 pub(super) mod delete_topics;
 mod growth;
+pub mod leftovers;
 pub mod mutation_quota;
 pub(super) mod new_partitions;
 pub mod placement;
