@@ -15,6 +15,7 @@ use crate::controller::safeguards::{Draft, Policy, Safeguards};
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{FoundPartition, Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record};
+use crate::types::ids::DIR_UNASSIGNED;
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
 /// Checks and changes each partition on its own. Their number is not limited: a broker reports all
@@ -133,7 +134,10 @@ impl Changes<'_, '_> {
             return state.reply(index);
         };
         let mut leader = NO_LEADER_CHANGE;
-        if let Record::PartitionChange(record) = &written.record {
+        if let Record::PartitionChange(record) = &mut written.record {
+            if self.rules.metadata_version.directory_assignment() {
+                prompt_directory_report(old, record);
+            }
             state.apply(record);
             leader = record.leader;
         }
@@ -144,6 +148,17 @@ impl Changes<'_, '_> {
             return rejected(index, ErrorCode::NewLeaderElected);
         }
         state.reply(index)
+    }
+}
+
+/// Repeats the directories if a replica without one joins the ISR. A broker with several disks
+/// reports the disk of an added replica only after such a record (`TopicDelta` of Kafka 3.9 to 4.4).
+/// Without the report, the replica would stay the leader when its disk fails.
+fn prompt_directory_report(old: Partition<'_>, record: &mut PartitionChangeRecord) {
+    let lacks_report =
+        |id: &i32| !old.isr().contains(id) && old.directory_of(*id) == Some(DIR_UNASSIGNED);
+    if record.directories.is_none() && record.isr.iter().flatten().any(lacks_report) {
+        record.directories = Some(old.directories().to_vec());
     }
 }
 

@@ -91,6 +91,11 @@ pub(super) fn comparable(mut own: Vec<VersionedRecord>, log: &[Written]) -> Vec<
             (Record::RegisterBroker(it), Record::RegisterBroker(other)) => {
                 it.broker_epoch = other.broker_epoch;
             }
+            (Record::PartitionChange(change), Record::PartitionChange(logged))
+                if change.replicas.is_none() && logged.directories.is_none() =>
+            {
+                change.directories.take_if(|_| change.isr.is_some());
+            }
             _ => {}
         }
     }
@@ -164,7 +169,9 @@ impl Cause {
             .is_some_and(|isr| !isr.contains(&old.leader()));
         if it.replicas.is_some() || it.adding_replicas.is_some() || it.removing_replicas.is_some() {
             Some(Self::Reassign)
-        } else if let Some(directories) = &it.directories {
+        } else if let Some(directories) = &it.directories
+            && directories[..] != old.directories()[..]
+        {
             let mut all = old.replicas().iter().zip(directories);
             let moved = all.find(|(id, new)| old.directory_of(**id) != Some(**new))?;
             Some(Self::AssignDirectory(*moved.0, *moved.1))
