@@ -27,6 +27,8 @@ pub struct Settings {
     pub delete_topic_enable: bool,
     /// `metadata.max.idle.interval.ms`; 0 writes no NoOpRecord.
     pub idle_interval_ms: u64,
+    /// `controller.quorum.append.linger.ms`; 0 unless the file sets it.
+    pub linger_ms: u64,
     /// The keys that the configuration file and the command line set, as written there. Topic
     /// configurations fall back to them (`log.retention.hours`, `min.insync.replicas`, ...), and
     /// DescribeConfigs shows them. Defaults are not included.
@@ -69,6 +71,7 @@ pub struct Settings {
     pub slice: usize,
 }
 
+const LINGER: &str = "controller.quorum.append.linger.ms";
 const PER_RUN: &str = "leader.imbalance.election.max.per.run";
 
 /// See [`Settings::compare_ms`].
@@ -100,6 +103,9 @@ impl Settings {
             default_replication_factor: file.number("default.replication.factor"),
             delete_topic_enable: file.is_true("delete.topic.enable"),
             idle_interval_ms: file.number("metadata.max.idle.interval.ms"),
+            linger_ms: static_configs
+                .get(LINGER)
+                .map_or(0, |_| file.number(LINGER)),
             supported_features: features.collect(),
             unstable_apis: file.is_true("unstable.api.versions.enable"),
             static_voters: BTreeSet::new(),
@@ -238,6 +244,7 @@ mod tests {
         assert_eq!(default.rebalance_interval_ms, Some(300_000));
         assert!(default.tokens.secret.is_none());
         let file = [
+            (LINGER, "25"),
             ("metadata.max.idle.interval.ms", "0 "),
             ("auto.leader.rebalance.enable", "FALSE"),
             ("broker.heartbeat.interval.ms", "-1"),
@@ -246,6 +253,7 @@ mod tests {
         let read = Settings::read(file.map(|(key, text)| (key.into(), text.into())).into());
         assert_eq!((read.idle_interval_ms, read.heartbeat_interval_ms), (0, 0));
         assert_eq!(read.rebalance_interval_ms, None);
+        assert_eq!((default.linger_ms, read.linger_ms), (0, 25));
         assert_eq!(read.tokens.secret.unwrap().0, "secret");
     }
 }

@@ -56,6 +56,8 @@ pub(super) const KEYS: &[Key] = &[
         .about("`host:port` of controllers through which this node finds the quorum"),
     key("controller.quorum.auto.join.enable", Boolean, "false")
         .about("Whether a formatted controller adds itself to the voters"),
+    key("controller.quorum.append.linger.ms", Int, "25").min(0)
+        .about("If the file sets it, the leader waits so long for more records; else not at all"),
     key("controller.quorum.election.timeout.ms", Int, "1000").min(0)
         .below(1, Unsupported, "repeats elections without end")
         // A vote is written to disk and travels to another machine and back.
@@ -311,7 +313,6 @@ pub(super) const PLUGINS: &[Key] = &[
 pub(super) const JAVA: &[Key] = &[
     key("controller.performance.always.log.threshold.ms", Long, "2000").min(0).internal(),
     key("controller.performance.sample.period.ms", Long, "60000").min(100).internal(),
-    key("controller.quorum.append.linger.ms", Int, "25").min(0),
     key("controller.socket.timeout.ms", Int, "30000"),
     key("internal.metadata.max.batch.size.in.bytes", Int, "8388608").internal(),
     key("kafka.metrics.polling.interval.secs", Int, "10").min(1),

@@ -180,7 +180,7 @@ impl Node {
             soft.safeguards.add_tally_to(&mut self.counters.comparisons);
         }
         if !self.disk.is_writing() {
-            self.propose(now, effects);
+            self.propose_after_linger(now, effects);
         }
     }
 
@@ -341,9 +341,12 @@ impl Node {
         self.counters.busy_us.add(microseconds);
     }
 
-    /// Gives an input to raft, after the records that were decided before.
+    /// Gives an input to raft, after the records that were decided before, unless they linger.
     pub(super) fn drive(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
-        self.propose(now, effects);
+        match self.raft.must_follow_proposals(&input) {
+            true => self.propose(now, effects),
+            false => self.propose_after_linger(now, effects),
+        }
         let mut outputs = Vec::new();
         let is_active = self.leading.is_active();
         for setting in leadership_inputs(&self.raft, self.published(), &self.settings, is_active) {

@@ -72,6 +72,22 @@ impl Raft {
         }
     }
 
+    /// Whether the state machine must propose its open batch before this input. A control record
+    /// would take the offsets of that batch, and a planned resignation would drop the batch.
+    pub fn must_follow_proposals(&self, input: &Input) -> bool {
+        match input {
+            Input::Request { request, .. } => matches!(
+                request,
+                Request::AddVoter(_) | Request::RemoveVoter(_) | Request::UpdateVoter(_)
+            ),
+            Input::Answered { .. } => self
+                .leadership()
+                .is_some_and(|leader| leader.change.is_in_progress()),
+            Input::UpgradeKraftVersion(_) | Input::Resign | Input::Shutdown => true,
+            _ => false,
+        }
+    }
+
     pub(super) fn process(&mut self, input: Input, step: &mut Step) {
         match input {
             Input::Request {

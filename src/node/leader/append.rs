@@ -27,7 +27,7 @@ impl Node {
             return;
         }
         let position = ScanPosition::default();
-        let writer = Writer::new(epoch);
+        let writer = Writer::new(epoch, self.settings.linger_ms);
         self.leading = Leading::Activating { writer, position };
         let voters = self.raft.voter_ids();
         let view = self.view(now, &voters);
@@ -188,9 +188,17 @@ impl Node {
         }
         self.metadata.end_decision(begin);
         if self.leading.writer().is_some_and(Writer::has_large_batch) {
-            self.propose(now, effects);
+            self.propose_after_linger(now, effects);
         }
         self.check_writing()
+    }
+
+    /// Gives the open batch to raft, unless the batch must still wait for more records.
+    pub(in crate::node) fn propose_after_linger(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let writer = self.leading.writer();
+        if writer.is_some_and(|writer| !writer.lingers(now.instant)) {
+            self.propose(now, effects);
+        }
     }
 
     /// Gives the open batch to raft.

@@ -24,6 +24,8 @@ pub(in crate::node) const BATCH_WAIT_MS_MAX: u64 = 5;
 /// It exists only while this node appends records, so nothing in it outlives a leadership.
 pub(in crate::node) struct Writer {
     epoch: Epoch,
+    /// A batch stays open for so long, unless it is full.
+    linger_ms: u64,
     /// Decided and replayed records that raft does not have yet.
     open_batch: Option<OpenBatch>,
     forks: Forks,
@@ -31,9 +33,10 @@ pub(in crate::node) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(epoch: Epoch) -> Self {
+    pub(super) fn new(epoch: Epoch, linger_ms: u64) -> Self {
         Self {
             epoch,
+            linger_ms,
             open_batch: None,
             forks: Forks::default(),
             deferred: Deferred::default(),
@@ -51,10 +54,17 @@ impl Writer {
 
     /// When the open batch is proposed at the latest.
     pub(in crate::node) fn deadline(&self) -> Instant {
+        let wait_ms = match self.linger_ms {
+            0 => BATCH_WAIT_MS_MAX,
+            linger_ms => linger_ms,
+        };
         let open = self.open_batch.as_ref();
-        open.map_or(Instant::NEVER, |it| {
-            it.since.instant.plus_ms(BATCH_WAIT_MS_MAX)
-        })
+        open.map_or(Instant::NEVER, |batch| batch.since.instant.plus_ms(wait_ms))
+    }
+
+    /// Whether the configured linger keeps the batch open.
+    pub(super) fn lingers(&self, now: Instant) -> bool {
+        self.linger_ms > 0 && now < self.deadline()
     }
 
     /// Whether periodic work has to wait for a commit.

@@ -97,6 +97,11 @@ impl VoterChange {
         first.unwrap_or(Instant::NEVER)
     }
 
+    /// Whether the response of a peer can lead to a new voter set.
+    pub(in crate::raft) fn is_in_progress(&self) -> bool {
+        self.pending.is_some() || !self.moves.is_empty()
+    }
+
     /// Whether a change is pending and has not timed out.
     pub(in crate::raft) fn is_pending(&self, now: Instant) -> bool {
         self.pending.is_some() && self.deadline() > now
