@@ -2,8 +2,7 @@
 //! harm disappears, in the situation that `docs/differences.md` lists for that rule.
 
 use kraftd::controller::Settings;
-use kraftd::controller::safeguards::AS_JAVA;
-use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, TRUSTED_DISKS};
+use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, PROTECTIONS, TRUSTED_DISKS};
 
 use crate::controller::settings;
 use crate::logs::Messages;
@@ -13,8 +12,12 @@ use crate::scene::{Action, Step};
 /// An outage that is longer by more heartbeat intervals is noticeable.
 const TOLERATED_TICKS: usize = 1;
 
-/// The keys that turn kraftd's rules off.
-const RULES: [&str; 3] = [TRUSTED_DISKS, CRASH_DETECTION, COMPARE_MS];
+/// The lines that turn one of kraftd's rules off each.
+const RULES: [(&str, &str); 3] = [
+    (TRUSTED_DISKS, "*"),
+    (CRASH_DETECTION, "false"),
+    (COMPARE_MS, "0"),
+];
 
 /// The worst comes last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -219,16 +222,18 @@ struct Case<'a> {
 
 impl Judge {
     pub(crate) fn new() -> Self {
+        Self::with(&[])
+    }
+
+    /// kraftd's file has these lines.
+    pub(crate) fn with(lines: &[(&str, &str)]) -> Self {
         let without = |off: usize| {
-            let is_off =
-                |key: &str| (0..RULES.len()).any(|at| off >> at & 1 == 1 && RULES[at] == key);
-            settings(&Vec::from_iter(
-                AS_JAVA.into_iter().filter(|(key, _)| is_off(key)),
-            ))
+            let chosen = (0..RULES.len()).filter(|at| off >> at & 1 == 1);
+            settings(&[lines, &Vec::from_iter(chosen.map(|at| RULES[at]))].concat())
         };
         Self {
-            kraftd: settings(&[]),
-            java: settings(&AS_JAVA),
+            kraftd: settings(lines),
+            java: settings(&[(PROTECTIONS, "false")]),
             partial: Vec::from_iter((0..1 << RULES.len()).map(without)),
         }
     }
@@ -278,7 +283,9 @@ impl Judge {
     /// one must be in its situation, and the second one must explain the rest.
     fn cause(&self, case: &Case<'_>, off: usize, ours: &Fate) -> Option<Exception> {
         let mut changes = Vec::new();
-        for (bit, rule) in RULES
+        let keeps_sessions = case.stage.variant.allows_unclean
+            && !self.kraftd.static_configs.contains_key(CRASH_DETECTION);
+        for (bit, (rule, _)) in RULES
             .into_iter()
             .enumerate()
             .filter(|(bit, _)| off >> bit & 1 == 0)
@@ -289,6 +296,7 @@ impl Judge {
                 TRUSTED_DISKS => ours
                     .is_due_to_hold(case.java)
                     .then_some(Exception::HeldDisk),
+                CRASH_DETECTION if keeps_sessions => None,
                 CRASH_DETECTION => {
                     self.is_due_to_timing(case, ours)
                         .then(|| match ours.harm(case.java) {

@@ -1,5 +1,7 @@
 //! Scenes in which a careless comparison of the logs elects the wrong replica.
 
+use kraftd::keys::CRASH_DETECTION;
+
 use crate::judge::{Exception, Harm, Judge, Verdict};
 use crate::play::{COMPARE_TICKS, Fate, MINUTE_TICKS, Stage};
 use crate::scene::Action::{self, *};
@@ -33,7 +35,31 @@ fn fates_with(
     allows_unclean: bool,
     actions: &[(Action, i32)],
 ) -> [(Fate, Fate, Verdict); 2] {
-    let (judge, steps) = (Judge::new(), steps(actions));
+    fates_by(&Judge::new(), replicas, min_isr, allows_unclean, actions)
+}
+
+/// Three replicas with unclean elections, where only a key causes an early fencing.
+fn fates_with_early_fencing(
+    min_isr: usize,
+    actions: &[(Action, i32)],
+) -> [(Fate, Fate, Verdict); 2] {
+    fates_by(
+        &Judge::with(&[(CRASH_DETECTION, "true")]),
+        3,
+        min_isr,
+        true,
+        actions,
+    )
+}
+
+fn fates_by(
+    judge: &Judge,
+    replicas: i32,
+    min_isr: usize,
+    allows_unclean: bool,
+    actions: &[(Action, i32)],
+) -> [(Fate, Fate, Verdict); 2] {
+    let steps = steps(actions);
     [false, true].map(|has_elr| {
         let variant = Variant {
             replicas,
@@ -220,7 +246,7 @@ fn earlier_fencing_and_a_wait_are_two_listed_exceptions() {
         (StartWithoutTail, 3),
         (StartWithoutEpochs, 1),
     ];
-    let [_, (ours, java, verdict)] = fates_with(3, 2, true, &scene);
+    let [_, (ours, java, verdict)] = fates_with_early_fencing(2, &scene);
     assert_eq!((ours.kept & 0b11, java.kept & 0b11), (0b01, 0b11));
     assert!(matches!(verdict, Verdict::Excepted(Harm::LostMessages, _)));
 }
@@ -310,9 +336,12 @@ fn choice_that_hangs_before_the_wait_is_a_listed_exception() {
 
 /// Java acknowledges nothing while the crashed broker 1 counts as in sync.
 #[test]
-fn loss_of_the_writes_after_an_early_fencing_is_a_listed_exception() {
+fn unclean_election_loses_further_writes_only_with_the_key() {
     let scene = [(Crash, 1), (Crash, 2), (Crash, 3), LATER, (Start, 1)];
-    for (ours, java, verdict) in fates_with(3, 2, true, &scene) {
+    for (ours, java, _) in fates_with(3, 2, true, &scene) {
+        assert_eq!((ours.erased(), java.erased()), (0, 0));
+    }
+    for (ours, java, verdict) in fates_with_early_fencing(2, &scene) {
         assert_eq!((ours.erased().count_ones(), java.erased()), (1, 0));
         assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
     }
@@ -328,7 +357,7 @@ fn last_leader_that_returns_during_the_wait_is_a_listed_exception() {
         (StartTrimmed, 3),
         (StartWithoutTail, 2),
     ];
-    let [_, (ours, java, verdict)] = fates(3, true, &[power_cut, starts].concat());
+    let [_, (ours, java, verdict)] = fates_with_early_fencing(1, &[power_cut, starts].concat());
     assert_eq!((ours.leaders % 100, java.leaders % 10), (33, 2));
     assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
 }

@@ -14,6 +14,7 @@ use super::facts::source::SourceKind;
 use super::facts::subject::Subject;
 use super::facts::survey::{Scope, Survey};
 use super::finding::{Finding, Severity};
+use super::protections::mode::JavaMode;
 use super::remedies::explain::explain_topic;
 use super::verdict::Verdict;
 use crate::types::format::{count, examples, form, list};
@@ -58,6 +59,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         explanations: explain_topic(subject),
         unchecked: unchecked.collect(),
         gaps: gap_lines(subject, &gaps),
+        mode: JavaMode::of(subject.policy()),
     };
     summarize(subject, &mut verdict);
     verdict

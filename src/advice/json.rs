@@ -78,6 +78,7 @@ pub fn document<'a>(
         "explanations": null,
         "sharedRemedies": shared(verdict, at),
         "accepted": Value::from_iter(verdict.accepted.iter().map(accepted)),
+        "mode": verdict.mode.as_ref().map(ToString::to_string),
         "unchecked": verdict.gaps,
         "uncheckedChecks": Value::from_iter(verdict.unchecked.iter().map(|check| check.name())),
     });

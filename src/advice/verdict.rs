@@ -6,6 +6,7 @@ use super::checks::table::Check;
 use super::facts::condition::Condition;
 use super::facts::listed::Listed;
 use super::finding::{Finding, Severity};
+use super::protections::mode::JavaMode;
 use super::remedies::Shared;
 use super::remedies::explain::Explanation;
 use crate::types::format::{count, list};
@@ -23,6 +24,7 @@ pub struct Verdict {
     pub(super) explanations: Vec<Explanation>,
     pub(super) unchecked: Vec<Check>,
     pub(super) gaps: Vec<String>,
+    pub(super) mode: Option<JavaMode>,
 }
 
 impl Verdict {
@@ -68,6 +70,11 @@ impl Verdict {
     /// The findings that the user has accepted. They are not among the others.
     pub fn accepted(&self) -> &[Finding] {
         &self.accepted
+    }
+
+    /// `None` with the default protections.
+    pub fn mode_line(&self) -> Option<String> {
+        self.mode.as_ref().map(|mode| format!("Mode: {mode}."))
     }
 
     pub fn accepted_line(&self) -> Option<String> {

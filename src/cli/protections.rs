@@ -19,7 +19,8 @@ use crate::types::{Failure, FailureKind};
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
 kraftd protections --json: one object
-  state                  on, off or unknown: the worst of all expected protections
+  state                  on, off or unknown: the worst of all expected protections;
+                         unused if all voters have kraftd.protections.enable=false
   protections            each with name, purpose, optional and voters
     voters               each with id, state (on, off, unknown or unused), reason and remedy
 ";
@@ -130,15 +131,26 @@ fn text(table: &Table, is_of_file: bool) -> String {
             out.prose(2, &gap.example.remedy);
         }
     }
-    if table.force() == Force::On {
-        let who = if is_of_file {
-            "With this file, kraftd has"
-        } else {
-            "All voters have"
-        };
-        let rest = "The unused ones are optional: see docs/guide/protections.md";
+    for limit in table.limits() {
         out.row("");
-        out.prose(0, &format!("{who} all default protections. {rest}"));
+        out.prose(
+            0,
+            &format!("{}, but {}.", limit.headline(), limit.example.reason),
+        );
     }
+    let what = match table.force() {
+        Force::On => "all default protections. The unused ones are optional",
+        Force::Unused => {
+            "Java's partition elections, apart from the protections that are on. \
+             kraftd.protections.enable=false turns the others off"
+        }
+        Force::Off | Force::Unknown => return out.out,
+    };
+    let who = match is_of_file {
+        true => "With this file, kraftd has",
+        false => "All voters have",
+    };
+    out.row("");
+    out.prose(0, &format!("{who} {what}: see docs/guide/protections.md"));
     out.out
 }

@@ -37,6 +37,7 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
   reasons                the findings without advice, and their effects: {severity, text, command}
   brokers, topics, partitions   counts of the whole cluster: total, fenced, and as in affected
   accepted               {check, severity, text} of the findings that --ignore has taken out
+  mode                   a text if kraftd.protections.enable is known to be false, else null
   unchecked              the facts that are missing, in one text for each reason
   uncheckedChecks        the names of the checks that need those facts
   assumedMinIsr          used where the metadata has no min.insync.replicas

@@ -101,7 +101,11 @@ impl Report<'_> {
             self.out.titled(Severity::Degraded, "Possible loss:", &text);
             self.details(finding, 2);
         }
-        if let Some(line) = verdict.accepted_line() {
+        for line in verdict
+            .mode_line()
+            .into_iter()
+            .chain(verdict.accepted_line())
+        {
             self.out.prose(0, &line);
         }
         for what in verdict.gaps() {

@@ -35,7 +35,7 @@ pub fn decide(
         Request::ControllerRegistration(body) => register_controller::decide(view, &body),
         Request::AlterClientQuotas(body) => quotas::decide(view, &body),
         Request::AlterUserScramCredentials(body) => scram::decide(view, &body),
-        Request::AlterConfigs(body) => configs::legacy::decide(view, context, &body),
+        Request::AlterConfigs(body) => configs::legacy::decide(view, soft, context, &body),
         Request::CreateDelegationToken(body) => tokens::create(view, soft, version, context, &body),
         Request::CreateAcls(body) => acls::create(view, soft, &body),
         Request::CreatePartitions(body) => {
@@ -47,7 +47,7 @@ pub fn decide(
         Request::ElectLeaders(body) => elect_leaders::decide(view, soft, body),
         Request::ExpireDelegationToken(body) => Ok(tokens::expire(view, soft, context, &body)),
         Request::IncrementalAlterConfigs(body) => {
-            configs::incremental::decide(view, context, &body)
+            configs::incremental::decide(view, soft, context, &body)
         }
         Request::UnregisterBroker(body) => unregister::broker(view, soft, &body),
         Request::UnregisterController(body) => unregister::controller(view, &body),

@@ -13,6 +13,7 @@ pub const BLOCKS_ALL: &str = "blocks all connections";
 // The keys of kraftd that can change while the node runs.
 pub const SHUTDOWN_GUARD: &str = "kraftd.shutdown.guard.ms";
 pub const LEADERSHIP: &str = "kraftd.leadership";
+pub const PROTECTIONS: &str = "kraftd.protections.enable";
 pub const CRASH_DETECTION: &str = "kraftd.broker.crash.detection";
 pub const TRUSTED_DISKS: &str = "kraftd.trusted.disk.brokers";
 pub const COMPARE_MS: &str = "kraftd.election.compare.ms";
@@ -196,8 +197,10 @@ pub(super) const KEYS: &[Key] = &[
         .about("`avoid`: this voter leads only while no other one can; `prefer`: it takes over"),
     key(SHUTDOWN_GUARD, Int, "0").range(0, 240_000).cluster_wide()
         .about("Longest time for which an unsafe shutdown of a broker is held back; 0: never"),
-    key(CRASH_DETECTION, Boolean, "true").cluster_wide()
-        .about("Fence a broker at once when its connections close and its port refuses"),
+    key(PROTECTIONS, Boolean, "true").cluster_wide()
+        .about("`false`: Java's partition elections, except where another key is set"),
+    unset(CRASH_DETECTION, Boolean).cluster_wide()
+        .about("Fence a crashed broker at once; if not set, not beside unclean elections"),
     key(TRUSTED_DISKS, List, "").rule(Rule::BrokerIdsOrAll).cluster_wide()
         .about("Brokers whose replicas may lead from a new log directory; `*`: all, as in Kafka"),
     unset(COMPARE_MS, Int).range(0, 86_400_000).cluster_wide()

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::logins::Logins;
 use super::parts;
+use crate::advice::protections::exemption::Exemption;
 use crate::advice::protections::judge::{Means, without_directory_ids};
 use crate::advice::protections::rights::{Doubts, doubts, sample, untried};
 use crate::config::Config;
@@ -37,7 +38,7 @@ fn trier(policy: Policy<'_>, login: &PeerSettings, cluster_id: &str) -> Trier {
         cluster_id: cluster_id.to_owned(),
         listener: policy.value(BROKER_CLIENT_LISTENER).map(str::to_owned),
         probes_ports: policy.detects_crashes(),
-        sends_queries: policy.compare_ms() > 0,
+        sends_queries: policy.sends_queries(),
         reads_disks: policy.sick_action() != Action::Off,
     }
 }
@@ -119,6 +120,7 @@ pub async fn try_file(
         trials: &trials,
         doubts,
         without_ids,
+        exemption: Exemption::find(image, &settings).as_ref(),
     }
     .standings())
 }
@@ -262,11 +264,30 @@ impl Scan {
     }
 }
 
+/// The last search for exempt brokers.
+#[derive(Default)]
+struct ExemptionScan {
+    found: Option<Exemption>,
+    next: Option<Instant>,
+}
+
+impl ExemptionScan {
+    /// The search repeats so rarely that it takes about a thousandth of a core.
+    fn renewed(&mut self, image: &Image, settings: &Settings) -> Option<&Exemption> {
+        let start = Instant::now();
+        if self.next.is_none_or(|next| next <= start) {
+            self.found = Exemption::find(image, settings);
+            self.next = Some(start + (1_000 * start.elapsed()).min(4 * RETRY));
+        }
+        self.found.as_ref()
+    }
+}
+
 /// Runs until the node ends. A slow broker delays further trials, but not the verdicts.
 pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &PeerSettings) {
     let (mut trials, mut rights, mut switches) = (Trials::default(), None, None);
     let (mut scan, mut running) = (Scan::default(), JoinSet::<(Arc<Broker>, Trial)>::new());
-    let mut is_outdated = false;
+    let (mut is_outdated, mut exempt) = (false, ExemptionScan::default());
     loop {
         sleep(PAUSE).await;
         let Some(live) = live.upgrade() else { return };
@@ -306,6 +327,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             trials: &trials.results,
             doubts: &scan.doubts,
             without_ids: &scan.without_ids,
+            exemption: exempt.renewed(image, settings),
         };
         live.set_protections(means.standings());
         let due = image

@@ -56,6 +56,11 @@ impl Protection {
         }
     }
 
+    /// Whether it only names a problem, and changes nothing.
+    pub const fn is_report(self) -> bool {
+        matches!(self, Self::SickReport | Self::OutageReport)
+    }
+
     /// Whether it is off unless the operator chooses it.
     pub const fn is_optional(self) -> bool {
         matches!(
@@ -71,7 +76,7 @@ pub enum Force {
     Off = 0,
     Unknown = 1,
     On = 2,
-    /// An optional protection that the operator has not chosen.
+    /// The operator has not chosen it: it is optional, or `kraftd.protections.enable` is false.
     Unused = 3,
 }
 
@@ -88,7 +93,7 @@ impl Force {
 pub struct Standing {
     pub protection: Protection,
     pub force: Force,
-    /// A clause; empty if the protection is on.
+    /// A clause. If the protection is on, its limit or nothing.
     pub reason: String,
     /// Sentences, or nothing.
     pub remedy: String,

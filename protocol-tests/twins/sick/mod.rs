@@ -6,8 +6,7 @@ mod scene;
 
 use std::collections::BTreeMap;
 
-use kraftd::controller::safeguards::AS_JAVA;
-use kraftd::keys::SICK_ACTION;
+use kraftd::keys::{COMPARE_MS, PROTECTIONS, SICK_ACTION};
 
 use crate::controller::settings;
 use crate::play::{COMPARE_TICKS, Stage};
@@ -92,13 +91,14 @@ fn failover_is_worse_than_java_only_in_the_listed_exceptions() {
         Ok(_) => [1, 7, 3_001],
         Err(_) => [3, 307, 60_013],
     };
-    let (java, mut tally) = (settings(&AS_JAVA), BTreeMap::new());
+    let (java, mut tally) = (settings(&[(PROTECTIONS, "false")]), BTreeMap::new());
     let scenes = [1, 2, 3].map(scene::scenes);
     let variants = Variant::all().filter(|it| it.has_directory_ids && !it.allows_unclean);
     let variants = variants.flat_map(|it| [(it, false), (it, true)]);
     for (phase, (variant, has_login)) in variants.enumerate() {
-        let lines = &AS_JAVA[usize::from(has_login)..];
-        let kraftd = settings(&[lines, &[(SICK_ACTION, "failover")]].concat());
+        let mut lines = vec![(PROTECTIONS, "false"), (SICK_ACTION, "failover")];
+        lines.extend((!has_login).then_some((COMPARE_MS, "0")));
+        let kraftd = settings(&lines);
         let stage = Stage::new(variant, &java);
         let all = scenes.iter().zip(strides);
         for steps in

@@ -131,7 +131,8 @@ fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
     let (image, quorum) = (subject.image(), subject.quorum());
     quorum
         .leader
-        .filter(|it| !quorum.java_voters.contains(it) && image.brokers().len() > 1)?;
+        .filter(|it| !quorum.java_voters.contains(it) && image.brokers().len() > 1)
+        .filter(|_| !subject.policy().implies_off(TRUSTED_DISKS))?;
     let blind = image.brokers().values().filter(|it| {
         let load = subject.counts.brokers.get(&it.id.0);
         it.directories.len() != 1 && load.is_some_and(Load::has_replicas_without_directory)
@@ -155,7 +156,11 @@ fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
-    let value = subject.setting(TRUSTED_DISKS)?;
+    // A value in the file is a lasting choice, and so is one without the protections.
+    let policy = subject.policy();
+    let value = policy
+        .dynamic(TRUSTED_DISKS)
+        .filter(|list| !list.is_empty() && policy.protects())?;
     let text = format!(
         "An empty disk may lead, and erase the other replicas: {TRUSTED_DISKS}={}.",
         quote(value)
@@ -320,6 +325,9 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
 /// One finding for each kind of obstacle, with the details of its first broker.
 fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
     use NoteKind::*;
+    if subject.policy().compare_ms() == 0 {
+        return Vec::new();
+    }
     let finding = |kind| {
         let (cause, cure) = obstacle(kind, &subject.notes(kind).next()?.note.to_string());
         subject

@@ -102,10 +102,10 @@ fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Acti
     })
 }
 
-/// Whether the active controller is known to fence a crashed broker before its session ends.
+/// Whether the active controller is known to fence early, also beside unclean elections.
 fn fences_early(subject: &Subject<'_>) -> bool {
     let quorum = subject.quorum();
-    quorum.leader.is_some() && !quorum.is_led_by_java() && subject.policy().detects_crashes()
+    quorum.leader.is_some() && !quorum.is_led_by_java() && subject.policy().detects_all_crashes()
 }
 
 /// The accepted topics get a finding of their own.
@@ -158,8 +158,8 @@ fn of_weakness(
         Weakness::UncleanElection if fences_early(subject) => format!(
             "{advice} If all replicas crash within seconds, such an election can also lose \
              the writes that kraftd's early fencing allowed in between. \
-             {CRASH_DETECTION}=false turns that fencing off; writes then wait until the \
-             session of a crashed broker ends."
+             Without {CRASH_DETECTION}=true, the brokers of such a topic keep their \
+             session after a crash; writes then wait until that session ends."
         ),
         _ => advice.to_owned(),
     };

@@ -239,7 +239,7 @@ impl Subject<'_> {
         let policy = self.policy();
         let is_off = self.facts.node.as_ref().is_some_and(|node| {
             policy.sick_action() == Action::Off
-                || (policy.compare_ms() == 0 && !node.status.only_observes)
+                || (!policy.sends_queries() && !node.status.only_observes)
         });
         match reason {
             Reason::NotAsked if is_off => Reason::TurnedOff,

@@ -192,7 +192,7 @@ impl QuorumView {
         ];
         let policy = Policy::resolve(image, self);
         (self.is_led_by_java()
-            || policy.compare_ms() == 0
+            || !policy.sends_queries()
             || self.notes.iter().any(|it| obstacles.contains(&it.kind())))
             && policy.sick_action() != Action::Off
             && image.brokers().len() > 1

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::exemption::Exemption;
 use super::rights::{self, Doubts, Rights};
 use crate::advice::facts::subject;
 use crate::controller::levels::metadata_version;
@@ -11,7 +12,7 @@ use crate::controller::security::authorize::AuthorizerRules;
 use crate::image::Image;
 use crate::keys::{
     BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTED_TOPICS,
-    SHUTDOWN_GUARD, SICK_ACTION, TRUSTED_DISKS,
+    PROTECTIONS, SHUTDOWN_GUARD, SICK_ACTION, TRUSTED_DISKS,
 };
 use crate::types::format::{examples, form};
 use crate::types::ids::DIR_MIGRATING;
@@ -41,6 +42,9 @@ pub fn without_directory_ids(image: &Image) -> Vec<i32> {
     found.sort_unstable();
     found
 }
+
+const SAME_MODE: &str =
+    "Give all voters the same kraftd.protections.enable: see docs/guide/switch.md";
 
 /// Why a protection is not on.
 struct Lack {
@@ -73,14 +77,24 @@ pub struct Means<'a> {
     pub doubts: &'a Doubts,
     /// The result of [`without_directory_ids`].
     pub without_ids: &'a [i32],
+    pub exemption: Option<&'a Exemption>,
 }
 
 impl Means<'_> {
     pub fn standings(&self) -> Vec<Standing> {
         Vec::from_iter(Protection::ALL.map(|protection| {
-            let lack = self.check(protection).err().unwrap_or(Lack {
+            let checked =
+                self.check(protection)
+                    .or_else(|found| match self.is_declined(protection) {
+                        true => lack(Force::Unused, format!("{PROTECTIONS}=false"), SAME_MODE),
+                        false => Err(found),
+                    });
+            let limit = self
+                .exemption
+                .filter(|_| protection == Protection::CrashDetection);
+            let lack = checked.err().unwrap_or_else(|| Lack {
                 force: Force::On,
-                reason: String::new(),
+                reason: limit.map(Exemption::clause).unwrap_or_default(),
                 remedy: String::new(),
             });
             let Lack {
@@ -97,6 +111,25 @@ impl Means<'_> {
         }))
     }
 
+    /// With Java's elections, the operator expects only what a further key asks for.
+    fn is_declined(&self, protection: Protection) -> bool {
+        let policy = self.policy;
+        let keys = [BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER];
+        let has_login = keys.into_iter().any(|key| policy.value(key).is_some());
+        let is_requested = match protection {
+            Protection::BestCopy => policy.compare_ms() > 0,
+            Protection::CrashDetection => policy.detects_crashes(),
+            Protection::ReplacedDisks => policy.holds_disks(),
+            Protection::SickReport | Protection::OutageReport => {
+                has_login && policy.sends_queries() && policy.sick_action() != Action::Off
+            }
+            Protection::SickFailover | Protection::ShutdownGuard | Protection::ProtectedTopics => {
+                true
+            }
+        };
+        !policy.protects() && !is_requested
+    }
+
     fn check(&self, protection: Protection) -> Checked {
         let policy = self.policy;
         let chosen = |is_set: bool, line: String| match is_set {
@@ -104,7 +137,10 @@ impl Means<'_> {
             false => lack(Force::Unused, "it is optional", format!("Set {line}.")),
         };
         match protection {
-            Protection::BestCopy => self.check_logs(true),
+            Protection::BestCopy => {
+                self.check_key(COMPARE_MS, policy.compare_ms() > 0)?;
+                self.check_logs(true)
+            }
             Protection::CrashDetection => self.check_ports(),
             Protection::ReplacedDisks => self.check_directories(),
             Protection::SickReport => self.check_watch(true),
@@ -208,7 +244,7 @@ impl Means<'_> {
     }
 
     fn check_logs(&self, needs_read: bool) -> Checked {
-        self.check_key(COMPARE_MS, self.policy.compare_ms() > 0)?;
+        self.check_key(COMPARE_MS, self.policy.sends_queries())?;
         let obstacles = self.trials().filter_map(|trial| trial.obstacle.as_ref());
         let counts = |obstacle: &&Obstacle| needs_read || !matches!(obstacle, Obstacle::NoRead(_));
         if let Some(first) = { obstacles }.find(counts) {

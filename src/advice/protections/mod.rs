@@ -1,6 +1,8 @@
 //! Which protections are in force at each voter. Any of them can lead after a failover.
 
+pub mod exemption;
 pub mod judge;
+pub mod mode;
 pub mod rights;
 
 use std::collections::BTreeMap;
@@ -78,21 +80,46 @@ impl Table {
             .map(move |(id, column)| (*id, &column[protection as usize]))
     }
 
-    /// An optional protection counts once any voter has it set.
+    /// Whether all voters that have answered elect as Java does, and one of them runs kraftd.
+    fn has_java_mode(&self) -> bool {
+        let has_declined = |column: &Vec<Standing>| {
+            let mut defaults = column.iter().filter(|own| !own.protection.is_optional());
+            defaults.any(|own| own.force == Force::Unused)
+        };
+        let agrees = |(id, column): (&NodeId, &Vec<Standing>)| {
+            let is_silent = column.iter().all(|own| own.force == Force::Unknown);
+            has_declined(column) || self.is_java(*id) || is_silent
+        };
+        self.0.values().any(has_declined) && self.0.iter().all(agrees)
+    }
+
+    /// A protection that is no default of the mode counts once any voter has it set.
     fn is_expected(&self, protection: Protection) -> bool {
         let is_set = |(_, standing): (_, &Standing)| standing.force == Force::On;
-        !protection.is_optional() || self.row(protection).any(is_set)
+        let is_default = !protection.is_optional() && !self.has_java_mode();
+        is_default || (!protection.is_report() && self.row(protection).any(is_set))
     }
 
     /// The expected protections that are not on, the worst first.
     pub fn gaps(&self) -> Vec<Gap<'_>> {
+        self.group(|id, standing| match standing.force {
+            Force::On => false,
+            Force::Off if !self.is_java(id) => true,
+            Force::Unknown if !standing.protection.is_optional() => true,
+            _ => self.is_expected(standing.protection),
+        })
+    }
+
+    /// The protections that are on, but not for everything. They cause no finding.
+    pub fn limits(&self) -> Vec<Gap<'_>> {
+        self.group(|_, standing| standing.force == Force::On && !standing.reason.is_empty())
+    }
+
+    fn group(&self, is_wanted: impl Fn(NodeId, &Standing) -> bool) -> Vec<Gap<'_>> {
         let mut gaps = Vec::<Gap<'_>>::new();
         for protection in Protection::ALL {
-            let is_lacking = |(id, standing): &(NodeId, &Standing)| {
-                let is_chosen = !self.is_java(*id) && standing.force == Force::Off;
-                standing.force != Force::On && (self.is_expected(protection) || is_chosen)
-            };
-            let mut rest = Vec::from_iter(self.row(protection).filter(is_lacking));
+            let mut rest = Vec::from_iter(self.row(protection));
+            rest.retain(|(id, standing)| is_wanted(*id, standing));
             while let Some(&(_, example)) = rest.first() {
                 let alike = rest.extract_if(.., |(_, other)| other.is_alike(example));
                 let voters = Vec::from_iter(alike.map(|(id, _)| id));
@@ -116,12 +143,13 @@ impl Table {
         self.0[&id].iter().all(|standing| standing.remedy == SWITCH)
     }
 
-    /// Off if an expected protection is missing anywhere.
+    /// Off if an expected protection is missing anywhere. Unused with Java's elections.
     pub fn force(&self) -> Force {
         match self.gaps().first().map(|gap| gap.example.force) {
             _ if self.0.is_empty() => Force::Unknown,
             Some(Force::Unknown) => Force::Unknown,
             Some(_) => Force::Off,
+            None if self.has_java_mode() => Force::Unused,
             None => Force::On,
         }
     }
@@ -149,13 +177,17 @@ impl Table {
 }
 
 impl QuorumView {
+    /// What this voter has reported.
+    pub fn force_at(&self, voter: NodeId, protection: Protection) -> Option<Force> {
+        let mut own = self.protections.get(&voter)?.iter();
+        Some(
+            own.find(|standing| standing.protection == protection)?
+                .force,
+        )
+    }
+
     pub(super) fn leader_has(&self, protection: Protection) -> bool {
-        let mut own = self
-            .leader
-            .iter()
-            .filter_map(|id| self.protections.get(id))
-            .flat_map(|all| all.iter());
-        own.any(|standing| (standing.protection, standing.force) == (protection, Force::On))
+        self.leader.and_then(|id| self.force_at(id, protection)) == Some(Force::On)
     }
 }
 

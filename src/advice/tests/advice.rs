@@ -73,6 +73,8 @@ fn unclean_election_names_the_early_fencing_only_where_it_is_on() {
     cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
     assert!(!names_key(&cluster));
     cluster.facts.quorum.leader = Some(NodeId(9));
+    assert!(!names_key(&cluster));
+    cluster.facts.quorum.notes = vec![BrokerNote::setting(key, "true")];
     assert!(names_key(&cluster));
     cluster.facts.quorum.notes = vec![BrokerNote::setting(key, "false")];
     assert!(!names_key(&cluster));

@@ -4,9 +4,14 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::advice::protections::Table;
+use crate::advice::protections::exemption::Exemption;
 use crate::advice::protections::judge::Means;
+use crate::controller::Settings;
 use crate::controller::safeguards::Policy;
-use crate::keys::{COMPARE_MS, SICK_ACTION, TRUSTED_DISKS};
+use crate::keys::{
+    BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTIONS, SICK_ACTION, TRUSTED_DISKS,
+};
+use crate::types::BrokerNote;
 use crate::types::log_end::QueryFailure;
 use crate::types::protection::{Force, Obstacle, Standing, Trial};
 
@@ -30,6 +35,7 @@ fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
         trials: &trials,
         doubts: &BTreeMap::new(),
         without_ids: &[],
+        exemption: Exemption::find(&cluster.image, &Settings::default()).as_ref(),
     }
     .standings()
 }
@@ -138,4 +144,127 @@ fn standby_without_a_protection_counts_but_a_silent_one_is_no_alarm() {
     cluster.facts.quorum.protections.clear();
     cluster.facts.quorum.java_voters = vec![NodeId(11), NodeId(12)];
     assert_eq!(line(&cluster), (Force::Off, String::new()));
+}
+
+fn without_access() -> Trial {
+    Trial {
+        obstacle: Some(Obstacle::NoListener),
+        ..Trial::default()
+    }
+}
+
+/// The leader's file turns the protections off, and has these further lines.
+fn opted_out(lines: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::new("--");
+    let lines = lines.iter().chain(&[(PROTECTIONS, "false")]);
+    cluster.facts.quorum.notes =
+        Vec::from_iter(lines.map(|(key, value)| BrokerNote::setting(key, value)));
+    cluster
+}
+
+#[test]
+fn java_mode_expects_only_what_a_further_key_asks_for() {
+    let login = [(BROKER_CLIENT_LISTENER, "CLIENT")];
+    for (lines, trial, expected) in [
+        (&[][..], passed(), "unused unused unused on on unused"),
+        (
+            &[],
+            without_access(),
+            "unused unused unused unused unused unused",
+        ),
+        (
+            &login,
+            without_access(),
+            "unused unused unused off off unused",
+        ),
+        (
+            &[(COMPARE_MS, "0")],
+            passed(),
+            "unused unused unused unused unused unused",
+        ),
+        (
+            &[(COMPARE_MS, "9")],
+            without_access(),
+            "off unused unused unused unused unused",
+        ),
+        (
+            &[(CRASH_DETECTION, "true")],
+            passed(),
+            "unused on unused on on unused",
+        ),
+        (
+            &[(TRUSTED_DISKS, "")],
+            passed(),
+            "unused unused on on on unused",
+        ),
+        (
+            &[(SICK_ACTION, "failover")],
+            passed(),
+            "unused unused unused on on on",
+        ),
+    ] {
+        assert_eq!(
+            states(&standings(&opted_out(lines), Some(trial))),
+            expected,
+            "{lines:?}"
+        );
+    }
+}
+
+#[test]
+fn java_mode_is_no_finding_unless_the_voters_differ() {
+    let blind = standings(&opted_out(&[]), Some(without_access()));
+    let seeing = standings(&opted_out(&[]), Some(passed()));
+    let protecting = standings(&Cluster::new("--"), Some(passed()));
+    for (second, is_java, expected) in [
+        (Some(&blind), false, Force::Unused),
+        (Some(&seeing), false, Force::Unused),
+        (None, true, Force::Unused),
+        (None, false, Force::Unknown),
+        (Some(&protecting), false, Force::Off),
+    ] {
+        let mut cluster = opted_out(&[]);
+        let quorum = &mut cluster.facts.quorum;
+        quorum.voters = vec![member(11, 0), member(12, 0)];
+        quorum.java_voters.extend(is_java.then_some(NodeId(12)));
+        quorum.protections.insert(NodeId(11), blind[..].into());
+        quorum
+            .protections
+            .extend(second.map(|own| (NodeId(12), own[..].into())));
+        assert_eq!(Table::of(quorum).force(), expected);
+        assert_eq!(
+            cluster.checks().contains(&"protection-off"),
+            expected == Force::Off
+        );
+    }
+}
+
+#[test]
+fn mode_line_names_the_keys_that_override_the_mode() {
+    let line = |cluster: Cluster| cluster.verdict(Scope::Cluster).mode_line();
+    assert_eq!(line(Cluster::new("--")), None);
+    assert_eq!(
+        line(opted_out(&[(CRASH_DETECTION, "true"), (COMPARE_MS, "0")])).unwrap(),
+        "Mode: Java's partition elections (kraftd.protections.enable=false), except for \
+         kraftd.broker.crash.detection=true."
+    );
+}
+
+#[test]
+fn exempt_brokers_are_named_without_a_gap() {
+    let mut cluster = Cluster::new("--");
+    for (name, replicas) in [("alone", &[1][..]), ("logs", &[1, 2])] {
+        cluster.topic(name, &[replicas]);
+        cluster.set(configs::TOPIC, name, UNCLEAN, "true");
+    }
+    let table =
+        |cluster: &Cluster| Table([(NodeId(11), standings(cluster, Some(passed())))].into());
+    assert_eq!(table(&cluster).force(), Force::On);
+    let reason = table(&cluster).limits()[0].example.reason.clone();
+    assert!(
+        reason.starts_with("brokers 1, 2 ") && reason.contains(" logs "),
+        "{reason}"
+    );
+    cluster.set(configs::BROKER, "", CRASH_DETECTION, "true");
+    assert!(table(&cluster).limits().is_empty());
 }

@@ -57,6 +57,7 @@ fn remedy(acls: &str, what: &str, keys: &str) -> String {
         trials: &BTreeMap::from([(1, trial(keys[0])), (2, trial(keys[1]))]),
         doubts: &BTreeMap::new(),
         without_ids: &[],
+        exemption: None,
     };
     let standing = means.standings().remove(Protection::OutageReport as usize);
     standing.remedy
@@ -152,6 +153,7 @@ fn best_copy(cluster: &Cluster, trial: &Trial) -> Force {
         trials: &BTreeMap::from([(1, trial.clone()), (2, Trial::default())]),
         doubts: &doubts(&cluster.image, Some("k")),
         without_ids: &[],
+        exemption: None,
     };
     means.standings()[Protection::BestCopy as usize].force
 }

@@ -9,7 +9,7 @@ use super::dynamic::{Level, why_ignored};
 use super::{client_metrics, group, places, releases, topic};
 use crate::controller::security::authorize::{Operation, Resource, denied};
 use crate::controller::topics::topic_names;
-use crate::controller::{Context, View, bounded, bounded_items, levels};
+use crate::controller::{Context, SoftState, View, bounded, bounded_items, levels};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
 use crate::keys::{self, Mode, split_list};
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
@@ -45,6 +45,7 @@ pub(super) struct Altered<'a> {
 /// `POLICY_VIOLATION` when the request is too large.
 pub(super) fn each<'a, C: 'a>(
     view: &View<'_>,
+    soft: &SoftState,
     context: &Context,
     resources: impl ExactSizeIterator<Item = (Named<'a>, &'a [C])>,
     change: impl Fn(&ConfigResource, &[C]) -> Result<Vec<VersionedRecord>, ApiError>,
@@ -80,7 +81,9 @@ pub(super) fn each<'a, C: 'a>(
             }
             Some(altered) => may_alter(view, context, kind, name).and_then(|()| {
                 let name = name.to_owned();
-                change(&ConfigResource { kind, name }, altered)
+                let made = change(&ConfigResource { kind, name }, altered)?;
+                soft.safeguards.check_opt_out(view, &soft.brokers, &made)?;
+                Ok(made)
             }),
         };
         outcomes.push(((kind, name), made.map(|made| records.extend(made))));

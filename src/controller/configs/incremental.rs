@@ -9,7 +9,7 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterC
 use kafka_protocol::protocol::StrBytes;
 
 use super::{alter, places};
-use crate::controller::{Context, Decision, Reply, View};
+use crate::controller::{Context, Decision, Reply, SoftState, View};
 use crate::image::{ConfigResource, configs};
 use crate::keys::{self as keys, Kind};
 use crate::records::VersionedRecord;
@@ -56,6 +56,7 @@ pub type Operations = IndexMap<String, Operation>;
 /// `POLICY_VIOLATION` when the request is too large.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
+    soft: &SoftState,
     context: &Context,
     request: &IncrementalAlterConfigsRequest,
 ) -> Result<Decision, ApiError> {
@@ -70,7 +71,7 @@ pub(in crate::controller) fn decide(
     let alter::Altered {
         mut records,
         outcomes,
-    } = alter::each(view, context, resources, change)?;
+    } = alter::each(view, soft, context, resources, change)?;
     if request.validate_only {
         records.clear();
     }

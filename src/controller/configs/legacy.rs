@@ -8,7 +8,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::releases::has_kafka_3;
 use super::{alter, places};
-use crate::controller::{Context, Decision, Reply, View};
+use crate::controller::{Context, Decision, Reply, SoftState, View};
 use crate::image::{ConfigResource, configs};
 use crate::records::VersionedRecord;
 use crate::types::java_order::as_hashed;
@@ -20,6 +20,7 @@ use crate::types::{ApiError, ErrorCode};
 /// `POLICY_VIOLATION` when the request is too large.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
+    soft: &SoftState,
     context: &Context,
     request: &AlterConfigsRequest,
 ) -> Result<Decision, ApiError> {
@@ -33,7 +34,7 @@ pub(in crate::controller) fn decide(
     let alter::Altered {
         mut records,
         outcomes,
-    } = alter::each(view, context, resources, change)?;
+    } = alter::each(view, soft, context, resources, change)?;
     if request.validate_only {
         records.clear();
     }

@@ -152,7 +152,7 @@ impl Changes<'_, '_> {
 }
 
 /// Repeats the directories if a replica without one joins the ISR. A broker with several disks
-/// reports the disk of an added replica only after such a record (`TopicDelta` of Kafka 3.9 to 4.4).
+/// reports the disk of an added replica only after such a record (Kafka's `TopicDelta`).
 /// Without the report, the replica would stay the leader when its disk fails.
 fn prompt_directory_report(old: Partition<'_>, record: &mut PartitionChangeRecord) {
     let lacks_report =

@@ -227,7 +227,10 @@ pub(in crate::controller) struct ElectionConfigs<'a> {
 
 impl<'a> ElectionConfigs<'a> {
     pub(in crate::controller) fn new(view: &View<'a>) -> Self {
-        let (image, settings) = (view.image, view.settings);
+        Self::of(view.image, view.settings)
+    }
+
+    pub(in crate::controller) fn of(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
             image,
             settings,
@@ -239,7 +242,15 @@ impl<'a> ElectionConfigs<'a> {
     }
 
     pub(in crate::controller) fn allows_unclean(&self, topic: TopicRef<'_>) -> bool {
-        self.of_topic(topic).election == Election::Unclean
+        self.election(topic) == Election::Unclean
+    }
+
+    fn election(&self, topic: TopicRef<'_>) -> Election {
+        let value = || effective_value(self.image, self.settings, topic.name(), UNCLEAN);
+        match topic.config().and_then(|own| own.get(UNCLEAN)) {
+            Some(_) => election_of(value()),
+            None => self.default.election,
+        }
     }
 
     pub(in crate::controller) fn of_topic(&self, topic: TopicRef<'_>) -> ElectionConfig {
@@ -247,9 +258,7 @@ impl<'a> ElectionConfigs<'a> {
         let is_set = |key| own.is_some_and(|own| own.get(key).is_some());
         let value = |key| effective_value(self.image, self.settings, topic.name(), key);
         let mut config = self.default;
-        if is_set(UNCLEAN) {
-            config.election = election_of(value(UNCLEAN));
-        }
+        config.election = self.election(topic);
         if is_set(MIN_ISR) {
             let min_isr = value(MIN_ISR).and_then(|value| value.trim().parse().ok());
             config.min_isr = min_isr.unwrap_or(1);

@@ -214,7 +214,8 @@ impl BrokerAccess {
         }
     }
 
-    pub(super) fn answered(&mut self, now: Instant, broker: &Broker, answer: &LogAnswer) {
+    pub(super) fn answered(&mut self, view: &View<'_>, broker: &Broker, answer: &LogAnswer) {
+        let now = view.now.instant;
         if !matches!(answer.ends, Err(QueryFailure::Failed(_))) {
             self.runs.entry(broker.id).or_default().answered(broker);
         }
@@ -232,7 +233,7 @@ impl BrokerAccess {
             }
             (Err(QueryFailure::Failed(why)), _) => Access::Failed(now, why.clone()),
             (Err(refusal), old) => {
-                if !matches!(old, Access::Refused(_)) {
+                if !matches!(old, Access::Refused(_)) && Policy::of(view).compare_ms() > 0 {
                     let id = broker.id;
                     tracing::warn!("Elections cannot compare the logs of broker {id}: {refusal}");
                 }
@@ -281,8 +282,7 @@ impl BrokerAccess {
     /// Where the broker takes queries, once login and rights have worked there.
     pub(super) fn listener<'a>(&self, view: &View<'_>, broker: &'a Broker) -> Option<&'a Endpoint> {
         let has_worked = self.known(broker).is_some_and(|source| source.has_worked);
-        (has_worked && Policy::of(view).compare_ms() > 0)
-            .then(|| listener(view.settings, broker))?
+        (has_worked && Policy::of(view).sends_queries()).then(|| listener(view.settings, broker))?
     }
 
     /// What keeps the controller from querying this broker.

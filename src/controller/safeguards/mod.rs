@@ -13,10 +13,12 @@
 //! | `demotion` | `kraftd.demoted.brokers` | none | election, step | `partitions_changed` |
 //! | `wait_for_sync` | `leader.imbalance.election.algorithm` | off | heartbeat, step | unit tests |
 //!
-//! [`AS_JAVA`] has the values that turn the rules off. `events.rs` has all events of each rule. The
+//! `kraftd.protections.enable=false` turns off the four rules that are on by default, unless their
+//! own keys are set; `opt_out` guards that change. `events.rs` has all events of each rule. The
 //! laws are files in `protocol-tests/sim/laws/`.
 //!
 //! * `crash_detection` fences a crashed broker at once, where Kafka waits for its session to end.
+//!   By default, the rule spares the brokers of a topic with unclean elections.
 //! * `shutdown_guard` holds a controlled shutdown back while waiting can prevent an outage.
 //! * `replaced_disks` keeps a new disk from leading a partition while another replica has kept its
 //!   disk, unless the topic allows unclean elections. The rule refuses the report of the new
@@ -46,7 +48,7 @@
 //! `policy` resolves the keys, `election` applies the order and the wait to Kafka's choice, and
 //! `broker_access` has the logins that `log_comparison` and `sick_brokers` share.
 //!
-//! These departures are outside of this folder. [`AS_JAVA`] does not turn them off.
+//! These departures are outside of this folder. They stay on in both modes.
 //!
 //! * `brokers/handover.rs` moves a broker's leaders in steps. A new active controller finishes
 //!   those steps: it tries at once to elect leaders for the partitions without one.
@@ -55,7 +57,8 @@
 //! * `brokers/register_broker.rs` lets a cleanly stopped broker register again at once below
 //!   `metadata.version` 4.0, as Kafka 3.9 does.
 //! * `periodic.rs` postpones the fencing by an eighth of a session after the controller stalls.
-//! * `partitions/alter_partition.rs` refuses a second change of one partition in a request.
+//! * `partitions/alter_partition.rs` refuses a second change of one partition in a request. It also
+//!   prompts a broker to report the disk of an added replica, so a failure of that disk counts.
 //! * `partitions/elections.rs` limits a round of preferred elections if
 //!   `leader.imbalance.election.max.per.run` (KIP-1358) is set.
 //! * `topics/growth.rs` places added partitions, and `topics/protection.rs` has the protected
@@ -70,6 +73,7 @@ mod election;
 mod events;
 mod log_comparison;
 mod notes;
+mod opt_out;
 mod policy;
 mod replaced_disks;
 mod second_process;
@@ -79,6 +83,7 @@ mod wait_for_sync;
 
 pub use broker_access::queried;
 pub use crash_detection::Sign;
+pub use crash_detection::exempt::exempting_partitions;
 pub use crash_detection::ports::{Ports, Probe};
 pub(super) use draft::Draft;
 pub(super) use election::{Elected, choose};
@@ -86,7 +91,7 @@ pub(super) use events::Heartbeat;
 pub use events::Safeguards;
 pub use log_comparison::Tally;
 pub(super) use log_comparison::doubts::{Deferred, Gate};
-pub use policy::{AS_JAVA, Action, BrokerList, FileValues, Policy};
+pub use policy::{Action, BrokerList, FileValues, Policy};
 pub(super) use replaced_disks::{Hold, Refusal};
 #[cfg(test)]
 pub(super) use shutdown_guard::Guard;

@@ -6,7 +6,10 @@ use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
 use crate::controller::{Context, View};
 use crate::image::Broker;
-use crate::keys::{COMPARE_MS, DISK_WARN, PRODUCERS_WARN};
+use crate::keys::{
+    COMPARE_MS, CRASH_DETECTION, DISK_WARN, PRODUCERS_WARN, PROTECTIONS, SHUTDOWN_GUARD,
+    TRUSTED_DISKS,
+};
 use crate::types::{BrokerNote, NodeId, Note, NoteKind, quote};
 
 /// So many notes of one kind fit into a node's own view: with a sentence, and without.
@@ -67,6 +70,7 @@ impl Safeguards {
         let settings = own::RULES
             .into_iter()
             .chain([COMPARE_MS, DISK_WARN, PRODUCERS_WARN])
+            .chain([PROTECTIONS, CRASH_DETECTION, TRUSTED_DISKS, SHUTDOWN_GUARD])
             .filter_map(|key| {
                 let value = view.settings.static_configs.get(key)?.trim();
                 Some(BrokerNote::setting(key, &cut(value, CHARS_MAX)))

@@ -7,19 +7,10 @@ use crate::controller::settings::DEFAULT_COMPARE_MS;
 use crate::controller::{Settings, View};
 use crate::image::Image;
 use crate::keys::{
-    COMPARE_MS, CRASH_DETECTION, DEMOTED, DISK_WARN, PRODUCERS_WARN, SHUTDOWN_GUARD, SICK_ACTION,
-    SICK_BROKERS, TRUSTED_DISKS,
+    COMPARE_MS, CRASH_DETECTION, DEMOTED, DISK_WARN, PRODUCERS_WARN, PROTECTIONS, SHUTDOWN_GUARD,
+    SICK_ACTION, SICK_BROKERS, TRUSTED_DISKS,
 };
 use crate::types::NodeId;
-
-/// These lines turn off each safeguard that is on by default. `make diff-java` shows that kraftd
-/// then decides as Java's controller does.
-pub const AS_JAVA: [(&str, &str); 4] = [
-    (COMPARE_MS, "0"),
-    (CRASH_DETECTION, "false"),
-    (TRUSTED_DISKS, "*"),
-    (SICK_ACTION, "off"),
-];
 
 /// The file of the active controller, or what that controller has reported of its file.
 pub trait FileValues {
@@ -64,13 +55,43 @@ impl<'a> Policy<'a> {
 
     /// A valid dynamic value, or else that of the file.
     pub fn value(self, key: &str) -> Option<&'a str> {
-        let dynamic = Layers::of_broker(self.image, self.file.node())
-            .lookup(key)
-            .next();
-        dynamic
-            .map(|(_, text)| text)
-            .or_else(|| self.file.value(key))
-            .map(str::trim)
+        self.dynamic(key)
+            .or_else(|| self.file.value(key).map(str::trim))
+    }
+
+    pub fn dynamic(self, key: &str) -> Option<&'a str> {
+        let mut values = Layers::of_broker(self.image, self.file.node()).lookup(key);
+        values.next().map(|(_, text)| text.trim())
+    }
+
+    fn flag(self, key: &str) -> Option<bool> {
+        let value = self.value(key);
+        value.map(|text| text.eq_ignore_ascii_case("true"))
+    }
+
+    /// Whether the safeguards that change a leader, an ISR or a fencing are on by default. The key
+    /// of a single safeguard overrides this default.
+    pub fn protects(self) -> bool {
+        self.flag(PROTECTIONS).unwrap_or(true)
+    }
+
+    /// Whether the safeguard of this key is off only because of `kraftd.protections.enable`.
+    pub fn implies_off(self, key: &str) -> bool {
+        !self.protects() && self.value(key).is_none()
+    }
+
+    /// The keys that are set, and with which elections differ from Java's.
+    pub fn departures(self) -> impl Iterator<Item = (&'static str, &'a str)> {
+        let all = [
+            (COMPARE_MS, self.compare_ms() > 0),
+            (CRASH_DETECTION, self.detects_crashes()),
+            (TRUSTED_DISKS, self.holds_disks()),
+            (SICK_ACTION, self.sick_action() == Action::Failover),
+            (SHUTDOWN_GUARD, self.guard_ms() > 0),
+            (DEMOTED, self.demoted().ids().next().is_some()),
+        ];
+        let active = all.into_iter().filter(|(_, is_on)| *is_on);
+        active.filter_map(move |(key, _)| Some((key, self.value(key)?)))
     }
 
     pub fn demoted(self) -> BrokerList<'a> {
@@ -87,11 +108,32 @@ impl<'a> Policy<'a> {
     }
 
     pub fn trusted_disks(self) -> BrokerList<'a> {
-        BrokerList(self.value(TRUSTED_DISKS))
+        match self.implies_off(TRUSTED_DISKS) {
+            true => BrokerList(Some("*")),
+            false => BrokerList(self.value(TRUSTED_DISKS)),
+        }
+    }
+
+    /// Whether the new disk of any broker can be kept from leading.
+    pub fn holds_disks(self) -> bool {
+        self.trusted_disks().0 != Some("*")
     }
 
     /// The longest wait of a doubtful election; 0 turns the comparison off.
     pub fn compare_ms(self) -> u64 {
+        match self.implies_off(COMPARE_MS) {
+            true => 0,
+            false => self.configured_compare_ms(),
+        }
+    }
+
+    /// Whether the controller queries the brokers, if only for its reports.
+    pub fn sends_queries(self) -> bool {
+        let has_use = !self.implies_off(COMPARE_MS) || self.sick_action() != Action::Off;
+        has_use && self.configured_compare_ms() > 0
+    }
+
+    fn configured_compare_ms(self) -> u64 {
         let value = self.value(COMPARE_MS).and_then(|text| text.parse().ok());
         value.unwrap_or_else(|| self.file.compare_ms())
     }
@@ -122,8 +164,13 @@ impl<'a> Policy<'a> {
     }
 
     pub fn detects_crashes(self) -> bool {
-        self.value(CRASH_DETECTION)
-            .is_none_or(|text| text.eq_ignore_ascii_case("true"))
+        self.flag(CRASH_DETECTION)
+            .unwrap_or_else(|| self.protects())
+    }
+
+    /// Whether the operator has chosen the early fencing, also where it can cost messages.
+    pub fn detects_all_crashes(self) -> bool {
+        self.flag(CRASH_DETECTION) == Some(true)
     }
 }
 

@@ -223,6 +223,38 @@ impl NewDisks {
         refusal
     }
 
+    /// A partition on hold, with the broker of its new disk. A new active controller lacks the
+    /// reports for some seconds, so a report that it would refuse counts too.
+    pub(super) fn first_on_hold<'a>(
+        &self,
+        hold: &Hold<'a>,
+    ) -> Option<(FoundPartition<'a>, NodeId)> {
+        let image = hold.rules.image;
+        let reported = self.reports.iter().filter_map(|(key, report)| {
+            let (found, broker) = find(image, *key)?;
+            let leader = found.state.leader();
+            (leader < 0 || hold.absent.contains(&leader)).then_some((
+                found,
+                broker,
+                report.directory,
+            ))
+        });
+        let possible = image.partitions_without_leader().flat_map(|found| {
+            found.state.replicas().iter().filter_map(move |id| {
+                let broker = image.broker(NodeId(*id))?;
+                let directory = *broker.directories.first()?;
+                let is_new = hold.comes_online(found.state, broker, directory);
+                is_new.then_some((found, broker, directory))
+            })
+        });
+        reported
+            .chain(possible)
+            .find_map(|(found, broker, directory)| {
+                hold.refusal(found, broker, directory)?;
+                Some((found, broker.id))
+            })
+    }
+
     /// The registered directory that the broker has reported for this replica.
     pub(in crate::controller) fn reported(
         &self,

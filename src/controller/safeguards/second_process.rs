@@ -97,7 +97,7 @@ impl SecondProcesses {
         }
         let is_confirmed = self.claim(view, sessions, broker).is_some();
         let is_running = is_confirmed || is_on_time(view, sessions, broker);
-        is_running && Policy::of(view).trusted_disks().0 != Some("*")
+        is_running && Policy::of(view).holds_disks()
     }
 
     /// The brokers with a second process, each with the address that this process advertises.

@@ -19,7 +19,7 @@ fn world(key: &str, value: &str) -> World {
 
 /// Whether the reply names the key in a POLICY_VIOLATION.
 fn is_refused(world: &mut World, version: i16, request: Request, key: &str) -> bool {
-    let reply = format!("{:?}", world.run(version, request).unwrap());
+    let reply = format!("{:?}", world.take(version, request).unwrap().reply);
     assert_eq!(
         reply.contains("error_code: 44"),
         reply.contains(key),

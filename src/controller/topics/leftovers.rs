@@ -2,7 +2,7 @@
 //!
 //! A broker applies all batches of one fetch, or of its start, as one delta. There, a
 //! RemoveTopicRecord clears the topic's settings only if the topic had some before that delta
-//! (`ConfigurationsDelta` of Kafka 3.9 to 4.4). Otherwise the next topic of that name inherits them.
+//! (`ConfigurationsDelta` of Kafka 3.9 to 4.4). Otherwise the next topic of that name gets them.
 //!
 //! No ClearElrRecord follows the removal of `min.insync.replicas`: Java's brokers and controllers
 //! fail on that record if its topic is missing.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::text::Text;
 use crate::advice::{Check, Finding};
 use crate::http::facts::Facts;
+use crate::types::protection::{Force, Protection};
 
 /// The series of one check.
 const CULPRITS_MAX: usize = 10;
@@ -53,11 +54,17 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         let known = cluster.brokers.get(&broker.id.0);
         known.is_none_or(|known| known.disks.gap().is_some() || known.replication.gap().is_some())
     });
-    out.metric(
-        "unmeasured_brokers",
-        "Brokers whose disks or log ends this node cannot read",
-    )
-    .set(unmeasured.count());
+    // With Java's elections, no alert asks for a login at the brokers.
+    let report = cluster
+        .quorum
+        .force_at(facts.status.node_id, Protection::OutageReport);
+    if report != Some(Force::Unused) {
+        out.metric(
+            "unmeasured_brokers",
+            "Brokers whose disks or log ends this node cannot read",
+        )
+        .set(unmeasured.count());
+    }
     let mut rates = facts.metadata.timeline.producers.rates(facts.now);
     out.metric(
         "new_producers_per_second",

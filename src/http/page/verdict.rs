@@ -49,6 +49,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
                 p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice)) }
             }
             (advice(page, verdict))
+            @if let Some(line) = verdict.mode_line() { p.unchecked.dim { (line) } }
             @if let Some(line) = verdict.accepted_line() { p.unchecked.dim { (line) } }
             @for what in verdict.gaps() {
                 p.unchecked.dim { "Not checked: " (prose(what)) "." }

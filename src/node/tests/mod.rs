@@ -9,6 +9,7 @@ mod gap;
 mod invalid_records;
 mod leading;
 mod limits;
+mod linger;
 mod loading;
 mod replies;
 mod routine;

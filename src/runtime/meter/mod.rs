@@ -195,7 +195,7 @@ impl Duty {
         let (published, status) = (live.published(), live.status());
         let quorum = quorum_view(&status);
         let policy = Policy::resolve(&published.image, &quorum);
-        let may_query = status.only_observes || policy.compare_ms() > 0;
+        let may_query = status.only_observes || policy.sends_queries();
         let is_wanted = (self.has_http || status.is_active)
             && published.is_current
             && published.image.partition_count() > 0;

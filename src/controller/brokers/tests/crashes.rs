@@ -1,4 +1,4 @@
-//! The five conditions. `protocol-tests/sim/laws/controller/crashes_fenced.rs` has false signs.
+//! The six conditions. `protocol-tests/sim/laws/controller/crashes_fenced.rs` has false signs.
 
 use kafka_protocol::messages::broker_registration_request::Listener;
 
@@ -7,7 +7,7 @@ use crate::controller::brokers::signs;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::periodic;
 use crate::controller::safeguards::Sign;
-use crate::keys::{BROKER, CRASH_DETECTION};
+use crate::keys::{BROKER, CRASH_DETECTION, PROTECTIONS};
 use crate::types::PortState::{self, Accepts, Refuses, Unknown};
 
 impl World {
@@ -109,9 +109,13 @@ fn each_missing_condition_keeps_the_session() {
         !watched(Accepts).crash(2, |_| answers.next().unwrap_or(Accepts)),
         "a proxy is back"
     );
-    let changes: [fn(&mut World); 3] = [
+    let changes: [fn(&mut World); 4] = [
+        |world| world.config(BROKER, "", PROTECTIONS, "false"),
         |it| it.now_ms += 2_000,
-        |it| it.config(2, "t", UNCLEAN, "true"),
+        |world| {
+            world.config(BROKER, "", CRASH_DETECTION, "true");
+            world.config(2, "t", UNCLEAN, "true");
+        },
         |it| it.config(BROKER, "", CRASH_DETECTION, "false"),
     ];
     for change in changes {
@@ -124,6 +128,28 @@ fn each_missing_condition_keeps_the_session() {
     world.beats(&[2]);
     world.probes(200, only(2));
     assert_eq!(world.led_by(2), 1, "a heartbeat ends the case");
+}
+
+#[test]
+fn replica_of_an_unclean_topic_keeps_the_session_by_default() {
+    let (chosen, opted_out) = ((CRASH_DETECTION, "true"), (PROTECTIONS, "false"));
+    for (replicas, lines, is_fenced) in [
+        (&[3, 2][..], &[][..], false),
+        (&[3, 2], &[(PROTECTIONS, "true")], false),
+        (&[3, 2], &[chosen], true),
+        (&[3, 2], &[chosen, opted_out], true),
+        (&[3, 4], &[], true),
+        (&[2], &[], true),
+    ] {
+        let mut world = watched(Accepts);
+        let unclean = partition(replicas, &replicas[..1], replicas[0]);
+        world.topic("u", Uuid::from_u128(0x71), vec![unclean]);
+        world.config(2, "u", UNCLEAN, "true");
+        lines
+            .iter()
+            .for_each(|(key, value)| world.config(BROKER, "", key, value));
+        assert_eq!(world.crash(2, only(2)), is_fenced, "{replicas:?} {lines:?}");
+    }
 }
 
 /// Five brokers and one partition with this ISR. Broker 6 has a listener behind a proxy.

@@ -313,3 +313,21 @@ fn partition_can_be_repeated_if_it_did_not_change() {
     assert_eq!(decision.records.len(), 1);
     assert_eq!(world.image.check(), Ok(()));
 }
+
+#[test]
+fn joining_replica_without_a_directory_repeats_the_directories() {
+    let unassigned = crate::types::ids::DIR_UNASSIGNED;
+    for (directories, isr, repeats) in [
+        ([dir(1), dir(2), unassigned], &[1, 2, 3][..], true),
+        ([dir(1), dir(2), unassigned], &[1], false),
+        ([dir(1), unassigned, dir(3)], &[1, 2, 3], false),
+    ] {
+        let mut world = world(|partition| partition.directories = directories.to_vec());
+        let (response, record) = alter(&mut world, 1, wanted(isr));
+        assert_eq!(
+            record.unwrap().directories,
+            repeats.then(|| directories.to_vec())
+        );
+        assert_eq!((response.leader_epoch, response.partition_epoch), (4, 8));
+    }
+}

@@ -1,13 +1,14 @@
 //! The hold on a replaced disk. `protocol-tests/twins` compares its outcomes with Java's.
 
 use kafka_protocol::messages::{
-    AssignReplicasToDirsRequest, assign_replicas_to_dirs_request as requested,
+    AlterConfigsRequest, AssignReplicasToDirsRequest, alter_configs_request as altered,
+    assign_replicas_to_dirs_request as requested,
 };
 
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
-use crate::keys::{BROKER, TRUSTED_DISKS};
+use crate::keys::{BROKER, PROTECTIONS, TRUSTED_DISKS};
 use crate::types::{ErrorCode, Instant, NodeId, NoteKind, Uuid};
 
 const TOPIC: Uuid = Uuid::from_u128(0x70);
@@ -47,6 +48,26 @@ impl World {
         let reply = reply!(decision.map_err(|it| it.code)?.reply, AssignReplicasToDirs);
         let results = reply.directories[0].topics[0].partitions.iter();
         Ok(results.map(|it| it.error_code).collect())
+    }
+
+    /// Replaces the defaults of all brokers. Returns the message of a refusal.
+    fn replace_defaults(&mut self, lines: &[(&'static str, &'static str)]) -> Option<String> {
+        let configs = lines.iter().map(|&(key, value)| {
+            let config = altered::AlterableConfig::default().with_name(key.into());
+            config.with_value(Some(value.into()))
+        });
+        let resource = altered::AlterConfigsResource::default()
+            .with_resource_type(BROKER)
+            .with_configs(configs.collect());
+        let request = AlterConfigsRequest::default().with_resources(vec![resource]);
+        let reply = reply!(
+            self.run(2, Request::AlterConfigs(request)).unwrap(),
+            AlterConfigs
+        );
+        reply.responses[0]
+            .error_message
+            .as_deref()
+            .map(str::to_owned)
     }
 
     /// Broker 1 sends a heartbeat, and the background work runs.
@@ -209,4 +230,34 @@ fn report_is_dropped_when_the_old_disk_is_back() {
     world.work_for_a_moment();
     let mut offline = world.image.partitions().take(3);
     assert!(offline.all(|it| it.state.directory_of(1) == Some(dir(1))));
+}
+
+#[test]
+fn opt_out_is_refused_during_a_hold_also_after_a_failover() {
+    let (mut world, off) = (replaced(true), [(PROTECTIONS, "false")]);
+    assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
+    for _ in 0..2 {
+        let message = world.replace_defaults(&off).unwrap();
+        assert!(
+            message.contains("t-0") && message.contains("kraftd elect"),
+            "{message}"
+        );
+        world.work_for_a_moment();
+        assert_eq!(world.led_by(-1), 3);
+        world.reset_soft();
+    }
+    world.start_on(1, dir(1));
+    assert_eq!(world.replace_defaults(&off), None);
+}
+
+#[test]
+fn removal_that_uncovers_an_opt_out_is_refused_during_a_hold() {
+    for cover in [(PROTECTIONS, "true"), (TRUSTED_DISKS, "2")] {
+        let mut world = replaced(true);
+        let file = &mut world.settings.static_configs;
+        file.insert(PROTECTIONS.into(), "false".into());
+        assert_eq!(world.replace_defaults(&[cover]), None);
+        assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
+        assert!(world.replace_defaults(&[]).is_some());
+    }
 }

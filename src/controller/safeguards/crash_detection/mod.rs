@@ -10,13 +10,16 @@
 //!    refuse.
 //! 4. At most a third of the brokers, rounded up, is down by this rule.
 //! 5. The fencing causes no unclean election.
+//! 6. The broker is not exempt because a later unclean election could cost messages (`exempt.rs`).
 //!
 //! In any other case the session runs out. A heartbeat ends a case, and undoes a wrong fencing.
 
+pub(super) mod exempt;
 pub(super) mod ports;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::exempt::exempting_partitions;
 use self::ports::{Ports, Probe};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
@@ -84,6 +87,7 @@ enum Objection {
     NoWitness,
     TooMany,
     UncleanElection,
+    Exempt,
 }
 
 impl Objection {
@@ -93,6 +97,7 @@ impl Objection {
             Self::NoWitness => "a broker with the same partitions shows no sign of life",
             Self::TooMany => "too many brokers seem to have crashed",
             Self::UncleanElection => "a partition would get an unclean election",
+            Self::Exempt => "it has a replica of a topic that allows unclean elections",
         }
     }
 }
@@ -258,7 +263,8 @@ impl Crashes {
         let suspect = view
             .image
             .broker(id)
-            .filter(|it| it.epoch == case.epoch && !it.fenced)?;
+            .filter(|it| it.epoch == case.epoch && !it.fenced)
+            .filter(|_| Policy::of(view).detects_crashes())?;
         let (refuses, is_unseen) = (state == PortState::Refuses, self.unseen.contains(&id));
         case.open -= 1;
         if probe.broker != id {
@@ -306,10 +312,15 @@ impl Crashes {
         let (id, now) = (suspect.id, view.now.instant);
         self.down
             .retain(|_, since| now.since(*since) <= view.settings.session_timeout_ms);
+        let is_exempt = || {
+            exempting_partitions(view.image, view.settings)
+                .any(|found| found.state.replicas().contains(&id.0))
+        };
         let objection = match (
             self.missing_witnesses(view, sessions, id, &case),
             case.stage,
         ) {
+            (Ok(_), Stage::Confirmation) if is_exempt() => Objection::Exempt,
             (Ok(missing), Stage::Confirmation) if missing.is_empty() => {
                 tracing::info!(
                     "Fencing broker {id}: it has crashed; it is not connected, and its port refuses"

@@ -180,7 +180,7 @@ impl Comparisons {
                 Arc::make_mut(&mut self.known).shutdowns.remove(&broker.id);
             }
         }
-        if !self.is_off && Policy::of(view).compare_ms() > 0 {
+        if !self.is_off && Policy::of(view).sends_queries() {
             self.access.test(view, broker);
         }
     }
@@ -235,7 +235,7 @@ impl Comparisons {
         if query.wanted != Wanted::Extents {
             return self.access.sampled(view, broker, answer);
         }
-        self.access.answered(now, broker, answer);
+        self.access.answered(view, broker, answer);
         let rejections = &mut Arc::make_mut(&mut self.known).rejections;
         match &answer.ends {
             Ok(_) => drop(rejections.remove(&broker.id)),
@@ -288,6 +288,10 @@ impl Comparisons {
             self.next_sweep = self.next_sweep.min(view.now.instant.plus_ms(pause_ms));
         }
         self.send_queries(view);
+    }
+
+    pub(in crate::controller) fn has_wait(&self, key: PartitionKey) -> bool {
+        self.waits.contains_key(&key)
     }
 
     /// Whether the partition waits for a requested election that ends by this time.
@@ -400,8 +404,9 @@ impl Comparisons {
                 })
             });
         let brokers = view.image.brokers().values();
+        let sends_queries = Policy::of(view).sends_queries();
         let obstacles = brokers
-            .filter(|it| it.is_active() && comparator.wait_ms > 0)
+            .filter(move |broker| broker.is_active() && sends_queries)
             .filter_map(move |it| {
                 let (kind, sentence) = self.access.obstacle(view, it)?;
                 Some(BrokerNote::plain(it.id, kind, sentence))

@@ -1,5 +1,7 @@
 //! CreateTopics, CreatePartitions and DeleteTopics, where no recorded response shows the rule.
 
+mod leftovers;
+
 use kafka_protocol::messages as km;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,

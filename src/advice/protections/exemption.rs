@@ -1,0 +1,43 @@
+//! The brokers that crash detection spares, because a topic allows unclean elections.
+
+use std::collections::BTreeSet;
+
+use crate::controller::Settings;
+use crate::controller::safeguards::exempting_partitions;
+use crate::image::Image;
+use crate::types::format::{form, list};
+
+/// So many ids fit into a controller's report.
+const NAMED_MAX: usize = 100;
+
+pub struct Exemption {
+    brokers: BTreeSet<i32>,
+    /// The first of the topics by name, so that all voters name the same one.
+    topic: String,
+}
+
+impl Exemption {
+    /// `None` if no broker is exempt. Reads the partitions of the topics with unclean elections.
+    pub fn find(image: &Image, settings: &Settings) -> Option<Self> {
+        let mut brokers = BTreeSet::new();
+        let topic = exempting_partitions(image, settings)
+            .inspect(|found| brokers.extend(found.state.replicas()))
+            .map(|found| found.topic.name())
+            .min()?
+            .to_owned();
+        Some(Self { brokers, topic })
+    }
+
+    pub(super) fn clause(&self) -> String {
+        let count = self.brokers.len();
+        format!(
+            "{} {}{} {} after a crash, as under Java, because a topic such as {} allows unclean \
+             elections",
+            form(count, "broker", "brokers"),
+            list(self.brokers.iter().take(NAMED_MAX)),
+            if count > NAMED_MAX { " and more" } else { "" },
+            form(count, "keeps its session", "keep their sessions"),
+            self.topic
+        )
+    }
+}
