@@ -1,10 +1,12 @@
 //! Which records a decision may write.
 //!
 //! * A request that fails as a whole, or only validates, writes none. A deletion removes exactly
-//!   the topics that it names and reports as deleted.
+//!   the topics that it names and reports as deleted, then each of their settings, and no more.
 //! * A record has the version of the finalized `metadata.version`, and its type exists there.
 //! * With ELR, a new `min.insync.replicas` clears the ELRs that it concerns, in the same decision.
 //!   The cluster then has such a value, and no single broker has one (KIP-966).
+
+use std::collections::BTreeSet;
 
 use kraftd::controller::{Reply, Request};
 use kraftd::image::configs::{BROKER, TOPIC};
@@ -49,6 +51,7 @@ pub(super) fn of_request(it: &mut Decision<'_>, request: &Request, outcome: Outc
             "{request:?} gets {reply:?}, and writes {:?}",
             it.records
         );
+        removes_settings_last(it, deleted.len());
     }
     if let Request::UnregisterController(request) = request {
         let is_known = it
@@ -58,6 +61,25 @@ pub(super) fn of_request(it: &mut Decision<'_>, request: &Request, outcome: Outc
         let code = ErrorCode::of(code_of(outcome));
         law!(is_known || code != ErrorCode::None, "{request:?} succeeds");
     }
+}
+
+fn removes_settings_last(decision: &mut Decision<'_>, topics: usize) {
+    let mut due = BTreeSet::new();
+    for (name, settings) in decision.before.configs_of(TOPIC) {
+        if decision.after.topic_by_name(name).is_none() {
+            due.extend(settings.iter().map(|(key, _)| (name, key)));
+        }
+    }
+    let records = decision
+        .records()
+        .filter(|record| !matches!(record, Record::NoOp(_)));
+    for record in records.skip(topics) {
+        let is_due = matches!(record, Record::Config(set)
+            if set.value.is_none() && due.remove(&(&*set.resource_name, &*set.name)));
+        law!(is_due, "{record:?} follows the removals of {topics} topics");
+        decision.count("setting of a deleted topic removed");
+    }
+    law!(due.is_empty(), "a deletion leaves {due:?} to the brokers");
 }
 
 /// The levels of `metadata.version` at which the versions of a record begin.
@@ -85,6 +107,14 @@ pub(super) fn holds(it: &mut Decision<'_>) {
             "{written:?} at level {level}"
         );
         match &written.record {
+            // A deleted topic has no ELR, and Java fails on a ClearElrRecord for it.
+            Record::Config(config)
+                if (config.resource_type, &*config.name, &config.value)
+                    == (TOPIC, MIN_ISR, &None)
+                    && it.after.topic_by_name(&config.resource_name).is_none() =>
+            {
+                it.count("excused ClearElrRecord of a deleted topic")
+            }
             Record::Config(config) if config.name == MIN_ISR && model::has_elr(it.before) => {
                 let is_topic = config.resource_type == TOPIC;
                 let name = if is_topic { &config.resource_name } else { "" };
