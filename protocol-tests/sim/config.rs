@@ -286,6 +286,10 @@ impl Config {
         let cluster = &mut self.cluster;
         (cluster.level, cluster.has_elr) = (NEWEST_LEVEL, true);
         (cluster.brokers, cluster.session_ms) = (3 * usize::from(edge.has_brokers()), 1_500);
+        if edge == Edge::LargeDeletion {
+            // Each fetch has one batch.
+            self.fetch_bytes = 1_000;
+        }
         if edge == Edge::DoubtedSnapshot {
             self.snapshots.bytes_between = 6_000;
             self.snapshots.retention.bytes_max = Some(0);

@@ -5,8 +5,10 @@ pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
-    /// Not in [`Self::ALL`], so that the other scripts keep their numbers.
+    // The first three are not in `ALL`, so that the other scripts keep their numbers.
     SecondProcess,
+    LargeDeletion,
+    OptOut,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -79,6 +81,8 @@ impl Edge {
         match self {
             Self::RepeatedRegistration => "only another process's registration holds a shutdown",
             Self::SecondProcess => "a second process with a broker's id changes no partition",
+            Self::LargeDeletion => "a failover in a large deletion costs no live topic a setting",
+            Self::OptOut => "the key for Java's elections ends no hold and no wait",
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -111,6 +115,8 @@ impl Edge {
             self,
             Self::RepeatedRegistration
                 | Self::SecondProcess
+                | Self::LargeDeletion
+                | Self::OptOut
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

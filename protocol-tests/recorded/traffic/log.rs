@@ -24,7 +24,8 @@ pub(crate) struct Entry {
 
 /// Records of data batches, in order. Without no-ops, which depend on time, registrations of
 /// controllers, the ZooKeeper migration state of 3.9, and records that fence a fenced broker again:
-/// Java writes those when the session of a broker ends after its shutdown.
+/// Java writes those when the session of a broker ends after its shutdown. Also without the
+/// removals of a deleted topic's settings, which only kraftd writes.
 #[derive(Default)]
 pub(crate) struct Log {
     pub(crate) records: Vec<Entry>,
@@ -46,13 +47,17 @@ impl Log {
             if batch.is_control() {
                 continue;
             }
+            let mut follows_removal = false;
             for (offset, raw) in (batch.base_offset().0..).zip(batch.records()) {
                 let record = VersionedRecord::decode(&raw.unwrap().value.unwrap()).unwrap();
                 let skipped = matches!(
                     record.record,
                     Record::NoOp(_) | Record::RegisterController(_) | Record::ZkMigrationState(_)
                 );
-                if !skipped && !self.fenced_again(&record.record) {
+                let is_leftover = follows_removal
+                    && matches!(&record.record, Record::Config(setting) if setting.value.is_none());
+                follows_removal = is_leftover || matches!(record.record, Record::RemoveTopic(_));
+                if !skipped && !is_leftover && !self.fenced_again(&record.record) {
                     self.records.push(Entry {
                         offset,
                         batch: batch.base_offset().0,

@@ -29,6 +29,7 @@ pub(crate) mod overrulings_proven;
 pub(crate) mod replacements_noticed;
 pub(crate) mod replies_true;
 pub(crate) mod runs_apart;
+pub(crate) mod settings_kept;
 pub(crate) mod shutdowns_guarded;
 pub(crate) mod stops_forecast;
 pub(crate) mod surveys_valid;
@@ -53,6 +54,7 @@ pub(crate) struct Laws {
     pub losses: loss_admitted::Law,
     pub messages: messages_never_lost::Law,
     pub numbers: numbers_unique::Law,
+    pub settings: settings_kept::Law,
     pub sick: works_while_sick::Law,
     pub stable: epoch_stable::Law,
     pub voter_sets: consensus::voter_sets::History,

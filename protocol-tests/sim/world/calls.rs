@@ -63,6 +63,9 @@ impl World {
             let (id, by) = (it.broker_id.0, Some(it.incarnation_id));
             self.laws.guard.doubts(epoch, id, by, self.now);
         }
+        if let node::Request::Controller { request, .. } = &call.request {
+            self.laws.settings.requested(request);
+        }
         self.request(call.by, call.to, call.request);
     }
 

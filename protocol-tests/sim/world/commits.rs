@@ -37,6 +37,7 @@ impl World {
             logs,
             messages,
             numbers,
+            settings,
             ..
         } = &mut self.laws;
         gaps.batch(end.epoch);
@@ -55,6 +56,7 @@ impl World {
             numbers.record((before, record, after), end.epoch);
             let of_messages = messages.record((before, record, after), end.epoch, &replicas);
             listed.record((before, record, after), &self.settings, self.now);
+            settings.record(before, record);
             epochs_last::record(record, end.epoch);
             if let Some(event) = gaps.record(before, record, end.epoch) {
                 *self.counts.entry(event).or_default() += 1;

@@ -214,7 +214,7 @@ impl World {
         self.request_unclean_elections(60_000);
     }
 
-    fn set_default(&mut self, key: &'static str, value: Option<&str>) {
+    pub(super) fn set_default(&mut self, key: &'static str, value: Option<&str>) {
         let (version, request) = admin::change(&ConfigResource::all_brokers(), [(key, value)]);
         self.administer(version, request);
         self.wait(400);

@@ -25,6 +25,8 @@ impl World {
         match edge {
             Edge::RepeatedRegistration => self.register_before_shutdowns(),
             Edge::SecondProcess => self.run_a_second_process(),
+            Edge::LargeDeletion => self.fail_over_in_a_deletion(),
+            Edge::OptOut => self.opt_out_while_offline(),
             Edge::DoubtedSnapshot => self.crash_with_a_doubted_snapshot(),
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),

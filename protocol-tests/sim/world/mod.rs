@@ -13,6 +13,7 @@ mod comparisons;
 mod copies;
 mod damage;
 mod decisions;
+mod deletion;
 mod drills;
 mod drive;
 mod edges;
@@ -29,6 +30,7 @@ mod losses;
 mod mishaps;
 mod network;
 mod operator;
+mod opt_out;
 mod own_draws;
 mod paper;
 mod ports;
@@ -57,7 +59,7 @@ use kraftd::types::{Epoch, NodeId, Offset, SplitMix, Ticket};
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::Broker;
-use crate::config::{Config, Kind, guard_ms, has_audit_records};
+use crate::config::{Config, Kind, guard_ms};
 use crate::edges::Edge;
 use crate::host::Host;
 use crate::laws::Laws;
@@ -174,18 +176,7 @@ impl World {
         let nodes = config.nodes();
         let ids = (FIRST..).take(config.cluster.brokers);
         let brokers = ids.map(|id| Broker::new(id, &mut rng.brokers)).collect();
-        let mut settings = Settings {
-            has_audit_records: has_audit_records(seed),
-            compare_ms: queries.compare_ms,
-            ..config.cluster.settings()
-        };
-        if queries.waits_for_all {
-            let line = (
-                kraftd::keys::COMPARE_MS.to_owned(),
-                queries.compare_ms.to_string(),
-            );
-            settings.static_configs.extend([line]);
-        }
+        let mut settings = own_draws::settings(seed, &config, &queries);
         let mut laws = Laws::new(&config);
         laws.guard.configure(&mut settings, guard_ms(seed, script));
         let mut world = Self {

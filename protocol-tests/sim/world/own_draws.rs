@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use kraftd::controller::Settings;
-use kraftd::keys::SICK_ACTION;
+use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, SICK_ACTION};
 use kraftd::types::SplitMix;
 
 use crate::brokers::replica::Lag;
 use crate::chance::{Chance, pick, rate};
-use crate::config::{Config, Kind};
+use crate::config::{Config, Kind, has_audit_records};
 use crate::edges::{Edge, FIRST_AILING_SEED};
 use crate::scenarios::Scenario;
 
@@ -93,7 +93,7 @@ impl Queries {
         let is_random = u64::from(config.kind == Kind::Random && config.cluster.brokers > 0);
         Self {
             compare_ms: match config.kind {
-                Kind::Script(Scenario::Edge(Edge::Comparison(_))) => 8_000,
+                Kind::Script(Scenario::Edge(Edge::Comparison(_) | Edge::OptOut)) => 8_000,
                 Kind::Script(Scenario::Edge(Edge::LoadingBrokers)) => 500,
                 Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
                 _ if config.is_ward => pick(&mut rng, &[0, 1_000, 1_000]),
@@ -101,7 +101,7 @@ impl Queries {
             },
             waits_for_all: match config.kind {
                 Kind::Script(Scenario::Edge(Edge::Comparison(_))) => true,
-                Kind::Script(Scenario::Edge(Edge::LoadingBrokers)) => false,
+                Kind::Script(Scenario::Edge(Edge::LoadingBrokers | Edge::OptOut)) => false,
                 _ => seed.is_multiple_of(5),
             },
             wears_logs: !seed.is_multiple_of(3),
@@ -119,6 +119,26 @@ impl Queries {
             rng,
         }
     }
+}
+
+/// The settings of all controllers.
+pub(super) fn settings(seed: u64, config: &Config, queries: &Queries) -> Settings {
+    let mut rng = SplitMix::new(seed ^ u64::from_be_bytes(*b"settings"));
+    let may_linger = config.kind == Kind::Random && seed >= FIRST_AILING_SEED;
+    let mut settings = Settings {
+        has_audit_records: has_audit_records(seed),
+        compare_ms: queries.compare_ms,
+        linger_ms: u64::from(may_linger) * pick(&mut rng, &[0, 0, 0, 2, 25]),
+        ..config.cluster.settings()
+    };
+    let file = &mut settings.static_configs;
+    if queries.waits_for_all {
+        file.insert(COMPARE_MS.into(), queries.compare_ms.to_string());
+    }
+    if Chance(500).hits(&mut rng) {
+        file.insert(CRASH_DETECTION.into(), "true".into());
+    }
+    settings
 }
 
 /// See `ailments.rs`.

@@ -2,11 +2,13 @@
 //! since: its connections have closed or the controller is new, its port has refused after it had
 //! accepted in this epoch, and then the port of another broker has accepted. Each ISR keeps such a
 //! broker, which has missed no heartbeat. At most a third of the brokers, rounded up, is down like
-//! that, and no election is unclean. The signs may be false: all other laws must hold anyway.
+//! that, and no election is unclean. Unless a key asks for it, the broker has no replica of a topic
+//! with unclean elections. The signs may be false: all other laws must hold anyway.
 
 use std::collections::BTreeSet;
 
 use kraftd::controller::safeguards::Sign;
+use kraftd::keys::CRASH_DETECTION;
 use kraftd::records::Record;
 use kraftd::types::PortState;
 
@@ -47,6 +49,14 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
         "broker {id} is fenced without evidence at {}",
         it.begin
     );
+    let is_chosen = it.settings.static_configs.contains_key(CRASH_DETECTION);
+    for found in Found::all(it.before, |state| state.replicas().contains(&id)) {
+        law!(
+            is_chosen || found.old.replicas.len() < 2 || !found.allows_unclean(),
+            "broker {id} is fenced early, although {} allows unclean elections",
+            found.topic.name()
+        );
+    }
     soft.contacts.remove(&(id, epoch));
     soft.crashed.insert(id, (epoch, now));
     let down = soft
