@@ -54,11 +54,11 @@ test: cargo java python $(LINTING) ## lint, quick, compat, sim-short and suite-q
 
 # Each is a target, with its variables after colons. long-compat includes the tests of observer.
 ALL := test rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
-  long-compat chaos:TIME=120:JAVA_VOTER=1 twins drills:KILLS=3 outages watched slips runbooks suite strimzi kerberos monitoring \
+  long-compat chaos:TIME=120:JAVA_VOTER=1 agreement twins drills:KILLS=3 outages watched slips runbooks suite strimzi kerberos monitoring \
   power-cuts:CUTS=2 page package deployments
 SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick observer drills \
   drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2 \
-  quorum-twins:KAFKA=3.9.2 outages:COMPAT=full outages:COMPAT=full:KAFKA=3.9.2 \
+  agreement:KAFKA=3.9.2 quorum-twins:KAFKA=3.9.2 outages:COMPAT=full outages:COMPAT=full:KAFKA=3.9.2 \
   watched:COMPAT=full watched:KAFKA=3.9.2 slips:KAFKA=3.9.2 power-cuts power-cuts:CUTS=3:KAFKA=3.9.2
 
 .PHONY: test-all
@@ -84,11 +84,11 @@ golden: cargo ## rewrite the scripted traces, tables and recorded outputs; revie
 lint: lint-rest ## format and clippy
 	cargo clippy --all-targets -- -D warnings
 
-OWN_TARGETS := sick::chaos sick::scenes twins:: outages:: watched:: power_cuts:: slips::table log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
+OWN_TARGETS := $(addprefix agreement::,brokers cures rolling) sick::chaos sick::scenes twins:: outages:: watched:: power_cuts:: slips::table log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
 # Only the full form has time for these; other tests of the short form cover most of their behaviour.
 REPEATED := $(if $(COMPAT)$(T),,secure::mistakes wait_outlasts quorum::rolling log_ends::files state_matches_metadata_shell state_at_offset_matches_java \
-  commands_answer_with_what scripted_restarts quorum::takeover files::snapshots quorum_survives_leader_faults \
-  rejoins_kraftd_voters each_kind_leads_on_sasl controller_joins_kraftd_voters metadata_shell_shows brokers::ladder)
+  commands_answer_with_what scripted_restarts quorum::takeover files::snapshots \
+  rejoins_kraftd_voters each_kind_leads_on_sasl controller_joins_kraftd_voters brokers::ladder)
 
 .PHONY: compat
 compat: cargo space compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
@@ -114,6 +114,10 @@ rustdoc: cargo ## the documentation of the code
 .PHONY: model-twins
 model-twins: cargo ## all scenes of up to STEPS=5 failures of model brokers, under kraftd's rules and Java's
 	TWIN_STEPS=$(or $(STEPS),5) $(OPTIMISING) test --test twins -- --nocapture
+
+.PHONY: agreement
+agreement: cargo java ## whether Kafka's image classes and real brokers end up with the controller's metadata (T=images SEED=1 SEEDS=20 COUNT=2000 KAFKA=3.9.2 PREVIOUS=older binary)
+	SEEDS=$(or $(SEEDS),20) cargo test --test compat -- --test-threads=1 --nocapture agreement::$(T)
 
 .PHONY: twins
 twins: cargo java $(if $(T),,quorum-twins) ## quorum-twins, then failures and everyday operations of Java brokers, under both controllers (T=part of a name)

@@ -4,6 +4,7 @@
 //! `COMPAT_CONTROLLER=java` runs the scenarios with Java's controller instead of kraftd, which
 //! tests the scenarios themselves.
 
+mod agreement;
 mod brokers;
 mod commands;
 mod differential;

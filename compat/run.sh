@@ -50,8 +50,11 @@ elif [ -n "${PORT:-}${HTTP_PORT:-}${BROKER_PORT:-}" ]; then
 fi
 
 if [ ! -e "$data/controller/meta.properties" ]; then
-  "$kraftd" format -c "$config" -t "$("$kraftd" random-uuid)" --standalone | sed '/^Bootstrap metadata: /d'
+  # A broker cannot register at a level above that of its release.
+  "$kraftd" format -c "$config" -t "$("$kraftd" random-uuid)" --standalone --release-version 3.9 \
+    | sed '/^Bootstrap metadata: /d'
 fi
+oldest=$("$kraftd" state "$data/controller" features/metadataVersion 2>/dev/null | grep -o '^[0-9][0-9.]*' || echo 3.9)
 cluster=$(sed -n 's/^cluster.id=//p' "$data/controller/meta.properties")
 broker=$(sed -n 's|^listeners=PLAINTEXT://||p' "$data/broker.properties")
 page=$(sed -n 's|^kraftd.http.listener=|http://|p' "$config")
@@ -60,7 +63,7 @@ cat <<END
 
 Starting the controller of $config; Ctrl-C stops it.
 Its status page: ${page:-off; set kraftd.http.listener=127.0.0.1:9404 in that file}
-To attach a broker, in the directory of a Kafka release (3.9 to 4.4), in another terminal:
+To attach a broker, in the directory of a Kafka release ($oldest to 4.4), in another terminal:
 
   bin/kafka-storage.sh format --ignore-formatted -t $cluster -c $data/broker.properties
   bin/kafka-server-start.sh $data/broker.properties

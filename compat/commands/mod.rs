@@ -1,6 +1,7 @@
 //! The commands of Kafka and of kraftd on running clusters.
 
 mod client_view;
+mod first_run;
 mod history;
 mod loggers;
 mod observer;

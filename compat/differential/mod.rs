@@ -9,13 +9,14 @@
 mod allowed;
 mod bindings;
 mod exceptions;
-mod generate;
+pub(crate) mod generate;
 mod placement;
-mod requests;
-mod run;
+mod reminders;
+pub(crate) mod requests;
+pub(crate) mod run;
 mod scripts;
-mod side;
-mod step;
+pub(crate) mod side;
+pub(crate) mod step;
 mod tree;
 
 use std::collections::BTreeSet;

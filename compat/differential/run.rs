@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::{
     BrokerId, ControllerRegistrationRequest, DescribeAclsRequest, UnregisterBrokerRequest,
 };
-use kraftd::controller::safeguards::AS_JAVA;
+use kraftd::keys::PROTECTIONS;
 use kraftd::records::Record;
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ use super::generate::{Generator, has_random_placement};
 use super::requests::Request;
 use super::side::{Logged, Side};
 use super::step::Step;
-use super::{exceptions, placement};
+use super::{exceptions, placement, reminders};
 use crate::harness::{Kind, Timeout, now, until};
 
 /// A run continues after differences, up to this number.
@@ -59,7 +59,7 @@ const SETTINGS: [&str; 9] = [
 ];
 
 /// With an authorizer, in every second run; unauthenticated clients are super users.
-const AUTHORIZER: [&str; 2] = [
+pub(crate) const AUTHORIZER: [&str; 2] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users=User:ANONYMOUS;User:admin",
 ];
@@ -85,13 +85,13 @@ impl Response {
     }
 }
 
-/// Java masks [`AS_JAVA`] in DescribeConfigs. A row in the list of accepted differences does not
+/// Java masks kraftd's key in DescribeConfigs. A row in the list of accepted differences does not
 /// see the name, and would accept any secret that kraftd shows.
 fn without_own_key(mut response: Value) -> Value {
     let results = response.get_mut("results").and_then(Value::as_array_mut);
     for result in results.into_iter().flatten() {
         if let Some(Value::Array(configs)) = result.get_mut("configs") {
-            configs.retain(|it| AS_JAVA.iter().all(|own| it["name"] != own.0));
+            configs.retain(|config| config["name"] != PROTECTIONS);
         }
     }
     response
@@ -150,7 +150,7 @@ impl Run {
         };
         if !has_defaults {
             // After a hold or a wait, all later states would differ.
-            lines.extend(AS_JAVA.map(|(key, value)| format!("{key}={value}")));
+            lines.push(format!("{PROTECTIONS}=false"));
         }
         let java = Side::start(Kind::Java("4.4.0"), &lines, &format);
         let kraftd = Side::start(Kind::under_test(), &lines, &format);
@@ -379,7 +379,8 @@ impl Run {
         let theirs = self.java.new_records();
         ours.extend(self.kraftd.new_records());
         self.records += theirs.len();
-        mismatches.extend(self.compare_records(&theirs, &ours, has_random_placement(step)));
+        let expected = reminders::added_to(&theirs, &step.request, &self.generator.image);
+        mismatches.extend(self.compare_records(&expected, &ours, has_random_placement(step)));
         for (name, side) in [("Java's", &mut self.java), ("kraftd", &mut self.kraftd)] {
             if std::mem::take(&mut side.lost_leadership) {
                 mismatches.push(format!("{name} controller has resigned{}", side.fault()));

@@ -5,11 +5,10 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse, RequestHeader,
-    ResponseHeader,
+    ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse, ResponseHeader,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use kraftd::records::VersionedRecord;
@@ -18,6 +17,7 @@ use kraftd::types::Offset;
 use uuid::Uuid;
 
 use super::requests::headers;
+use super::step::{Step, frame};
 use crate::harness::{Controller, Kind, Setup, until};
 
 /// The timeout of responses.
@@ -125,6 +125,22 @@ impl Side {
         Ok(Some(body))
     }
 
+    /// Sends each request on a connection of its own, and only then reads the responses.
+    pub(crate) fn call_at_once(&mut self, steps: &[Step]) -> Vec<Option<Bytes>> {
+        let sent = Vec::from_iter(steps.iter().map(|step| {
+            let body = step.body(None).expect("a valid request");
+            self.send(step.key(), step.outer_version(), &body)
+                .expect("it is running");
+            (self.stream.take(), self.correlation)
+        }));
+        let responses = steps.iter().zip(sent).map(|(step, connection)| {
+            (self.stream, self.correlation) = connection;
+            let response = self.receive(step.key(), step.outer_version());
+            response.expect("a response")
+        });
+        responses.collect()
+    }
+
     /// Sends a request that is never rejected and returns the response. `None` if Java's controller
     /// has closed the connection, as it sometimes does after some 13,000 requests without a log
     /// line. kraftd must not.
@@ -225,21 +241,6 @@ fn logged(batch: &Batch) -> Vec<Logged> {
         }
     });
     records.collect()
-}
-
-/// A request frame without its length.
-pub(crate) fn frame(key: i16, version: i16, correlation: i32, body: &[u8]) -> BytesMut {
-    let header = RequestHeader::default()
-        .with_request_api_key(key)
-        .with_request_api_version(version)
-        .with_correlation_id(correlation)
-        .with_client_id(Some(StrBytes::from_static_str("differential")));
-    let mut frame = BytesMut::new();
-    header
-        .encode(&mut frame, headers(key, version).0)
-        .expect("a valid header");
-    frame.put_slice(body);
-    frame
 }
 
 fn read_frame(stream: &mut TcpStream) -> io::Result<Vec<u8>> {

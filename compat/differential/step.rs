@@ -1,14 +1,13 @@
 //! One request of the sequence, and its encoding for each side.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::{EnvelopeRequest, EnvelopeResponse, ResponseHeader};
-use kafka_protocol::protocol::{Decodable, Encodable};
+use kafka_protocol::messages::{EnvelopeRequest, EnvelopeResponse, RequestHeader, ResponseHeader};
+use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use serde_json::{Value, json};
 
 use super::bindings::Bindings;
 pub(crate) use super::requests::bytes_of;
 use super::requests::{Request, decode_response, headers, local};
-use super::side::frame;
 
 pub(crate) const ENVELOPE_KEY: i16 = 58;
 /// The correlation id of a request inside an envelope.
@@ -113,4 +112,19 @@ impl Step {
         };
         Ok(json!({"error_code": envelope.error_code, "forwarded": inner}))
     }
+}
+
+/// A request frame without its length.
+pub(crate) fn frame(key: i16, version: i16, correlation: i32, body: &[u8]) -> BytesMut {
+    let header = RequestHeader::default()
+        .with_request_api_key(key)
+        .with_request_api_version(version)
+        .with_correlation_id(correlation)
+        .with_client_id(Some(StrBytes::from_static_str("differential")));
+    let mut frame = BytesMut::new();
+    header
+        .encode(&mut frame, headers(key, version).0)
+        .expect("a valid header");
+    frame.put_slice(body);
+    frame
 }

@@ -38,6 +38,7 @@ pub(super) fn main_class<'a>(release: &str, main: &'a str) -> &'a str {
     match (release, main) {
         (OLDEST, "org.apache.kafka.tools.AclCommand") => "kafka.admin.AclCommand",
         (OLDEST, "org.apache.kafka.tools.ConfigCommand") => "kafka.admin.ConfigCommand",
+        (OLDEST, "org.apache.kafka.tools.DumpLogSegments") => "kafka.tools.DumpLogSegments",
         _ => main,
     }
 }
@@ -91,13 +92,17 @@ pub(crate) fn run_java(release: &str, main: &str, args: &[&str]) -> Ended {
 }
 
 /// Kafka's scripts, with their main classes.
-pub(crate) const SCRIPTS: [(&str, &str); 10] = [
+pub(crate) const SCRIPTS: [(&str, &str); 13] = [
     ("kafka-acls.sh", "org.apache.kafka.tools.AclCommand"),
     ("kafka-cluster.sh", "org.apache.kafka.tools.ClusterTool"),
     ("kafka-configs.sh", "org.apache.kafka.tools.ConfigCommand"),
     (
         "kafka-consumer-groups.sh",
         "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+    ),
+    (
+        "kafka-dump-log.sh",
+        "org.apache.kafka.tools.DumpLogSegments",
     ),
     ("kafka-features.sh", "org.apache.kafka.tools.FeatureCommand"),
     (
@@ -112,6 +117,8 @@ pub(crate) const SCRIPTS: [(&str, &str); 10] = [
         "kafka-reassign-partitions.sh",
         "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
     ),
+    ("kafka-server-start.sh", "kafka.Kafka"),
+    ("kafka-storage.sh", "kafka.tools.StorageTool"),
     ("kafka-topics.sh", "org.apache.kafka.tools.TopicCommand"),
     (
         "kafka-transactions.sh",
@@ -157,7 +164,12 @@ pub(crate) fn shell(dir: &Path, body: impl Fn(&str) -> String) -> Command {
 
 /// The body of a script that runs a tool of [`release`] in a JVM of its own.
 pub(crate) fn tool_script(main: &str) -> String {
-    let command = java(release(), "tools", main);
+    script_of(release(), main)
+}
+
+/// The same for any release.
+pub(crate) fn script_of(release: &str, main: &str) -> String {
+    let command = java(release, "tools", main);
     let words = Vec::from_iter(command.get_args().map(|it| word(&it.to_string_lossy())));
     format!("exec java {} \"$@\"", words.join(" "))
 }

@@ -35,7 +35,7 @@ pub(crate) use cluster::{
 };
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use guide::{Block, block};
-pub(crate) use java::{OLDEST, SCRIPTS, release, run_java, shell, tool_script};
+pub(crate) use java::{OLDEST, SCRIPTS, release, run_java, script_of, shell, tool_script};
 pub(crate) use link::hold;
 pub(crate) use machine::Machine;
 pub(crate) use network::Network;

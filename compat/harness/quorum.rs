@@ -131,7 +131,7 @@ impl Quorum {
             proxy: self.network.guard(id, port),
             http_port: None,
             machine: None,
-            directory_id: directory_id(id),
+            directory_id: format!("kraftdCompatNode0000{id}w"),
             is_voter,
             server: None,
             is_paused: false,
@@ -300,8 +300,11 @@ impl Quorum {
 
     /// Starts a kraftd process with an option.
     pub(crate) fn spawn_kraftd(&mut self, id: i32, option: &str) {
-        let name = format!("kraftd {id}");
-        let server = Server::start(&name, kraftd().arg(self.config(id)).arg(option));
+        self.spawn_command(id, kraftd().arg(self.config(id)).arg(option));
+    }
+
+    pub(crate) fn spawn_command(&mut self, id: i32, command: &mut std::process::Command) {
+        let server = Server::start(&format!("kraftd {id}"), command);
         self.network.runs_as(id, server.pid());
         self.member_mut(id).server = Some(server);
     }
@@ -590,9 +593,4 @@ impl Drop for Quorum {
     fn drop(&mut self) {
         self.network.close();
     }
-}
-
-/// A directory id for each node, the same in every run.
-fn directory_id(id: i32) -> String {
-    format!("kraftdCompatNode0000{id}w")
 }

@@ -10,18 +10,20 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from signal import SIGKILL, SIGTERM
+from urllib.request import urlopen
 
 from harness import CLUSTER_ID, KAFKA, ROOT, TARGET, Client, blocks, configure, free_address
 from harness import run, sh, start, stop, until
 
-# deployments.py runs those of install.md, and `make power-cuts` those of power-cut.md.
-ELSEWHERE = "install.md", "power-cut.md"
+# deployments.py runs those of install.md, and `make power-cuts` and `make agreement` the others.
+ELSEWHERE = "install.md", "power-cut.md", "inherited-settings.md"
 PAGES = [page for page in (ROOT / "docs/guide").glob("*.md") if page.name not in ELSEWHERE]
 BLOCKS = {key: block for page in PAGES for key, block in blocks(page).items()}
 RELEASE = KAFKA.rsplit(".", 1)[0]
 if RELEASE == "3.9":
     del BLOCKS["Move without downtime", 0], BLOCKS["Move without downtime", 1]
-SWITCH, CALM = "2. Give the controllers a login", "4. Restart each controller as kraftd"
+REPLACE, SWITCH = "1. Replace the controllers", "2. Give the controllers a login"
+CALM, PROTECTED = (REPLACE, 2), (SWITCH, 2)
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 executed = set()
 
@@ -125,7 +127,7 @@ def migration():
         if RELEASE == "3.9":
             assert "ghost-registration" in node.step("Upgrade Kafka")
         else:
-            node.step(CALM)
+            node.step(*CALM)
     lost = node.directory_id()
     node.destroy()
     node.step("Remove a voter", DIRECTORY_ID=lost)
@@ -219,7 +221,7 @@ def short_stop(size=3, is_static=True):
 
     check_and_change()
     move(old, new, "new")
-    new[0].step("5. Check the protections")
+    new[0].step(*PROTECTED)
     check_and_change()
     move(new, old, "back")
     check_and_change()
@@ -279,14 +281,39 @@ def switch(nodes, given, at):
     """Follows the page, and returns the ACLs that kraftd has printed for the login."""
     first, added = nodes[0], []
     assert "Healthy" in first.step("Save a profile", **given)
-    first.step("1. Go through the checklist", BACKUP="backup")
-    assert "have no PLAINTEXT listener" in first.step("3. Check each controller", code=2)
-    login, keys = re.findall("```properties\n(.*?)```", (ROOT / "docs/guide/switch.md").read_text(), re.S)
+    first.step(REPLACE, BACKUP="backup")
+    assert "have no PLAINTEXT listener" in first.step(REPLACE, 1, code=2)
+    mode, login, keys = re.findall("```properties\n(.*?)```", (ROOT / "docs/guide/switch.md").read_text(), re.S)
+
+    def roll(check_after_first):
+        for node in nodes:
+            stop(node.process)
+            node.start()
+            node.step(*CALM)
+            if node is first:
+                until("the first voter's mode", check_after_first)
+
+    for node in nodes:
+        with open(node.config, "a") as file:
+            file.write(mode.replace("127.0.0.1:9404", node.http))
+        assert "Java's partition elections" in node.step(REPLACE, 1).splitlines()[-1]
+    roll(lambda: "All voters have Java's" in sh("kraftd protections", None))
+    print(first.step(REPLACE, 3))
+    answers = [sh("kraftd status --json"), sh(
+        f"kraftd status --json --bootstrap-controller {addresses(nodes)} --command-config controllers.properties")]
+    for node in nodes:
+        answers.append(urlopen(f"http://{node.http}/api/v1/status").read().decode())
+        assert b"\nkraftd_unmeasured_brokers" not in urlopen(f"http://{node.http}/metrics").read()
+    for answer in answers:
+        assert json.loads(answer)["verdict"] == "healthy" and json.loads(answer)["mode"], answer
+        assert "kraftd.broker.client" not in answer and "Not protected" not in answer, answer
+    first.step(*PROTECTED, code=1)
+
     here = lambda text: text.replace("/etc/kraftd", os.getcwd())
     Path("brokers.properties").write_text(here(login).replace("SECRET", "hunter3"))
     for node in nodes:
-        with open(node.config, "a") as file:
-            file.write(here(keys).replace("127.0.0.1:9404", node.http))
+        file = Path(node.config)
+        file.write_text(file.read_text().replace(mode.splitlines()[0], "") + here(keys))
     assert "rejected it" in first.step(SWITCH, 1, code=2)
     first.step(SWITCH, SECRET="hunter3", **given)
 
@@ -300,15 +327,10 @@ def switch(nodes, given, at):
 
     until("all rights", try_login)
     for node in nodes:
-        node.step("3. Check each controller")
-    for node in nodes:
-        stop(node.process)
-        node.start()
-        node.step(CALM)
-        if node is first:
-            assert "at voters 2, 3: it runs Java" in sh("kraftd protections", 2)
-            assert "Not protected: best-copy" in sh("kraftd status", None)
-    print(first.step("5. Check the protections"))
+        node.step(SWITCH, 1)
+    roll(lambda: "unused at voters 2, 3" in sh("kraftd protections", None)
+         and "Not protected: best-copy" in sh("kraftd status", None))
+    print(first.step(*PROTECTED))
     return added
 
 
@@ -363,12 +385,16 @@ def secured_switch():
     added = switch(nodes, given, at)
     assert sorted(added) == ["--operation Describe --operation DescribeConfigs --cluster",
                              "--operation Read --topic '*'"], added
+    for number, state in enumerate(["unused", "on"]):
+        first.step("Java's partition elections", number, **given)
+        until(state, lambda: json.loads(sh("kraftd protections --json", None))["state"] == state)
+        assert re.search("sick-report +on +on +on", sh("kraftd protections"))
     first.step("Optional", **given)
     until("the new key", lambda: re.search("sick-failover +on +on +on", sh("kraftd protections", None)))
     acls = f"kafka-acls.sh {at} "
     sh(acls + "--remove --force --allow-principal User:kraftd --operation Read --topic '*'")
     sh(acls + until("a remedy", lambda: re.search("--add .*", sh("kraftd protections", None)))[0])
-    first.step("5. Check the protections")
+    first.step(*PROTECTED)
     until("protection", lambda: "Not protected" not in sh("kraftd status", None))
 
     sent = [f"m{it}" for it in range(12)]
@@ -456,7 +482,7 @@ def growth():
             node.step(heading, 1)
         else:
             until("the log", lambda: "Recovery complete" in Path(f"{node.id}.log").read_text())
-    old.step(CALM)
+    old.step(*CALM)
     stop(old.process)
     client("create after")
     assert client("consume before") == "[a]"
@@ -496,7 +522,7 @@ class Disaster:
         self.broker.configure(self.nodes, self.is_static).start()
         self.produce()
         assert self.client("topics") == topics
-        self.nodes[0].step(CALM)
+        self.nodes[0].step(*CALM)
 
     def lose_majority(self):
         """The survivor lacks a topic that the broker knows."""

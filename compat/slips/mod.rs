@@ -64,6 +64,8 @@ fn slips() -> Vec<Slip> {
         slip("majority/old-voter-returns", Harmless, majority::old_voter_returns),
         slip("majority/older-copy-chosen", Refused, majority::older_copy_chosen),
         slip("majority/newer-copy-not-named", Cured, majority::newer_copy_not_named),
+        slip("switch/key-skipped", Refused, switch::key_skipped),
+        slip("switch/key-left", Refused, switch::key_left),
         slip("switch/login-skipped", Refused, switch::login_skipped),
         slip("switch/directory-formatted", Refused, switch::directory_formatted),
         slip("switch/one-directory-emptied", Harmless, switch::one_directory_emptied),

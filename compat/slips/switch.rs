@@ -10,20 +10,24 @@ use super::site::{Site, java};
 use crate::harness::security::password;
 use crate::harness::{Kind, Voters};
 
-const CHECKLIST: Block = block("switch.md", "1. Go through the checklist", 0);
-const LOGIN: Block = block("switch.md", "2. Give the controllers a login", 0);
-const TRY_LOGIN: Block = block("switch.md", "2. Give the controllers a login", 1);
-const CHECK: Block = block("switch.md", "3. Check each controller", 0);
-const CALM: Block = block("switch.md", "4. Restart each controller as kraftd", 0);
-pub(super) const PROTECTIONS: Block = block("switch.md", "5. Check the protections", 0);
+const STEP_1: &str = "1. Replace the controllers";
+const STEP_2: &str = "2. Give the controllers a login";
+const CHECKLIST: Block = block("switch.md", STEP_1, 0);
+const CHECK: Block = block("switch.md", STEP_1, 1);
+const CALM: Block = block("switch.md", STEP_1, 2);
+const REPLACED: Block = block("switch.md", STEP_1, 3);
+const LOGIN: Block = block("switch.md", STEP_2, 0);
+const TRY_LOGIN: Block = block("switch.md", STEP_2, 1);
+pub(super) const PROTECTIONS: Block = block("switch.md", STEP_2, 2);
 const SNAPSHOT: Block = block("back-to-java.md", "Go back to Java", 0);
 
 const ACLS: &str = "org.apache.kafka.tools.AclCommand";
+const JAVA_MODE: &str = "kraftd.protections.enable=false\n";
 const GRANTS_MAX: usize = 10;
 const FIRST: i32 = CONTROLLERS[0];
 const FORMAT: &str = r#"kraftd format -c "$CONFIG" -t "$CLUSTER_ID""#;
 
-/// Java controllers after step 1.
+/// Java controllers after the checklist.
 fn begin(size: usize) -> Site {
     let mut site = Site::separate(java(), size, Voters::Static);
     site.save_profile();
@@ -33,10 +37,10 @@ fn begin(size: usize) -> Site {
     site
 }
 
-/// Java controllers after step 3.
+/// Java controllers that are ready for their restarts.
 fn prepare(size: usize) -> Site {
     let mut site = begin(size);
-    give_login(&mut site);
+    edit_files(&site, |text| text + JAVA_MODE);
     check(&mut site).expect("the controllers pass");
     site
 }
@@ -53,12 +57,20 @@ pub(super) fn create_login(site: &mut Site) -> [String; 2] {
     ]
 }
 
-fn give_login(site: &mut Site) {
-    let lines = create_login(site).join("\n");
+fn edit_files(site: &Site, edit: impl Fn(String) -> String) {
     for config in site.voters.iter().map(|id| site.files.config(*id)) {
         let text = fs::read_to_string(&config).expect("a file");
-        fs::write(config, format!("{text}{lines}\n")).expect("a writable file");
+        fs::write(config, edit(text)).expect("a writable file");
     }
+}
+
+fn remove_key(site: &Site) {
+    edit_files(site, |text| text.replace(JAVA_MODE, ""));
+}
+
+fn give_login(site: &mut Site) {
+    let lines = create_login(site).join("\n");
+    edit_files(site, |text| format!("{text}{lines}\n"));
     let answer = grant(site, |site| site.step(TRY_LOGIN, FIRST, &[]));
     answer.expect("a login with all rights");
 }
@@ -100,25 +112,57 @@ fn check(site: &mut Site) -> Answer {
     voters.map(|id| site.step(CHECK, id, &[])).collect()
 }
 
-/// Steps 4 and 5, for the controllers that still run Java.
-fn finish(mut site: Site, ids: &[i32]) -> Site {
+fn restart(site: &mut Site, ids: &[i32]) {
     for id in ids {
         site.stop(&[*id]);
         site.start(&[*id]).expect("kraftd starts");
         site.step(CALM, *id, &[]).expect("a calm quorum");
     }
+}
+
+/// The rest of step 1, for the controllers that still run Java.
+fn finish(mut site: Site, ids: &[i32]) -> Site {
+    restart(&mut site, ids);
+    site.step(REPLACED, FIRST, &[]).expect("Java's elections");
+    site
+}
+
+/// The end of step 2.
+fn protect(mut site: Site) -> Site {
+    restart(&mut site, &[FIRST]);
     site.step(PROTECTIONS, FIRST, &[]).expect("all protections");
     site
 }
 
-pub(super) fn login_skipped() -> Site {
+pub(super) fn key_skipped() -> Site {
     let mut site = begin(1);
     let answer = check(&mut site);
     if site.refuses(&answer, "kraftd.broker.client.config") {
-        give_login(&mut site);
+        edit_files(&site, |text| text + JAVA_MODE);
         check(&mut site).expect("the controllers pass");
     }
     finish(site, &[FIRST])
+}
+
+pub(super) fn login_skipped() -> Site {
+    let mut site = finish(prepare(1), &[FIRST]);
+    remove_key(&site);
+    let answer = site.step(TRY_LOGIN, FIRST, &[]);
+    if site.refuses(&answer, "kraftd.broker.client.config") {
+        give_login(&mut site);
+    }
+    protect(site)
+}
+
+pub(super) fn key_left() -> Site {
+    let mut site = finish(prepare(1), &[FIRST]);
+    give_login(&mut site);
+    restart(&mut site, &[FIRST]);
+    let answer = site.step(PROTECTIONS, FIRST, &[]);
+    if site.refuses(&answer, JAVA_MODE.trim()) {
+        remove_key(&site);
+    }
+    protect(site)
 }
 
 pub(super) fn directory_formatted() -> Site {

@@ -1,5 +1,5 @@
 //! The cost of the early fencing: all replicas crash within one session, and the first of them wins
-//! an unclean election. The table of exceptions in docs/differences.md has the figures.
+//! an unclean election. So the default spares such brokers. docs/performance.md has the figures.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,8 @@ const SETTINGS: &[&str] = &[
     "min.insync.replicas=2",
     "unclean.leader.election.enable=true",
 ];
-const LATE_FENCING: &str = "kraftd.broker.crash.detection=false";
+const KEY: &str = "kraftd.broker.crash.detection";
+const EARLY_FENCING: &str = "kraftd.broker.crash.detection=true";
 const SHORT_SESSION: &[&str] = &[
     "broker.session.timeout.ms=2000",
     "broker.heartbeat.interval.ms=500",
@@ -30,22 +31,23 @@ enum Fencing {
 
 #[test]
 fn unclean_election_loses_the_writes_after_an_early_fencing() {
-    assert!(lost_messages(start(Kind::Kraftd, &[]), Fencing::Early, "defaults") > 0);
+    let site = start(Kind::Kraftd, &[EARLY_FENCING]);
+    assert!(lost_messages(site, Fencing::Early, EARLY_FENCING) > 0);
 }
 
 #[test]
-fn advised_key_prevents_the_loss() {
+fn advised_default_prevents_the_loss() {
     let mut site = start(Kind::Kraftd, &[]);
-    let is_advised = |site: &Site| {
-        let status = command(site, &["status", "--json"]);
-        status
-            .out
-            .contains(&format!("{LATE_FENCING} turns that fencing off"))
-    };
+    let is_advised = |site: &Site| command(site, &["status", "--json"]).out.contains(KEY);
+    site.run("alter", &["BROKER", "", EARLY_FENCING]);
     assert!(is_advised(&site));
-    site.run("alter", &["BROKER", "", LATE_FENCING]);
+    site.run("alter", &["BROKER", "", KEY]);
     assert!(!is_advised(&site));
-    assert_eq!(lost_messages(site, Fencing::Late, LATE_FENCING), 0);
+    until("`protections` names the topic", TIMEOUT, || {
+        let table = command(&site, &["protections"]);
+        table.code == Some(0) && table.out.contains(TOPIC)
+    });
+    assert_eq!(lost_messages(site, Fencing::Late, "defaults"), 0);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use super::play;
 use super::steps::Step::*;
 use super::terms::Fate::{Erased, Kept, Offline};
 use super::terms::{A, ALL, B, C, NEWEST, SESSION};
+use crate::harness::release;
 
 const UNCLEAN: &str = "unclean.leader.election.enable=true";
 
@@ -20,6 +21,21 @@ fn last_replica_in_sync_returns_on_an_empty_disk() {
             Expect("strict", [Erased, Kept]),
         ]);
     }
+}
+
+#[test]
+#[rustfmt::skip]
+fn opt_out_during_a_hold_erases_nothing() {
+    play(1, release(), &[
+        Start(&[A, B]), Create("strict", &[A, B], &[]), Write,
+        Stop(A), Stop(B), EmptyDisk(B), Start(&[B]), Start(&[A]),
+        OptOut(Some("strict-0")),
+        Expect("strict", [Erased, Offline]),
+        Stop(B), ElectUnclean,
+        Expect("strict", [Erased, Kept]),
+        OptOut(None), Start(&[B]),
+        Expect("strict", [Erased, Kept]),
+    ]);
 }
 
 /// The wait for the other replica is an exception that docs/differences.md lists.

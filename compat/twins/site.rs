@@ -143,6 +143,24 @@ impl Site {
         self.driver.job(&[&[job, &addresses], args].concat())
     }
 
+    pub(super) fn opt_out(&mut self, obstacle: Option<&str>) {
+        let words = [
+            "alter",
+            &self.addresses(),
+            "BROKER",
+            "",
+            "kraftd.protections.enable=false",
+        ];
+        match (
+            self.driver.try_job(&words),
+            obstacle.filter(|_| self.kind == Kind::Kraftd),
+        ) {
+            (Ok(_), None) => {}
+            (Err(message), Some(partition)) if message.contains(partition) => self.print(&message),
+            other => panic!("{other:?}"),
+        }
+    }
+
     /// Runs one of Kafka's tools, which must succeed.
     pub(super) fn tool(&mut self, class: &str, words: &str) -> String {
         let words = format!("--bootstrap-server {} {words}", self.addresses());

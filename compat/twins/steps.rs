@@ -60,6 +60,8 @@ pub(super) enum Step {
     ElectUncleanOf(&'static str),
     /// Sets `kraftd.trusted.disk.brokers`, which Java ignores.
     Trust(i32),
+    /// Tries `kraftd.protections.enable=false`. With a partition, kraftd must refuse and name it.
+    OptOut(Option<&'static str>),
     /// For each broker's next start.
     InstallNewest,
     /// `metadata.version` and all other features.
@@ -128,6 +130,7 @@ impl Step {
                 let setting = format!("kraftd.trusted.disk.brokers={id}");
                 site.run("alter", &["BROKER", "", &setting]);
             }
+            Self::OptOut(obstacle) => site.opt_out(obstacle),
             Self::InstallNewest => site.release = NEWEST,
             Self::UpgradeFeatures => upgrade_features(site),
             Self::CrashLeader => {

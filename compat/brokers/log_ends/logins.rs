@@ -89,7 +89,6 @@ impl Site {
             .replace("$BROKER_LOGIN", "/dev/null")
             .replace("$BROKER", &self.setup.broker_address())
             .replace("=CLIENT", "=INTERNAL")
-            .replace("127.0.0.1:9404", &format!("127.0.0.1:{}", free_port()))
             .replace("$SECRET", PASSWORD)
             .replace("SECRET", PASSWORD)
     }

@@ -7,7 +7,7 @@ mod features;
 mod partitions;
 mod provoked;
 mod quorum;
-mod random;
+pub(crate) mod random;
 mod security;
 mod topics;
 mod unusual;
@@ -28,7 +28,7 @@ use super::requests::Request;
 use super::side::Logged;
 use super::step::{Principal, Step, bytes_of};
 use random::Random;
-pub(super) use topics::ids;
+pub(crate) use topics::ids;
 
 /// Creates a request.
 type CreateRequest = fn(&mut Generator) -> Request;
@@ -68,6 +68,9 @@ pub(crate) struct Generator {
     /// (docs/differences.md).
     former_eligible: BTreeSet<i32>,
     made: usize,
+    /// What random requests choose from.
+    kinds: &'static [(usize, CreateRequest)],
+    names_max: usize,
 }
 
 impl Generator {
@@ -80,9 +83,27 @@ impl Generator {
             stale_directories: BTreeSet::new(),
             former_eligible: BTreeSet::new(),
             made: 0,
+            kinds: REQUESTS,
+            names_max: usize::MAX,
         };
         this.introduce_brokers();
         this
+    }
+
+    /// The next requests are of a few related kinds and about three topics, so that they often
+    /// undo each other.
+    pub(crate) fn focus(&mut self) {
+        let first = match self.random.once_in(5) {
+            true => 0,
+            false => self.random.below(REQUESTS.len()),
+        };
+        let end = REQUESTS.len().min(first + 2 + self.random.below(4));
+        (self.kinds, self.names_max) = (&REQUESTS[first..end], 3);
+    }
+
+    /// Whether the next request depends on the result of the last one.
+    pub(crate) fn has_plans(&self) -> bool {
+        !self.forced.is_empty()
     }
 
     /// The next request.
@@ -93,7 +114,7 @@ impl Generator {
             let step = self.with_topic(step);
             return self.at_valid_version(step);
         }
-        let create = *self.random.weighted(REQUESTS);
+        let create = *self.random.weighted(self.kinds);
         let request = create(self);
         let step = self.step(request);
         self.at_valid_version(step)
@@ -206,7 +227,7 @@ impl Generator {
             forwarded: None,
         };
         let body = inner.body(None).expect("version 7 has all fields");
-        let mut data = super::side::frame(19, 7, 1, &body).freeze();
+        let mut data = super::step::frame(19, 7, 1, &body).freeze();
         let mut principal = Some(self.random.pick(&PRINCIPALS).bytes());
         let mut address = Bytes::from_static(&[127, 0, 0, 1]);
         match self.random.below(7) {
@@ -214,9 +235,9 @@ impl Generator {
             1 => principal = Some(Bytes::from_static(&[0, 0, 9])),
             2 => principal = Some(Bytes::from_static(&[0, 9, 2, b'U', 2, b'a', 0, 0])),
             3 => address = Bytes::from_static(&[1, 2, 3]),
-            4 => data = super::side::frame(62, 4, 1, &body).freeze(),
-            5 => data = super::side::frame(19, 99, 1, &body).freeze(),
-            _ => data = super::side::frame(4242, 0, 1, &body).freeze(),
+            4 => data = super::step::frame(62, 4, 1, &body).freeze(),
+            5 => data = super::step::frame(19, 99, 1, &body).freeze(),
+            _ => data = super::step::frame(4242, 0, 1, &body).freeze(),
         }
         EnvelopeRequest::default()
             .with_request_data(data)
@@ -232,7 +253,7 @@ impl Generator {
     }
 }
 
-/// The weight of each kind of request.
+/// The weight of each kind of request. Related kinds are neighbours.
 const REQUESTS: &[(usize, CreateRequest)] = &[
     (12, Generator::create_topics),
     (7, Generator::delete_topics),
@@ -295,7 +316,7 @@ fn found<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
 }
 
 /// Deletes by name.
-pub(super) fn delete(names: &[String]) -> DeleteTopicsRequest {
+pub(crate) fn delete(names: &[String]) -> DeleteTopicsRequest {
     let states = names
         .iter()
         .map(|name| DeleteTopicState::default().with_name(Some(topic_name(name))));
@@ -304,10 +325,10 @@ pub(super) fn delete(names: &[String]) -> DeleteTopicsRequest {
         .with_timeout_ms(60_000)
 }
 
-pub(super) fn text(text: &str) -> StrBytes {
+pub(crate) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-pub(super) fn topic_name(name: &str) -> TopicName {
+pub(crate) fn topic_name(name: &str) -> TopicName {
     TopicName(text(name))
 }

@@ -78,8 +78,12 @@ impl Generator {
         match self.random.maybe(&existing).cloned() {
             Some(name) if !self.random.once_in(8) => name,
             _ if self.random.once_in(3) => (*self.random.pick(&UNUSUAL_NAMES)).to_owned(),
-            _ => (*self.random.pick(&NAMES)).to_owned(),
+            _ => self.valid_name(),
         }
+    }
+
+    fn valid_name(&mut self) -> String {
+        NAMES[self.random.below(NAMES.len().min(self.names_max))].to_owned()
     }
 
     fn new_name(&mut self) -> String {
@@ -89,7 +93,7 @@ impl Generator {
         if self.random.once_in(40) {
             return "n".repeat(self.random.below(4) + 248);
         }
-        (*self.random.pick(&NAMES)).to_owned()
+        self.valid_name()
     }
 
     /// Registered brokers, rarely with an unknown one.

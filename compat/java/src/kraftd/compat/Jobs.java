@@ -104,6 +104,7 @@ final class Jobs implements AutoCloseable {
             case "copy-report" -> copier.report(print);
             case "transactions" -> transactions.run(args);
             case "new-admins" -> NewAdmins.run(copy(common), args, print);
+            case "groupings" -> Groupings.run(Path.of(args.get(0)), Integer.parseInt(args.get(1)), print);
             case "states" -> States.run(args, print);
             case "shell" -> States.shell(args.get(0), print);
             default -> throw new IllegalArgumentException("no such job: " + job);

@@ -1,0 +1,106 @@
+//! Real brokers under requests without pauses, and with restarts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use super::beliefs::{Disagreement, Subject};
+use super::number;
+use super::site::Site;
+use super::workload::{BROKERS, LASTING, Workload};
+use crate::harness::{Kind, release, within};
+
+/// After so many requests, the brokers are compared with the controller.
+const ROUND: u64 = 400;
+/// A disagreement that lasts so long is no delay.
+const SETTLING: Duration = Duration::from_secs(30);
+
+/// Sends requests until the workload has sent `end`, and a message now and then.
+fn send(site: &mut Site, workload: &mut Workload, is_forwarded: bool, end: u64) {
+    let mut peer = match is_forwarded {
+        true => site.broker(BROKERS[0]),
+        false => site.controller(),
+    };
+    workload.do_all_brokers_run = site.brokers.running() == BROKERS;
+    while workload.sent < end {
+        workload.burst(&mut peer);
+        if let Some(topic) = LASTING.get(workload.sent as usize % 12) {
+            workload.messages.try_write(site, topic, 20);
+        }
+    }
+}
+
+fn lasting_disagreements(site: &mut Site) -> Vec<Disagreement> {
+    site.until_applied();
+    let mut lasting = Vec::new();
+    within(SETTLING, || {
+        lasting = site.disagreements();
+        lasting.is_empty()
+    });
+    lasting
+}
+
+/// Returns the disagreements and the number of lost messages.
+fn play(kind: Kind) -> (BTreeSet<Disagreement>, usize) {
+    let mut site = Site::start(&[kind], &BROKERS);
+    let (mut workload, mut found) = (Workload::new(number("SEED", 1)), BTreeSet::new());
+    for topic in LASTING {
+        assert!(site.controller().create(topic, &BROKERS, &[]));
+    }
+    for round in 0..number("COUNT", 2_000).div_ceil(ROUND) {
+        let id = BROKERS[(round as usize + 1) % BROKERS.len()];
+        send(&mut site, &mut workload, true, round * ROUND + ROUND / 2);
+        let mut stopping = site.brokers.take(id);
+        stopping.signal(Signal::TERM);
+        send(&mut site, &mut workload, false, (round + 1) * ROUND);
+        stopping.until_ends();
+        site.start_broker(id);
+        found.extend(lasting_disagreements(&mut site));
+        for topic in workload.keeping() {
+            (0..10).for_each(|_| workload.messages.write(&site, &topic));
+        }
+        workload.messages.count_losses(&mut site);
+    }
+    let mut counts = BTreeMap::new();
+    for disagreement in &found {
+        *counts.entry(disagreement.subject).or_insert(0) += 1;
+        println!("{disagreement:?}");
+    }
+    let Workload {
+        sent,
+        succeeded,
+        messages,
+        ..
+    } = workload;
+    println!(
+        "{kind:?}, brokers of {}: {succeeded} of {sent} requests succeeded, {} disagreements \
+         {counts:?}, {} of {} acknowledged messages are lost",
+        release(),
+        found.len(),
+        messages.lost,
+        messages.acknowledged
+    );
+    assert!(succeeded > sent / 2);
+    (found, messages.lost)
+}
+
+/// Whether docs/differences.md lists the disagreement.
+fn is_listed(disagreement: &Disagreement) -> bool {
+    // KAFKA-20774
+    disagreement.subject == Subject::User && disagreement.at_broker.is_none()
+}
+
+#[test]
+fn brokers_agree_with_kraftd_and_keep_all_messages() {
+    let (mut found, lost) = play(Kind::Kraftd);
+    found.retain(|disagreement| !is_listed(disagreement));
+    assert_eq!((found, lost), (BTreeSet::new(), 0));
+}
+
+/// Shows that the judge can fail, and that kraftd's further records are still needed.
+#[test]
+fn brokers_inherit_settings_under_java() {
+    let (found, _) = play(Kind::Java(release()));
+    assert!(found.iter().any(|one| one.subject == Subject::TopicSetting));
+}

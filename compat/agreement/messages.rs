@@ -1,0 +1,139 @@
+//! Writes messages to partition 0 of topics, and looks for them later.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{FetchRequest, ProduceRequest};
+use kraftd::records::batch::{Batch, BatchBuilder};
+use kraftd::types::{Epoch, ErrorCode, Offset, Timestamp};
+
+use super::site::{Peer, Site, TIMEOUT};
+use crate::differential::generate::topic_name;
+use crate::harness::until;
+
+/// Each message is an hour old, so this retention erases it at the broker's next check.
+pub(super) const SHORT_RETENTION: (&str, &str) = ("retention.ms", "60000");
+const AGE_MS: i64 = 3_600_000;
+
+impl Peer {
+    /// Returns whether all replicas in sync have acknowledged the message.
+    fn produce(&mut self, topic: &str, value: &[u8], timeout_ms: i32) -> bool {
+        let time = Timestamp(jiff::Timestamp::now().as_millisecond() - AGE_MS);
+        let mut batch = BatchBuilder::data(Offset::ZERO, Epoch(0), time);
+        batch.push(None, Some(value));
+        let partition =
+            PartitionProduceData::default().with_records(Some(batch.build().into_bytes()));
+        let topic = TopicProduceData::default()
+            .with_name(topic_name(topic))
+            .with_partition_data(vec![partition]);
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(timeout_ms)
+            .with_topic_data(vec![topic]);
+        self.call(9, &request).responses[0].partition_responses[0].error_code == 0
+    }
+
+    /// All values, or none if the first one has been deleted. `None` from another broker than the
+    /// leader.
+    fn fetch(&mut self, topic: &str) -> Option<BTreeSet<Bytes>> {
+        let partition = FetchPartition::default().with_partition_max_bytes(1 << 19);
+        let topic = FetchTopic::default().with_topic(topic_name(topic));
+        let request =
+            FetchRequest::default().with_topics(vec![topic.with_partitions(vec![partition])]);
+        // Later versions also read from a follower.
+        let result = self
+            .call(10, &request)
+            .responses
+            .remove(0)
+            .partitions
+            .remove(0);
+        let code = ErrorCode::of(result.error_code);
+        let (mut bytes, mut values) = (result.records.unwrap_or_default(), BTreeSet::new());
+        while let Some(batch) = Batch::take_from(&mut bytes).expect("whole batches") {
+            values.extend(
+                batch
+                    .records()
+                    .filter_map(|record| record.expect("intact").value),
+            );
+        }
+        matches!(code, ErrorCode::None | ErrorCode::OffsetOutOfRange).then_some(values)
+    }
+}
+
+/// The acknowledged messages that must remain.
+#[derive(Default)]
+pub(super) struct Messages {
+    by_topic: BTreeMap<String, BTreeSet<Bytes>>,
+    sent: usize,
+    pub(super) acknowledged: usize,
+    pub(super) lost: usize,
+}
+
+impl Messages {
+    /// One attempt at each running broker, until one succeeds.
+    pub(super) fn try_write(&mut self, site: &Site, topic: &str, timeout_ms: i32) -> bool {
+        self.sent += 1;
+        let (value, mut ids) = (self.sent.to_string(), site.brokers.running().into_iter());
+        let is_written = ids.any(|id| site.broker(id).produce(topic, value.as_bytes(), timeout_ms));
+        if is_written {
+            self.by_topic
+                .entry(topic.to_owned())
+                .or_default()
+                .insert(value.into());
+            self.acknowledged += 1;
+        }
+        is_written
+    }
+
+    pub(super) fn write(&mut self, site: &Site, topic: &str) {
+        until(&format!("a write to {topic}"), TIMEOUT, || {
+            self.try_write(site, topic, 5_000)
+        });
+    }
+
+    /// The administrator has deleted the topic, or has shortened its retention.
+    pub(super) fn release(&mut self, topic: &str) {
+        self.by_topic.remove(topic);
+    }
+
+    /// Counts the lost messages, after each broker has applied its retention to all topics.
+    pub(super) fn count_losses(&mut self, site: &mut Site) {
+        // The second check has begun after the end of the first one.
+        for _ in 0..2 {
+            self.sent += 1;
+            until_retention_checked(site, self.sent);
+        }
+        for (topic, due) in &mut self.by_topic {
+            let kept = read(site, topic);
+            self.lost += due.extract_if(.., |value| !kept.contains(value)).count();
+        }
+    }
+}
+
+fn read(site: &Site, topic: &str) -> BTreeSet<Bytes> {
+    let mut found = None;
+    until(&format!("the leader of {topic}"), TIMEOUT, || {
+        found = site
+            .brokers
+            .running()
+            .into_iter()
+            .find_map(|id| site.broker(id).fetch(topic));
+        found.is_some()
+    });
+    found.expect("the wait has ended")
+}
+
+/// Waits until each broker has erased a message of a new topic with a short retention.
+fn until_retention_checked(site: &mut Site, number: usize) {
+    for id in site.brokers.running() {
+        let topic = format!("expiring-{id}-{number}");
+        assert!(site.controller().create(&topic, &[id], &[SHORT_RETENTION]));
+        Messages::default().write(site, &topic);
+        until("a check of the retention", TIMEOUT, || {
+            read(site, &topic).is_empty()
+        });
+        assert!(site.controller().delete(&topic));
+    }
+}
