@@ -423,6 +423,13 @@ impl Run {
         let own = |records: &[Logged]| records.iter().filter(|it| is_own_registration(it)).count();
         self.registrations.0 += own(java);
         self.registrations.1 += own(kraftd);
+        // A heartbeat can name the offset of a repeated registration, and kraftd's log is longer.
+        let offsets = [java, kraftd].map(|records| {
+            let is_registration =
+                |logged: &&Logged| matches!(logged.record.record, Record::RegisterBroker(_));
+            json!({"epoch": records.iter().find(is_registration).map(|logged| logged.offset.0)})
+        });
+        let mut mismatches = self.bindings.differences(&offsets[0], &offsets[1]);
         let image = &self.generator.image;
         let values = |records: &[Logged]| -> Vec<Value> {
             let records = records.iter().filter(|it| !is_own_registration(it));
@@ -437,7 +444,6 @@ impl Run {
             values
         };
         let (java, kraftd) = (values(java), values(kraftd));
-        let mut mismatches = Vec::new();
         for at in 0..java.len().max(kraftd.len()) {
             let none = Value::Null;
             let (java, kraftd) = (

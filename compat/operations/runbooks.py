@@ -387,8 +387,9 @@ def secured_switch():
                              "--operation Read --topic '*'"], added
     for number, state in enumerate(["unused", "on"]):
         first.step("Java's partition elections", number, **given)
+        assert json.loads(sh("kraftd protections --json", None))["state"] != ["on", "unused"][number]
         until(state, lambda: json.loads(sh("kraftd protections --json", None))["state"] == state)
-        assert re.search("sick-report +on +on +on", sh("kraftd protections"))
+        until("the reports", lambda: re.search("sick-report +on +on +on", sh("kraftd protections", None)))
     first.step("Optional", **given)
     until("the new key", lambda: re.search("sick-failover +on +on +on", sh("kraftd protections", None)))
     acls = f"kafka-acls.sh {at} "

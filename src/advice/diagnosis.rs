@@ -59,7 +59,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         explanations: explain_topic(subject),
         unchecked: unchecked.collect(),
         gaps: gap_lines(subject, &gaps),
-        mode: JavaMode::of(subject.policy()),
+        mode: JavaMode::of(subject),
     };
     summarize(subject, &mut verdict);
     verdict

@@ -137,13 +137,17 @@ fn text(table: &Table, is_of_file: bool) -> String {
             0,
             &format!("{}, but {}.", limit.headline(), limit.example.reason),
         );
+        out.prose(2, &limit.example.remedy);
     }
+    let mut all = table.0.values().flatten();
+    let has_exception = all.any(|own| own.force == Force::On && !own.protection.is_report());
     let what = match table.force() {
         Force::On => "all default protections. The unused ones are optional",
-        Force::Unused => {
-            "Java's partition elections, apart from the protections that are on. \
-             kraftd.protections.enable=false turns the others off"
+        Force::Unused if has_exception => {
+            "Java's partition elections (kraftd.protections.enable=false), but further keys turn \
+             single protections on"
         }
+        Force::Unused => "Java's partition elections (kraftd.protections.enable=false)",
         Force::Off | Force::Unknown => return out.out,
     };
     let who = match is_of_file {

@@ -198,9 +198,9 @@ pub(super) const KEYS: &[Key] = &[
     key(SHUTDOWN_GUARD, Int, "0").range(0, 240_000).cluster_wide()
         .about("Longest time for which an unsafe shutdown of a broker is held back; 0: never"),
     key(PROTECTIONS, Boolean, "true").cluster_wide()
-        .about("`false`: Java's partition elections, except where another key is set"),
+        .about("`false`: Java's partition elections; the key of a single protection wins"),
     unset(CRASH_DETECTION, Boolean).cluster_wide()
-        .about("Fence a crashed broker at once; if not set, not beside unclean elections"),
+        .about("Fence a crashed broker at once. Default: unless a topic allows unclean elections"),
     key(TRUSTED_DISKS, List, "").rule(Rule::BrokerIdsOrAll).cluster_wide()
         .about("Brokers whose replicas may lead from a new log directory; `*`: all, as in Kafka"),
     unset(COMPARE_MS, Int).range(0, 86_400_000).cluster_wide()

@@ -19,9 +19,12 @@ use crate::advice::facts::broker::Brokers;
 use crate::advice::facts::node::{Heard, OwnNode, answers};
 use crate::advice::facts::source::Source;
 use crate::advice::health::Applied;
+use crate::controller::configs::own;
 use crate::controller::rehearsal::Counts;
+use crate::image::Image;
+use crate::keys::PROTECTIONS;
 use crate::node::{Published, Status};
-use crate::types::protection::Standing;
+use crate::types::protection::{Force, Protection, Standing};
 use crate::types::report::NodeReport;
 use crate::types::{Diagnosis, NodeId, Offset, Timestamp};
 
@@ -53,7 +56,14 @@ pub struct Live {
     report: ArcSwap<NodeReport>,
     voters: Refreshed<BTreeMap<NodeId, Heard>>,
     source: Refreshed<Source>,
-    protections: ArcSwapOption<Arc<[Standing]>>,
+    protections: ArcSwapOption<Judged>,
+}
+
+/// The protections of this controller, with the cluster's mode at that time.
+#[derive(Debug)]
+struct Judged {
+    standings: Arc<[Standing]>,
+    mode: Option<String>,
 }
 
 impl Live {
@@ -161,11 +171,13 @@ impl Live {
             .refusals
             .iter()
             .filter(|refusal| refusal.controller == status.node_id);
-        let protections = status.protections.get(&status.node_id);
         NodeReport {
             refusals: refusals.cloned().collect(),
 
-            protections: protections.map(|own| own.to_vec()).unwrap_or_default(),
+            protections: self
+                .protections()
+                .map(|own| own.to_vec())
+                .unwrap_or_default(),
             ..NodeReport::clone(&self.report.load())
         }
     }
@@ -240,8 +252,25 @@ impl Live {
         facts
     }
 
-    pub fn set_protections(&self, own: Vec<Standing>) {
-        self.protections.store(Some(Arc::new(own.into())));
+    pub fn set_protections(&self, standings: Vec<Standing>, image: &Image) {
+        self.protections.store(Some(Arc::new(Judged {
+            standings: standings.into(),
+            mode: own::stored(image, PROTECTIONS).map(str::to_owned),
+        })));
+    }
+
+    /// After a change of the mode, the old result is no answer.
+    fn protections(&self) -> Option<Arc<[Standing]>> {
+        let last = self.protections.load_full()?;
+        if last.mode.as_deref() == own::stored(&self.published().image, PROTECTIONS) {
+            return Some(Arc::clone(&last.standings));
+        }
+        Some(Arc::new(Protection::ALL.map(|protection| Standing {
+            protection,
+            force: Force::Unknown,
+            reason: format!("{PROTECTIONS} has just changed"),
+            remedy: "Try again in some seconds.".to_owned(),
+        })))
     }
 
     pub fn set_status(&self, mut status: Status) {
@@ -254,7 +283,7 @@ impl Live {
                 .map(Diagnosis::note),
         );
 
-        let own = self.protections.load_full().map(Arc::unwrap_or_clone);
+        let own = self.protections();
         status
             .protections
             .extend(own.map(|own| (status.node_id, own)));

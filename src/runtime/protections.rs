@@ -329,7 +329,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             without_ids: &scan.without_ids,
             exemption: exempt.renewed(image, settings),
         };
-        live.set_protections(means.standings());
+        live.set_protections(means.standings(), image);
         let due = image
             .brokers()
             .values()

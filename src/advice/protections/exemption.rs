@@ -17,6 +17,9 @@ pub struct Exemption {
 }
 
 impl Exemption {
+    pub(super) const CHOICE: &str = "An earlier move could cost such a topic messages: see \
+        docs/guide/protections.md#crash-detection";
+
     /// `None` if no broker is exempt. Reads the partitions of the topics with unclean elections.
     pub fn find(image: &Image, settings: &Settings) -> Option<Self> {
         let mut brokers = BTreeSet::new();
@@ -31,12 +34,11 @@ impl Exemption {
     pub(super) fn clause(&self) -> String {
         let count = self.brokers.len();
         format!(
-            "{} {}{} {} after a crash, as under Java, because a topic such as {} allows unclean \
-             elections",
+            "after a crash of {} {}{}, all leaders move only when the session ends, as under Java, \
+             because a topic such as {} allows unclean elections",
             form(count, "broker", "brokers"),
             list(self.brokers.iter().take(NAMED_MAX)),
             if count > NAMED_MAX { " and more" } else { "" },
-            form(count, "keeps its session", "keep their sessions"),
             self.topic
         )
     }

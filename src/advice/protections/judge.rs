@@ -43,8 +43,8 @@ pub fn without_directory_ids(image: &Image) -> Vec<i32> {
     found
 }
 
-const SAME_MODE: &str =
-    "Give all voters the same kraftd.protections.enable: see docs/guide/switch.md";
+const SAME_MODE: &str = "Give all voters the same release and the same kraftd.protections.enable: \
+    see docs/guide/switch.md";
 
 /// Why a protection is not on.
 struct Lack {
@@ -95,7 +95,7 @@ impl Means<'_> {
             let lack = checked.err().unwrap_or_else(|| Lack {
                 force: Force::On,
                 reason: limit.map(Exemption::clause).unwrap_or_default(),
-                remedy: String::new(),
+                remedy: limit.map_or("", |_| Exemption::CHOICE).to_owned(),
             });
             let Lack {
                 force,
@@ -119,7 +119,7 @@ impl Means<'_> {
         let is_requested = match protection {
             Protection::BestCopy => policy.compare_ms() > 0,
             Protection::CrashDetection => policy.detects_crashes(),
-            Protection::ReplacedDisks => policy.holds_disks(),
+            Protection::ReplacedDisks => policy.trusted_disks().0 == Some(""),
             Protection::SickReport | Protection::OutageReport => {
                 has_login && policy.sends_queries() && policy.sick_action() != Action::Off
             }

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-use crate::controller::safeguards::Policy;
-use crate::keys::PROTECTIONS;
+use crate::advice::facts::subject::Subject;
+use crate::keys::{PROTECTIONS, TRUSTED_DISKS};
 use crate::types::format::list;
+use crate::types::protection::{Force, Protection};
 use crate::types::quote;
 
 pub struct JavaMode {
@@ -14,9 +15,16 @@ pub struct JavaMode {
 
 impl JavaMode {
     /// `None` with the default protections.
-    pub fn of(policy: Policy<'_>) -> Option<Self> {
+    pub fn of(subject: &Subject<'_>) -> Option<Self> {
+        let (policy, quorum) = (subject.policy(), subject.quorum());
+        let reported = quorum
+            .leader
+            .and_then(|id| quorum.force_at(id, Protection::ReplacedDisks));
+        // A leader of release 0.5.0 ignores the key.
+        let is_ignored =
+            policy.implies_off(TRUSTED_DISKS) && matches!(reported, Some(Force::On | Force::Off));
         let exceptions = || policy.departures().map(|(key, value)| (key, quote(value)));
-        (!policy.protects()).then(|| Self {
+        (!policy.protects() && !is_ignored).then(|| Self {
             exceptions: exceptions().collect(),
         })
     }

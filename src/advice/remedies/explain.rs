@@ -86,7 +86,7 @@ fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
         Some(id) => format!(
             " Unclean elections are enabled, so the controller will elect broker {id} by itself, \
              by default within 5 minutes{}.",
-            match quorum.is_led_by_java() {
+            match quorum.is_led_by_java() || subject.policy().compare_ms() == 0 {
                 true => "",
                 false => "; a kraftd controller prefers a better log if the brokers answer",
             }

@@ -243,6 +243,13 @@ fn java_mode_is_no_finding_unless_the_voters_differ() {
 fn mode_line_names_the_keys_that_override_the_mode() {
     let line = |cluster: Cluster| cluster.verdict(Scope::Cluster).mode_line();
     assert_eq!(line(Cluster::new("--")), None);
+    let mut older_leader = opted_out(&[]);
+    let quorum = &mut older_leader.facts.quorum;
+    quorum.leader = Some(NodeId(11));
+    quorum
+        .protections
+        .insert(NodeId(11), standings(&Cluster::new("--"), None).into());
+    assert_eq!(line(older_leader), None);
     assert_eq!(
         line(opted_out(&[(CRASH_DETECTION, "true"), (COMPARE_MS, "0")])).unwrap(),
         "Mode: Java's partition elections (kraftd.protections.enable=false), except for \
@@ -262,7 +269,7 @@ fn exempt_brokers_are_named_without_a_gap() {
     assert_eq!(table(&cluster).force(), Force::On);
     let reason = table(&cluster).limits()[0].example.reason.clone();
     assert!(
-        reason.starts_with("brokers 1, 2 ") && reason.contains(" logs "),
+        reason.contains("brokers 1, 2,") && reason.contains(" logs "),
         "{reason}"
     );
     cluster.set(configs::BROKER, "", CRASH_DETECTION, "true");

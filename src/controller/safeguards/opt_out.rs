@@ -2,6 +2,9 @@
 //!
 //! Operators try that key while partitions are offline. The end of a hold would let an empty disk
 //! lead, and the end of a wait a shorter log. The keys of the single safeguards can still end both.
+//!
+//! The rule does not ask whether a hold or a wait has begun. A new active controller knows neither
+//! for some seconds, and no controller knows with which disk a stopped broker will return.
 
 use super::Policy;
 use super::events::Safeguards;
@@ -9,9 +12,6 @@ use super::replaced_disks::Hold;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
-use crate::controller::partitions::leaders::ElectionConfigs;
-use crate::controller::partitions::partition_change::Change;
-use crate::controller::partitions::rules::Rules;
 use crate::image::FoundPartition;
 use crate::image::replayer::{OnFault, Replayer};
 use crate::keys::{COMPARE_MS, PROTECTIONS, TRUSTED_DISKS};
@@ -19,7 +19,7 @@ use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode};
 
 impl Safeguards {
-    /// Checks the changes of one resource. A removal counts too: it can uncover the file's value.
+    /// Checks the changes of one resource. A removal counts too: it can uncover a file's value.
     ///
     /// # Errors
     /// `POLICY_VIOLATION`, with a partition at risk and its remedy.
@@ -46,43 +46,31 @@ impl Safeguards {
             Policy::of(view),
             Policy::resolve(changed.image(), view.settings),
         );
-        if after.implies_off(TRUSTED_DISKS)
-            && let Some((found, broker)) = self.new_disks.first_on_hold(&Hold::new(view, sessions))
-        {
-            let why = format!(
-                "broker {broker} lacks the disk of its replica, and an empty replica could erase \
-                 the others. Bring that disk back, or elect another replica with `kraftd elect`"
-            );
-            return Err(refusal(found, &why));
+        // The file of the next leader is unknown.
+        let may_uncover = before.protects()
+            && before.dynamic(PROTECTIONS).is_some()
+            && after.dynamic(PROTECTIONS).is_none();
+        let ends_one = (before.holds_disks() && after.implies_off(TRUSTED_DISKS))
+            || (before.compare_ms() > 0 && after.implies_off(COMPARE_MS));
+        if !ends_one && !may_uncover {
+            return Ok(());
         }
-        if after.implies_off(COMPARE_MS)
-            && before.compare_ms() > 0
-            && let Some(found) = self.waiting_election(view)
-        {
-            let why = "its election waits for the replica with the most messages. Start its \
-                       brokers, or let the wait end";
-            return Err(refusal(found, why));
+        let mut offline = view.image.partitions_without_leader();
+        let on_hold = self.new_disks.first_on_hold(&Hold::new(view, sessions));
+        match on_hold.or_else(|| offline.find(|found| found.state.replicas().len() > 1)) {
+            Some(found) => Err(refusal(found)),
+            None => Ok(()),
         }
-        Ok(())
-    }
-
-    /// A new active controller may not have repeated the election yet.
-    fn waiting_election<'a>(&self, view: &View<'a>) -> Option<FoundPartition<'a>> {
-        let (rules, configs) = (Rules::new(Policy::of(view)), ElectionConfigs::new(view));
-        let draft = self.draft(view);
-        view.image.partitions_without_leader().find(|found| {
-            let config = configs.of_topic(found.topic);
-            let election = Change::new(rules, *found, config.min_isr).election(config.election);
-            self.comparisons.has_wait(found.key()) || draft.compute(election).deferred.is_some()
-        })
     }
 }
 
-fn refusal(found: FoundPartition<'_>, why: &str) -> ApiError {
+fn refusal(found: FoundPartition<'_>) -> ApiError {
     let (topic, index) = (found.topic.name(), found.index);
     let message = format!(
-        "{PROTECTIONS}=false could now lose messages of {topic}-{index}: {why}. Repeat the change \
-         when the partition has a leader; `kraftd status --topic {topic}` has the details."
+        "{topic}-{index} is offline. With {PROTECTIONS}=false, here or in a voter's file, an empty \
+         disk or a shorter log could now lead it, and erase the other replicas. First give the \
+         partition a leader: start its brokers with their disks, or choose a replica with \
+         `kraftd elect`. `kraftd status --topic {topic}` has the details."
     );
     ApiError::new(ErrorCode::PolicyViolation, message)
 }

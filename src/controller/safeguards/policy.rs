@@ -65,8 +65,9 @@ impl<'a> Policy<'a> {
     }
 
     fn flag(self, key: &str) -> Option<bool> {
-        let value = self.value(key);
-        value.map(|text| text.eq_ignore_ascii_case("true"))
+        // As Java trims, and as the validation does.
+        let text = self.value(key)?.trim_matches(|letter| letter <= ' ');
+        Some(text.eq_ignore_ascii_case("true"))
     }
 
     /// Whether the safeguards that change a leader, an ISR or a fencing are on by default. The key

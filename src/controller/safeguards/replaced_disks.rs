@@ -223,36 +223,14 @@ impl NewDisks {
         refusal
     }
 
-    /// A partition on hold, with the broker of its new disk. A new active controller lacks the
-    /// reports for some seconds, so a report that it would refuse counts too.
-    pub(super) fn first_on_hold<'a>(
-        &self,
-        hold: &Hold<'a>,
-    ) -> Option<(FoundPartition<'a>, NodeId)> {
-        let image = hold.rules.image;
-        let reported = self.reports.iter().filter_map(|(key, report)| {
-            let (found, broker) = find(image, *key)?;
+    /// A partition with a refused report, whose leader is missing or seems dead.
+    pub(super) fn first_on_hold<'a>(&self, hold: &Hold<'a>) -> Option<FoundPartition<'a>> {
+        self.reports.iter().find_map(|(key, report)| {
+            let (found, broker) = find(hold.rules.image, *key)?;
+            hold.refusal(found, broker, report.directory)?;
             let leader = found.state.leader();
-            (leader < 0 || hold.absent.contains(&leader)).then_some((
-                found,
-                broker,
-                report.directory,
-            ))
-        });
-        let possible = image.partitions_without_leader().flat_map(|found| {
-            found.state.replicas().iter().filter_map(move |id| {
-                let broker = image.broker(NodeId(*id))?;
-                let directory = *broker.directories.first()?;
-                let is_new = hold.comes_online(found.state, broker, directory);
-                is_new.then_some((found, broker, directory))
-            })
-        });
-        reported
-            .chain(possible)
-            .find_map(|(found, broker, directory)| {
-                hold.refusal(found, broker, directory)?;
-                Some((found, broker.id))
-            })
+            (leader < 0 || hold.absent.contains(&leader)).then_some(found)
+        })
     }
 
     /// The registered directory that the broker has reported for this replica.

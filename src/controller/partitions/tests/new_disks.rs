@@ -247,15 +247,22 @@ fn opt_out_is_refused_during_a_hold_also_after_a_failover() {
         world.reset_soft();
     }
     world.start_on(1, dir(1));
+    assert!(world.replace_defaults(&off).is_some(), "no leader yet");
+    world.work_for_a_moment();
     assert_eq!(world.replace_defaults(&off), None);
 }
 
 #[test]
 fn removal_that_uncovers_an_opt_out_is_refused_during_a_hold() {
-    for cover in [(PROTECTIONS, "true"), (TRUSTED_DISKS, "2")] {
+    // In the last case, the file of another voter can have the key.
+    for (cover, in_file) in [
+        ((PROTECTIONS, "true"), "false"),
+        ((TRUSTED_DISKS, "2"), "false"),
+        ((PROTECTIONS, "true"), "true"),
+    ] {
         let mut world = replaced(true);
         let file = &mut world.settings.static_configs;
-        file.insert(PROTECTIONS.into(), "false".into());
+        file.insert(PROTECTIONS.into(), in_file.into());
         assert_eq!(world.replace_defaults(&[cover]), None);
         assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
         assert!(world.replace_defaults(&[]).is_some());

@@ -290,10 +290,6 @@ impl Comparisons {
         self.send_queries(view);
     }
 
-    pub(in crate::controller) fn has_wait(&self, key: PartitionKey) -> bool {
-        self.waits.contains_key(&key)
-    }
-
     /// Whether the partition waits for a requested election that ends by this time.
     pub(in crate::controller) fn is_requested(&self, key: PartitionKey, end: Instant) -> bool {
         let wait = self.waits.get(&key);
