@@ -12,6 +12,8 @@ use crate::laws::liveness;
 
 /// Enough for a session, a slow write of the fault phase, and a new controller.
 const HEALING_MS: u64 = 20_000;
+/// The minute of a cold broker, in multiples of the usual wait of an election.
+const COLD_WAITS: u64 = 12;
 
 impl World {
     pub(super) fn heal_cluster(&mut self) {
@@ -34,7 +36,7 @@ impl World {
             self.start_broker(at);
         }
         self.until_cluster("all brokers are unfenced", Self::are_brokers_unfenced);
-        self.until_cluster("leaders are elected", |world| {
+        let has_leaders = |world: &Self| {
             let image = world.laws.images.newest();
             world.all(|it| {
                 let has_data = |id: &i32| image.has_online_replica(it, *id);
@@ -44,7 +46,9 @@ impl World {
                 let needs_operator = it.replicas().iter().any(has_data) && !members.any(has_data);
                 it.leader() >= 0 || needs_operator
             })
-        });
+        };
+        self.let_brokers_warm_up(has_leaders);
+        self.until_cluster("leaders are elected", has_leaders);
         if !self.all(|it| it.leader() >= 0) {
             self.count("operator requests an unclean election");
             self.administer(2, admin::elect(true));
@@ -122,6 +126,19 @@ impl World {
             let own = incarnation(broker.id, broker.life);
             registered.is_some_and(|it| it.is_active() && it.incarnation == own)
         })
+    }
+
+    /// A replica without the epochs of its log never completes its answer, so an election waits for
+    /// the whole minute of its cold broker. `logs_compared` limits that wait.
+    fn let_brokers_warm_up(&mut self, has_leaders: impl Fn(&Self) -> bool) {
+        let wait_ms = Policy::resolve(self.laws.images.newest(), &self.settings).compare_ms();
+        let start = self.now;
+        while self.now < start + COLD_WAITS * wait_ms && !has_leaders(self) {
+            self.wait(50);
+        }
+        if self.now > start + HEALING_MS {
+            self.count("excused a late election after the start of a broker");
+        }
     }
 
     /// The conditions are slow, so it checks them only now and then.
