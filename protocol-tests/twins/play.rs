@@ -167,6 +167,7 @@ impl Stage {
             fates: Default::default(),
             disks: Default::default(),
             unled: [0; 3],
+            last_leaders: [None; 3],
             histories: Default::default(),
             delayed: [false; 3],
             queried: [None; 3],
@@ -224,6 +225,9 @@ struct Play<'a> {
     disks: [[Uuid; 3]; 3],
     /// For each partition, the heartbeat intervals since a leader ran.
     unled: [usize; 3],
+    /// Whom the metadata of an offline partition names. That broker may have crashed before its
+    /// election.
+    last_leaders: [Option<i32>; 3],
     histories: [History; 3],
     /// A comparison has left the partition without a leader, and its replicas are not in sync yet.
     delayed: [bool; 3],
@@ -398,7 +402,7 @@ impl Play<'_> {
             .map(|it| it.id as u64)
             .filter(|id| *id != fate.leaders % 10 || self.unled[at] > 0)
         {
-            if new == fate.leaders % 10 {
+            if new == fate.leaders % 10 || self.last_leaders[at] == Some(new as i32) {
                 fate.trimmed_by_last_leader |= self.brokers[new as usize - 1].replicas[at].deleted;
             }
             fate.leaders = 10 * fate.leaders + new;
@@ -431,6 +435,11 @@ impl Play<'_> {
             }
         }
         (self.fates[at], self.unled[at]) = (fate, unled);
+        let named = partition
+            .isr()
+            .first()
+            .or_else(|| partition.last_known_elr().first());
+        self.last_leaders[at] = named.copied().filter(|_| partition.leader() < 0);
         self.queried[at].take_if(|_| fate.has_leader);
         self.delayed[at] = waits || (self.delayed[at] && fate.has_leader && partition.recovering());
     }

@@ -360,6 +360,13 @@ fn last_leader_that_returns_during_the_wait_is_a_listed_exception() {
     let [_, (ours, java, verdict)] = fates_with_early_fencing(1, &[power_cut, starts].concat());
     assert_eq!((ours.leaders % 100, java.leaders % 10), (33, 2));
     assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
+    // Without an early fencing, broker 3 becomes the last leader after its crash.
+    let [_, (ours, java, verdict)] = fates(3, true, &[power_cut, starts].concat());
+    assert_eq!((ours.leaders, java.leaders), (123, 122));
+    assert_eq!(
+        verdict,
+        Verdict::Excepted(Harm::LostMessages, Exception::LastLeaderReturns)
+    );
 }
 
 /// With an early fencing, Java loses these messages too, but it holds no new disk back.
