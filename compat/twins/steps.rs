@@ -133,13 +133,7 @@ impl Step {
             Self::OptOut(obstacle) => site.opt_out(obstacle),
             Self::InstallNewest => site.release = NEWEST,
             Self::UpgradeFeatures => upgrade_features(site),
-            Self::CrashLeader => {
-                site.quorum.until_caught_up();
-                let leader = site.quorum.until_led(&[]).leader;
-                site.quorum.kill(leader);
-                site.quorum.until_led(&[leader]);
-                site.quorum.start(leader);
-            }
+            Self::CrashLeader => crash_leader(site),
             Self::AddVoter => add_voter(site),
             Self::RemoveLeader => remove_leader(site),
             Self::Fenced(id) => until("the broker is fenced", TIMEOUT, || {
@@ -157,6 +151,14 @@ impl Step {
             }
         }
     }
+}
+
+fn crash_leader(site: &mut Site) {
+    site.quorum.until_caught_up();
+    let leader = site.quorum.until_led(&[]).leader;
+    site.quorum.kill(leader);
+    site.quorum.until_led(&[leader]);
+    site.quorum.start(leader);
 }
 
 /// Each broker in turn is the first replica.

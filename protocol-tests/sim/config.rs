@@ -289,6 +289,8 @@ impl Config {
         if edge == Edge::LargeDeletion {
             // Each fetch has one batch.
             self.fetch_bytes = 1_000;
+            // A scan of its 700 topics in slices of one would look like an endless timer.
+            self.cluster.slice = self.cluster.slice.max(50);
         }
         if edge == Edge::DoubtedSnapshot {
             self.snapshots.bytes_between = 6_000;
