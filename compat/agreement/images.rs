@@ -33,7 +33,9 @@ const LINES: [&str; 4] = [
     "kraftd.election.compare.ms=0",
 ];
 
-/// Each log must have these records.
+/// Simultaneous requests race, so a seed can miss a rare record. Further seeds then follow.
+const EXTRA_SEEDS_MAX: u64 = 30;
+/// The logs of each release must have these records.
 const REQUIRED: &str = "ACCESS_CONTROL_ENTRY BROKER_REGISTRATION_CHANGE CLIENT_QUOTA CONFIG \
     DELEGATION_TOKEN FEATURE_LEVEL PARTITION PARTITION_CHANGE PRODUCER_IDS REGISTER_BROKER \
     REGISTER_CONTROLLER REMOVE_ACCESS_CONTROL_ENTRY REMOVE_DELEGATION_TOKEN REMOVE_TOPIC \
@@ -117,10 +119,12 @@ fn is_listed(part: &str, run: &[Vec<VersionedRecord>]) -> bool {
 }
 
 /// Returns the shortest run for each part of the image that has an unlisted difference.
-fn judge(seed: u64, release: Release, seen: &mut BTreeSet<&'static str>) -> Vec<String> {
+fn judge(seed: u64, release: Release, missing: &mut BTreeSet<String>) -> Vec<String> {
     let side = write_log(seed, release);
     let (log, file) = (read_log(&side), side.setup.path("batches"));
-    seen.extend(log.iter().flatten().map(|written| written.record.name()));
+    for written in log.iter().flatten() {
+        missing.remove(written.record.name());
+    }
     let text = |written: &VersionedRecord| BASE64_STANDARD.encode(written.encode().expect("valid"));
     let lines = log
         .iter()
@@ -155,13 +159,18 @@ fn judge(seed: u64, release: Release, seen: &mut BTreeSet<&'static str>) -> Vec<
 fn image_does_not_depend_on_the_grouping_of_batches() {
     let (first, mut reports) = (number("SEED", 1), Vec::new());
     for release in [OLDEST, "4.4.0"] {
-        let mut seen = BTreeSet::new();
-        for seed in first..first + number("SEEDS", 1) {
-            reports.extend(judge(seed, release, &mut seen));
-        }
         let required = REQUIRED.split(' ').map(|name| format!("{name}_RECORD"));
-        let missing = required.filter(|name| !seen.contains(name.as_str()));
-        reports.extend(missing.map(|name| format!("Kafka {release}: no request wrote a {name}")));
+        let (mut missing, end) = (BTreeSet::from_iter(required), first + number("SEEDS", 1));
+        for seed in first..end + EXTRA_SEEDS_MAX {
+            if seed < end || !missing.is_empty() {
+                reports.extend(judge(seed, release, &mut missing));
+            }
+        }
+        reports.extend(
+            missing
+                .iter()
+                .map(|name| format!("Kafka {release}: no request wrote a {name}")),
+        );
     }
     assert!(reports.is_empty(), "{}", reports.join("\n"));
 }
