@@ -8,12 +8,13 @@ use super::World;
 use crate::brokers::broker::Stage;
 use crate::brokers::replica::incarnation;
 use crate::clients::admin;
+use crate::laws::controller::logs_compared::EXCUSED_BY_COLD;
 use crate::laws::liveness;
 
 /// Enough for a session, a slow write of the fault phase, and a new controller.
 const HEALING_MS: u64 = 20_000;
-/// The minute of a cold broker, in multiples of the usual wait of an election.
-const COLD_WAITS: u64 = 12;
+/// From the end of a wait to the commit of its election.
+const ELECTION_MS: u64 = 2_000;
 
 impl World {
     pub(super) fn heal_cluster(&mut self) {
@@ -36,7 +37,7 @@ impl World {
             self.start_broker(at);
         }
         self.until_cluster("all brokers are unfenced", Self::are_brokers_unfenced);
-        let has_leaders = |world: &Self| {
+        self.until_cluster("leaders are elected", |world| {
             let image = world.laws.images.newest();
             world.all(|it| {
                 let has_data = |id: &i32| image.has_online_replica(it, *id);
@@ -46,9 +47,7 @@ impl World {
                 let needs_operator = it.replicas().iter().any(has_data) && !members.any(has_data);
                 it.leader() >= 0 || needs_operator
             })
-        };
-        self.let_brokers_warm_up(has_leaders);
-        self.until_cluster("leaders are elected", has_leaders);
+        });
         if !self.all(|it| it.leader() >= 0) {
             self.count("operator requests an unclean election");
             self.administer(2, admin::elect(true));
@@ -128,24 +127,19 @@ impl World {
         })
     }
 
-    /// A replica without the epochs of its log never completes its answer, so an election waits for
-    /// the whole minute of its cold broker. `logs_compared` limits that wait.
-    fn let_brokers_warm_up(&mut self, has_leaders: impl Fn(&Self) -> bool) {
-        let wait_ms = Policy::resolve(self.laws.images.newest(), &self.settings).compare_ms();
-        let start = self.now;
-        while self.now < start + COLD_WAITS * wait_ms && !has_leaders(self) {
-            self.wait(50);
-        }
-        if self.now > start + HEALING_MS {
-            self.count("excused a late election after the start of a broker");
-        }
-    }
-
     /// The conditions are slow, so it checks them only now and then.
     pub(super) fn until_cluster(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
-        let deadline = self.now + HEALING_MS;
+        let mut deadline = self.now + HEALING_MS;
+        let cold_waits = |world: &Self| world.counts.get(EXCUSED_BY_COLD).copied();
         while self.now < deadline && !is_done(self) {
+            let before = cold_waits(self);
             self.wait(50);
+            // A replica without the epochs of its log never completes its answer, so an election
+            // waits for the whole minute of its cold broker. `logs_compared` limits that wait.
+            if cold_waits(self) != before && deadline < self.now + ELECTION_MS {
+                deadline = self.now + ELECTION_MS;
+                self.count("excused a late election after the start of a broker");
+            }
         }
         liveness::in_time(what, is_done(self), || {
             let image = self.laws.images.newest();
