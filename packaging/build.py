@@ -92,7 +92,7 @@ def crate_licences(target, features):
     linked = set(re.findall(r"^(\S+) v(\S+)", tree, re.M))
     metadata = run("cargo", "metadata", *options, "--format-version=1", "--filter-platform", target)
     for crate in json.loads(metadata)["packages"]:
-        if (crate["name"], crate["version"]) not in linked or crate["name"] == "kraftd":
+        if (crate["name"], crate["version"]) not in linked or crate["source"] is None:
             continue
         title = f"{crate['name']} {crate['version']} ({crate['license']})"
         folder = Path(crate["manifest_path"]).parent

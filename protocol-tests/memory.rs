@@ -4,9 +4,11 @@
 //! allocator.
 
 use allocation_counter::measure;
-use kraftd::image::Image;
-use kraftd::records::{ConfigRecord, FeatureLevelRecord, PartitionRecord, Record, TopicRecord};
-use kraftd::types::{Offset, SplitMix};
+use kraftd_core::image::Image;
+use kraftd_core::records::{
+    ConfigRecord, FeatureLevelRecord, PartitionRecord, Record, TopicRecord,
+};
+use kraftd_core::types::{Offset, SplitMix};
 use uuid::Uuid;
 
 const PARTITIONS: i32 = 10;

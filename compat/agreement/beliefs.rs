@@ -6,9 +6,9 @@ use std::fs;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::{self as km, BrokerId};
-use kraftd::image::{ConfigResource, Image};
-use kraftd::types::NodeId;
-use kraftd::types::ids::base64url;
+use kraftd_core::image::{ConfigResource, Image};
+use kraftd_core::types::NodeId;
+use kraftd_core::types::ids::base64url;
 
 use super::site::{Peer, Site};
 use crate::differential::generate::text;

@@ -1,6 +1,6 @@
 //! The cures that the documentation gives for what Kafka's brokers get wrong.
 
-use kraftd::image::ConfigResource;
+use kraftd_core::image::ConfigResource;
 
 use super::beliefs::{BROKER_KEYS, Subject};
 use super::messages::{Messages, SHORT_RETENTION};

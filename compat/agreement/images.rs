@@ -5,9 +5,9 @@ use std::fs;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
-use kraftd::records::batch::Batch;
-use kraftd::records::{Record, VersionedRecord};
-use kraftd::types::features::{KRAFT_VERSION, METADATA_VERSION};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use serde_json::Value;
 
 use super::number;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{FetchRequest, ProduceRequest};
-use kraftd::records::batch::{Batch, BatchBuilder};
-use kraftd::types::{Epoch, ErrorCode, Offset, Timestamp};
+use kraftd_core::records::batch::{Batch, BatchBuilder};
+use kraftd_core::types::{Epoch, ErrorCode, Offset, Timestamp};
 
 use super::site::{Peer, Site, TIMEOUT};
 use crate::differential::generate::topic_name;

@@ -5,7 +5,7 @@ use kafka_protocol::messages::{
     alter_partition_reassignments_request as moves, alter_user_scram_credentials_request as users,
     create_topics_request as topics, incremental_alter_configs_request as settings,
 };
-use kraftd::image::ConfigResource;
+use kraftd_core::image::ConfigResource;
 
 use super::site::Peer;
 use crate::differential::generate::{delete, ids, text, topic_name};

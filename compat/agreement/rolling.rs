@@ -3,8 +3,8 @@
 
 use std::process::Command;
 
-use kraftd::image::ConfigResource;
-use kraftd::types::features::ELR_VERSION;
+use kraftd_core::image::ConfigResource;
+use kraftd_core::types::features::ELR_VERSION;
 
 use super::messages::{Messages, SHORT_RETENTION};
 use super::site::{Site, TIMEOUT};

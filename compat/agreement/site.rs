@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiVersionsRequest;
 use kafka_protocol::protocol::Request;
-use kraftd::image::Image;
-use kraftd::observe::past::{self, At};
+use kraftd::observer::metadata::past::{self, At};
+use kraftd_core::image::Image;
 
 use crate::differential::run::AUTHORIZER;
 use crate::harness::{Brokers, Kind, Quorum, Voters, call, connect, release, until};

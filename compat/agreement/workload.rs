@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::image::ConfigResource;
-use kraftd::types::NodeId;
+use kraftd_core::image::ConfigResource;
+use kraftd_core::types::NodeId;
 
 use super::beliefs::BROKER_KEYS;
 use super::messages::{Messages, SHORT_RETENTION};

@@ -20,22 +20,24 @@ use std::sync::LazyLock;
 use std::sync::mpsc::channel;
 
 use anyhow::{Context as _, Result, bail};
-use kraftd::disk::{Command, Completion};
-use kraftd::image::Image;
-use kraftd::raft::{ControlRecord as Control, QuorumState};
-use kraftd::records::batch::BatchBuilder;
-use kraftd::records::{
+use kraftd_core::disk::{Command, Completion};
+use kraftd_core::image::Image;
+use kraftd_core::raft::{ControlRecord as Control, QuorumState};
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::records::{
     BrokerEndpoint, ConfigRecord, ControlRecord, PartitionChangeRecord, PartitionRecord,
     ProducerIdsRecord, Record, RegisterBrokerRecord, SupportedFeature, TopicRecord,
     VersionedRecord,
 };
-use kraftd::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use kraftd::storage::formats::quorum_state;
-use kraftd::storage::snapshot::{SnapshotFile, SnapshotWriter, bootstrap, path};
-use kraftd::storage::threads::Disk;
-use kraftd::storage::{OpenOptions, directory};
-use kraftd::types::features::{self, MetadataVersion};
-use kraftd::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix, Timestamp, Uuid};
+use kraftd_core::types::features::{self, MetadataVersion};
+use kraftd_core::types::{
+    Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix, Timestamp, Uuid,
+};
+use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_shell::storage::formats::quorum_state;
+use kraftd_shell::storage::snapshot::{SnapshotFile, SnapshotWriter, bootstrap, path};
+use kraftd_shell::storage::threads::Disk;
+use kraftd_shell::storage::{OpenOptions, directory};
 
 static BROKERS: LazyLock<i32> = LazyLock::new(|| {
     let text = std::env::var("BROKERS").unwrap_or_else(|_| "30".to_owned());

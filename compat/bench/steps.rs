@@ -15,14 +15,18 @@
 
 use anyhow::{Context as _, Result, bail};
 use kafka_protocol::messages as km;
-use kraftd::controller::{Context, Request, Settings, SoftState, View, decide, periodic, works};
-use kraftd::image::Image;
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::records::{
+use kraftd_core::controller::{
+    Context, Request, Settings, SoftState, View, decide, periodic, works,
+};
+use kraftd_core::image::Image;
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::records::{
     ClearElrRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, Record,
     RegisterBrokerRecord, SupportedFeature, TopicRecord, VersionedRecord,
 };
-use kraftd::types::{Instant, NodeId, Now, Offset, SplitMix, Ticket, Timestamp, Uuid, features};
+use kraftd_core::types::{
+    Instant, NodeId, Now, Offset, SplitMix, Ticket, Timestamp, Uuid, features,
+};
 
 const BROKERS: i32 = 30;
 const FIRST: i32 = 101;
@@ -266,11 +270,11 @@ impl Core {
             )?;
         }
         self.replay(
-            &kraftd::records::ConfigRecord {
+            &kraftd_core::records::ConfigRecord {
                 resource_type: 4,
                 name: "min.insync.replicas".into(),
                 value: Some("2".into()),
-                ..kraftd::records::ConfigRecord::default()
+                ..kraftd_core::records::ConfigRecord::default()
             }
             .into(),
         )?;
@@ -487,7 +491,7 @@ impl Core {
         for topic_id in self.topics.clone() {
             for partition_id in 0..PARTITIONS_A_TOPIC {
                 let topic = self.image.topic_by_id(topic_id).context("no such topic")?;
-                let old = topic.partition(kraftd::types::PartitionId(partition_id));
+                let old = topic.partition(kraftd_core::types::PartitionId(partition_id));
                 let mut record = PartitionChangeRecord {
                     topic_id,
                     partition_id,

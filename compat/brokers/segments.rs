@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Buf as _;
-use kraftd::records::batch::BatchBuilder;
-use kraftd::types::{Epoch, Offset, Timestamp};
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::types::{Epoch, Offset, Timestamp};
 
 /// From the header of a batch.
 pub(crate) struct Batch {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kafka_protocol::messages::BrokerRegistrationRequest;
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
-use kraftd::types::Uuid;
-use kraftd::types::features::supported_features;
+use kraftd_core::types::Uuid;
+use kraftd_core::types::features::supported_features;
 use serde_json::{Value, json};
 
 use crate::harness::{

@@ -17,8 +17,8 @@ use kafka_protocol::messages::{
     TopicName,
 };
 use kafka_protocol::protocol::Request;
-use kraftd::types::Uuid;
-use kraftd::types::features::supported_features;
+use kraftd_core::types::Uuid;
+use kraftd_core::types::features::supported_features;
 use serde_json::Value;
 
 use crate::harness::security::Protocol;

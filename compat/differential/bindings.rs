@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::types::ids::base64url;
+use kraftd_core::types::ids::base64url;
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
@@ -131,7 +131,7 @@ impl Bindings {
     pub(crate) fn id(&self, java: Uuid) -> Uuid {
         let bound = self.ids.kraftd_by_java.get(&base64url(java));
         bound.map_or(java, |text| {
-            kraftd::types::ids::parse_base64url(text).expect("topics are bound by their uuids")
+            kraftd_core::types::ids::parse_base64url(text).expect("topics are bound by their uuids")
         })
     }
 

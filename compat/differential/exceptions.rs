@@ -1,10 +1,10 @@
 //! Recognizes the exceptions of `docs/differences.md` that requests alone can cause: a replica
 //! returns on a new disk, or an election is doubtful.
 
-use kraftd::image::{FoundPartition, Image};
-use kraftd::records::{PartitionChangeRecord, Record, RegisterBrokerRecord};
-use kraftd::types::ids::is_reserved;
-use kraftd::types::{NodeId, PartitionId};
+use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::records::{PartitionChangeRecord, Record, RegisterBrokerRecord};
+use kraftd_core::types::ids::is_reserved;
+use kraftd_core::types::{NodeId, PartitionId};
 
 use super::requests::Request;
 use super::side::Logged;

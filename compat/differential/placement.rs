@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::image::Image;
-use kraftd::records::{Record, VersionedRecord};
-use kraftd::types::NodeId;
+use kraftd_core::image::Image;
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::NodeId;
 use serde_json::{Value, json};
 
 /// The record as JSON, with a partition's replicas described by their number, racks and state.

@@ -1,9 +1,9 @@
 //! What kraftd writes beyond Java's records, so that the brokers end up with the same metadata.
 
-use kraftd::image::{Image, configs};
-use kraftd::records::{ConfigRecord, PartitionChangeRecord, Record};
-use kraftd::types::PartitionId;
-use kraftd::types::ids::DIR_UNASSIGNED;
+use kraftd_core::image::{Image, configs};
+use kraftd_core::records::{ConfigRecord, PartitionChangeRecord, Record};
+use kraftd_core::types::PartitionId;
+use kraftd_core::types::ids::DIR_UNASSIGNED;
 
 use super::requests::Request;
 use super::side::Logged;

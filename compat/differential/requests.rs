@@ -4,7 +4,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey};
 use kafka_protocol::protocol::{Decodable, Encodable};
-use kraftd::records::rpc;
+use kraftd_core::records::rpc;
 use serde_json::Value;
 
 use super::bindings::Bindings;
@@ -62,9 +62,8 @@ pub(super) mod own {
 
 /// Requests that the wire library lacks in their newest version; the responses have not changed.
 mod mixed {
-    use super::*;
-
     pub(super) use super::own::encode;
+    use super::*;
 
     pub(super) fn decode<M: Decodable + std::fmt::Debug>(
         body: Bytes,

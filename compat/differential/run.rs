@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::{
     BrokerId, ControllerRegistrationRequest, DescribeAclsRequest, UnregisterBrokerRequest,
 };
-use kraftd::keys::PROTECTIONS;
-use kraftd::records::Record;
+use kraftd_core::keys::PROTECTIONS;
+use kraftd_core::records::Record;
 use serde_json::{Value, json};
 
 use super::allowed::{Allowed, Difference};

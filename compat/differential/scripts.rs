@@ -15,10 +15,10 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionRequest, BrokerId, CreateTopicsRequest,
     ListPartitionReassignmentsRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
-use kraftd::image::Partition;
-use kraftd::records::Record;
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::{NodeId, PartitionId};
+use kraftd_core::image::Partition;
+use kraftd_core::records::Record;
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::types::{NodeId, PartitionId};
 
 use super::generate::{delete, ids, text, topic_name};
 use super::requests::Request;

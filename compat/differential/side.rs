@@ -11,9 +11,9 @@ use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse, ResponseHeader,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use kraftd::records::VersionedRecord;
-use kraftd::records::batch::Batch;
-use kraftd::types::Offset;
+use kraftd_core::records::VersionedRecord;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::Offset;
 use uuid::Uuid;
 
 use super::requests::headers;

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
-use kraftd::records::batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
-use kraftd::records::{
+use kraftd_core::records::batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
+use kraftd_core::records::{
     AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord, Record,
 };
 
@@ -53,9 +53,9 @@ fn config(broker: usize, text: &str) -> Vec<u8> {
 /// As many configurations as fit into one batch.
 fn large() -> Vec<Vec<u8>> {
     let mut size = BatchBuilder::data(
-        kraftd::types::Offset(0),
-        kraftd::types::Epoch(0),
-        kraftd::types::Timestamp(0),
+        kraftd_core::types::Offset(0),
+        kraftd_core::types::Epoch(0),
+        kraftd_core::types::Timestamp(0),
     );
     let text = "x".repeat(30_000);
     let mut values = Vec::new();

@@ -11,9 +11,9 @@ use kafka_protocol::messages::{
     TopicName,
 };
 use kafka_protocol::protocol::Request;
-use kraftd::image::configs::TOPIC;
-use kraftd::types::features::supported_features;
-use kraftd::types::{ErrorCode, Uuid};
+use kraftd_core::image::configs::TOPIC;
+use kraftd_core::types::features::supported_features;
+use kraftd_core::types::{ErrorCode, Uuid};
 use serde_json::Value;
 
 use super::snapshots::request_snapshot;

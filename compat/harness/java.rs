@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
-use kraftd::types::shell::word;
+use kraftd_core::types::shell::word;
 
 use super::process::{Ended, run};
 

@@ -8,11 +8,11 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
-use kraftd::auth::{
+use kraftd_core::types::Timestamp;
+use kraftd_shell::auth::{
     ClientExchange, ClientLogin, LoginError, Mechanisms, NoCredentials, ServerStep, gssapi,
 };
-use kraftd::config::{self, Config, Purpose, Scope};
-use kraftd::types::Timestamp;
+use kraftd_shell::config::{self, Config, Purpose, Scope};
 
 const NOW: Timestamp = Timestamp(0);
 const KAFKA: &str = "kafka/localhost@TEST.LOCAL";

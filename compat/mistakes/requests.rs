@@ -15,7 +15,7 @@ use kafka_protocol::protocol::Request;
 use kafka_protocol::records::{
     Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
-use kraftd::types::features::supported_features;
+use kraftd_core::types::features::supported_features;
 use uuid::Uuid;
 
 use crate::harness::{CLUSTER_ID, call};

@@ -9,7 +9,7 @@ use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
-use kraftd::image::configs::BROKER;
+use kraftd_core::image::configs::BROKER;
 
 use crate::harness::{
     Kind, OLDEST, Quorum, Voters, call, connect, free_port, kraftd, now, run, until,

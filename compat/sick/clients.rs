@@ -12,7 +12,7 @@ use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
-use kraftd::keys::GROUP;
+use kraftd_core::keys::GROUP;
 
 use crate::harness::{Kind, Login, Quorum, call, connect, describe_quorum, now, until};
 

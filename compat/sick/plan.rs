@@ -1,6 +1,6 @@
 //! What a seed selects: the cluster, and the faults of each round.
 
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 
 use super::fault::{Fault, Health};
 use crate::harness::security::Protocol;

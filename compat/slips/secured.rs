@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use kraftd::keys::{self, Reader};
+use kraftd_core::keys::{self, Reader};
 
 use super::files::{BROKERS, CONTROLLERS, Files, write};
 use super::short_stop::Move;

@@ -6,10 +6,10 @@ use std::io::{self, Write as _};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use kraftd::cli::fsck::{SOUND, fsck};
-use kraftd::records::batch::{Peek, peek};
-use kraftd::storage::backup::archive::with_unpacked;
-use kraftd::storage::backup::rebuild::Quorum;
-use kraftd::types::Offset;
+use kraftd_core::records::batch::{Peek, peek};
+use kraftd_core::types::Offset;
+use kraftd_shell::storage::backup::archive::with_unpacked;
+use kraftd_shell::storage::backup::rebuild::Quorum;
 
 use crate::fixtures::{list, path};
 

@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
-use kraftd::controller::Settings;
-use kraftd::wire::fuzz;
+use kraftd_core::controller::Settings;
+use kraftd_shell::wire::fuzz;
 
 use crate::fixtures::{hex, list, path, rows};
 

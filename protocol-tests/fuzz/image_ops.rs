@@ -5,9 +5,9 @@
 //! Each operation is a length byte followed by the value of a record; an empty value clones the
 //! image.
 
-use kraftd::image::Image;
-use kraftd::records::{FeatureLevelRecord, Record, VersionedRecord};
-use kraftd::types::Offset;
+use kraftd_core::image::Image;
+use kraftd_core::records::{FeatureLevelRecord, Record, VersionedRecord};
+use kraftd_core::types::Offset;
 
 use crate::fixtures::{hex, rows};
 

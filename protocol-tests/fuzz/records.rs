@@ -1,8 +1,8 @@
 //! Batches of the metadata log, and the values of their records.
 
 use bytes::Bytes;
-use kraftd::records::batch::Batch;
-use kraftd::records::{ControlRecord, VersionedRecord};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::{ControlRecord, VersionedRecord};
 
 use crate::fixtures::{files, hex, path, rows};
 

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use kraftd::records::batch::Batch;
-use kraftd::records::{ControlRecord, Record, VersionedRecord};
-use kraftd::types::Offset;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::{ControlRecord, Record, VersionedRecord};
+use kraftd_core::types::Offset;
 
 /// The recorded releases.
 pub(crate) const RELEASES: [&str; 6] = ["3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"];

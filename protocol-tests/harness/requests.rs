@@ -11,8 +11,8 @@ use kafka_protocol::messages::{
     ApiKey, BrokerHeartbeatRequest, BrokerRegistrationRequest, FetchRequest, RequestHeader,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, Request};
-use kraftd::types::features::supported_features;
-use kraftd::types::ids::METADATA_TOPIC_ID;
+use kraftd_core::types::features::supported_features;
+use kraftd_core::types::ids::METADATA_TOPIC_ID;
 use uuid::Uuid;
 
 use super::node::CLUSTER;

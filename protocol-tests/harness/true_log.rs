@@ -3,8 +3,8 @@
 //!
 //! `compat/brokers/log_ends/files.rs` compares the answers with those of Java brokers.
 
-use kraftd::types::log_end::{Details, EpochEnd, LogEnd, NoLogEnd, Questions};
-use kraftd::types::proof::Proof;
+use kraftd_core::types::log_end::{Details, EpochEnd, LogEnd, NoLogEnd, Questions};
+use kraftd_core::types::proof::Proof;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {

@@ -1,9 +1,9 @@
 //! A start with `--keep-history` that sets this node's log aside, cut before every call.
 
-use kraftd::disk::Command;
-use kraftd::raft::{Loss, QuorumState};
-use kraftd::types::split::{Reach, Split};
-use kraftd::types::{NodeId, Offset, SplitMix, Timestamp, Token};
+use kraftd_core::disk::Command;
+use kraftd_core::raft::{Loss, QuorumState};
+use kraftd_core::types::split::{Reach, Split};
+use kraftd_core::types::{NodeId, Offset, SplitMix, Timestamp, Token};
 
 use super::laws::segments;
 use super::life::Life;

@@ -4,16 +4,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kraftd::disk::control::to_wire;
-use kraftd::disk::{Command, Completion, Content, SnapshotOrder, SnapshotPart};
-use kraftd::raft::{ControlRecord, Loss};
-use kraftd::records::batch::{Batch, BatchBuilder};
-use kraftd::records::{NoOpRecord, Record, VersionedRecord};
-use kraftd::storage::snapshot::{self, SnapshotWriter};
-use kraftd::storage::store::Job;
-use kraftd::types::{
+use kraftd_core::disk::control::to_wire;
+use kraftd_core::disk::{Command, Completion, Content, SnapshotOrder, SnapshotPart};
+use kraftd_core::raft::{ControlRecord, Loss};
+use kraftd_core::records::batch::{Batch, BatchBuilder};
+use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
+use kraftd_core::types::{
     Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix, Timestamp, Token,
 };
+use kraftd_shell::storage::snapshot::{self, SnapshotWriter};
+use kraftd_shell::storage::store::Job;
 
 use super::memory::Memory;
 use super::process::Process;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use kraftd::storage::copy::{CopiedSegment, CopiedSnapshot};
-use kraftd::storage::fs::Site;
-use kraftd::types::{Offset, OffsetAndEpoch};
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+use kraftd_shell::storage::copy::{CopiedSegment, CopiedSnapshot};
+use kraftd_shell::storage::fs::Site;
 
 use super::memory::Memory;
 

@@ -5,7 +5,7 @@ use std::ops::AddAssign;
 use std::path::Path;
 use std::rc::Rc;
 
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 
 use super::laws::{self, Promise, Verdict, law};
 use super::memory::Memory;

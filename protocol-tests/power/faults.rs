@@ -1,7 +1,7 @@
 //! Calls that fail, and a disk that is full. The process ends or goes on; either way it keeps its
 //! promises, also if it starts again without a reboot.
 
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 
 use super::examiner::Examiner;
 use super::life::Life;

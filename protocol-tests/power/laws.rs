@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use kraftd::raft::{Loss, Mark};
-use kraftd::types::Offset;
+use kraftd_core::raft::{Loss, Mark};
+use kraftd_core::types::Offset;
 
 use super::memory::Memory;
 use super::state::{State, partition};

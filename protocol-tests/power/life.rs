@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use kraftd::disk::Command;
-use kraftd::raft::Mark;
-use kraftd::storage::snapshot;
-use kraftd::storage::store::Job;
-use kraftd::types::{OffsetAndEpoch, SplitMix, Timestamp};
+use kraftd_core::disk::Command;
+use kraftd_core::raft::Mark;
+use kraftd_core::types::{OffsetAndEpoch, SplitMix, Timestamp};
+use kraftd_shell::storage::snapshot;
+use kraftd_shell::storage::store::Job;
 
 use super::commands::{Commands, snapshot_file};
 use super::laws::{self, Damage, Promise, Verdict, has_extension, law};

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use kraftd::disk::{Command, Completion};
-use kraftd::storage::fs::Site;
-use kraftd::storage::store::{Job, Store};
-use kraftd::types::Instant;
+use kraftd_core::disk::{Command, Completion};
+use kraftd_core::types::Instant;
+use kraftd_shell::storage::fs::Site;
+use kraftd_shell::storage::store::{Job, Store};
 
 use super::laws::Promise;
 use super::memory::Memory;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::LazyLock;
 
-use kraftd::storage::fs::Site;
+use kraftd_shell::storage::fs::Site;
 
 use super::life::{Life, STEPS};
 

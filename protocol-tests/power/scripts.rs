@@ -1,8 +1,8 @@
 //! Lives that are rare among the random ones.
 
-use kraftd::disk::Command;
-use kraftd::raft::{Loss, QuorumState};
-use kraftd::types::{NodeId, ReplicaKey, Token, Uuid};
+use kraftd_core::disk::Command;
+use kraftd_core::raft::{Loss, QuorumState};
+use kraftd_core::types::{NodeId, ReplicaKey, Token, Uuid};
 
 use super::examiner::Examiner;
 use super::life::Life;

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use kraftd::disk::{Command, Completion};
-use kraftd::raft::{Loss, QuorumState};
-use kraftd::records::batch::Batch;
-use kraftd::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR, open_store};
-use kraftd::storage::format::FirstSnapshot;
-use kraftd::storage::store::{Job, Store};
-use kraftd::storage::{MetaProperties, RepairOptions, StorageFault, format, snapshot};
-use kraftd::types::split::Choice;
-use kraftd::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Timestamp, Token, Uuid};
+use kraftd_core::disk::{Command, Completion};
+use kraftd_core::raft::{Loss, QuorumState};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::split::Choice;
+use kraftd_core::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Timestamp, Token, Uuid};
+use kraftd_shell::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR, open_store};
+use kraftd_shell::storage::format::FirstSnapshot;
+use kraftd_shell::storage::store::{Job, Store};
+use kraftd_shell::storage::{MetaProperties, RepairOptions, StorageFault, format, snapshot};
 
 use super::memory::Memory;
 

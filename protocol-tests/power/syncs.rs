@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::slice;
 
-use kraftd::storage::fs::Site;
+use kraftd_shell::storage::fs::Site;
 use regex::Regex;
 
 use super::examiner::Examiner;
@@ -15,7 +15,7 @@ use super::sample::{ALL, Step};
 use super::{download, scripts};
 
 /// Backups are written with `std` and `tar`, which cannot use another file system.
-const NOT_TESTED: &str = "src/storage/backup/";
+const NOT_TESTED: &str = "src/shell/storage/backup/";
 
 /// Lives whose last step leaves work to the next start, which random lives rarely cut.
 const RARE_LIVES: [&str; 2] = [
@@ -101,7 +101,7 @@ fn violation_in_rare_life(site: Site) -> Option<String> {
 fn each_sync_is_needed() {
     let call = Regex::new(r"\b(sync|sync_all|sync_data|sync_dir|sync_parent|fsync|fdatasync)\(");
     let mut open = BTreeSet::new();
-    find_syncs(Path::new("src/storage"), &call.unwrap(), &mut open);
+    find_syncs(Path::new("src/shell/storage"), &call.unwrap(), &mut open);
     let all = open.clone();
     let mut seen = BTreeSet::<Site>::new();
     for step in ALL.iter() {

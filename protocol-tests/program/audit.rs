@@ -8,7 +8,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kafka_protocol::messages::{self as m, TopicName};
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request};
-use kraftd::records::audit::Audit;
+use kraftd_core::records::audit::Audit;
 use serde_json::{Value, json};
 
 use crate::harness::controller::{AUTHORIZER, Kraftd};
@@ -261,7 +261,7 @@ fn changes_of_the_voters_are_logged() {
         .unwrap();
     let remove = m::RemoveRaftVoterRequest::default()
         .with_cluster_id(Some(CLUSTER.into()))
-        .with_voter_directory_id(kraftd::types::ids::parse_base64url(directory).unwrap());
+        .with_voter_directory_id(kraftd_core::types::ids::parse_base64url(directory).unwrap());
     leader.forward("other", 0, &remove.clone().with_voter_id(7));
     let removed = format!("removed voter 1 (directory {directory}): voters 1,2 -> 2");
     leader.logs(0, &remove.with_voter_id(1), &removed);

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use kraftd::records::Record;
-use kraftd::types::Uuid;
+use kraftd_core::records::Record;
+use kraftd_core::types::Uuid;
 use serde_json::Value;
 
 use crate::harness::fixture::{files, fixtures, metadata_folders, metadata_records};

@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
-use kraftd::types::shell::word;
+use kraftd_core::types::shell::word;
 use rustix::process::Signal;
 
 use crate::harness::controller::Kraftd;

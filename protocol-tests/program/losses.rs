@@ -14,7 +14,7 @@ use kafka_protocol::messages as m;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::PartitionData as Description;
 use kafka_protocol::protocol::Request;
-use kraftd::types::{Epoch, ErrorCode};
+use kraftd_core::types::{Epoch, ErrorCode};
 use rustix::process::Signal;
 use tempfile::TempDir;
 

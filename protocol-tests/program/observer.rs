@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use kraftd::records::batch::BatchBuilder;
+use kraftd_core::records::batch::BatchBuilder;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

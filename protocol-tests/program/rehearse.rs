@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use kraftd::records::Record;
-use kraftd::records::batch::BatchBuilder;
+use kraftd_core::records::Record;
+use kraftd_core::records::batch::BatchBuilder;
 use serde_json::{Value, json};
 
 use crate::harness::controller::Kraftd;

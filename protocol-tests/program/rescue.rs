@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd::records::batch::BatchBuilder;
-use kraftd::records::comparison::{Comparison, Doubt};
-use kraftd::records::rescue::Rescue;
-use kraftd::types::proof::Proof;
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::records::comparison::{Comparison, Doubt};
+use kraftd_core::records::rescue::Rescue;
+use kraftd_core::types::proof::Proof;
 
 use crate::harness::fixture::{batches, fixtures, metadata_records};
 use crate::harness::program::output;

@@ -8,7 +8,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kraftd::types::Epoch;
+use kraftd_core::types::Epoch;
 
 use crate::harness::fixture::{content, edit};
 use crate::harness::node::{CLUSTER, Node};

@@ -5,8 +5,8 @@
 use std::fs;
 use std::path::Path;
 
-use kraftd::records::batch::{BATCH_BYTES_MAX, BatchBuilder};
-use kraftd::records::{ConfigRecord, FeatureLevelRecord, Record};
+use kraftd_core::records::batch::{BATCH_BYTES_MAX, BatchBuilder};
+use kraftd_core::records::{ConfigRecord, FeatureLevelRecord, Record};
 
 use crate::harness::fixture::{batches, content, edit};
 use crate::harness::node::{CLUSTER, Node};

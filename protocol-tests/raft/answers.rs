@@ -12,11 +12,11 @@
 //! `top=CLUSTER`.
 
 use bytes::Bytes;
-use kraftd::raft::{
+use kraftd_core::raft::{
     CallFault, ControlRecord, FetchResponse, FetchSnapshotResponse, FetchedBatch, LeaderHint,
     PeerResponse, RaftError, Response, SimpleResponse, SnapshotSlice, VoteResponse,
 };
-use kraftd::types::{Epoch, ErrorCode, NodeId, Offset};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset};
 
 use super::args::{Args, end, endpoints, key, number, voter};
 use super::voters;
@@ -124,7 +124,7 @@ fn batches(args: &Args) -> Vec<FetchedBatch> {
             let (first, end) = (Offset(number(first)), Offset(number(end)));
             let here = set.iter().filter(|(at, _)| (first..end).contains(at));
             FetchedBatch {
-                time: kraftd::types::Timestamp(0),
+                time: kraftd_core::types::Timestamp(0),
                 first,
                 end,
                 epoch: Epoch(number(epoch)),

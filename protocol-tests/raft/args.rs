@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::raft::VoterNode;
-use kraftd::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
+use kraftd_core::raft::VoterNode;
+use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
 pub(super) const LISTENER: &str = "CONTROLLER";
 

@@ -25,12 +25,12 @@ mod voters;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
-use kraftd::raft::{
+use kraftd_core::raft::{
     BeginQuorumEpochRequest, Boot, ControlRecord, DescribeQuorumRequest, EndQuorumEpochRequest,
     FetchRequest, FetchSnapshotRequest, Input, LoadedSnapshot, Loss, Output, Proposal, QuorumState,
     Raft, RaftConfig, RecoveryOptions, Request, VoteRequest, VoterNode,
 };
-use kraftd::types::{
+use kraftd_core::types::{
     CallId, Epoch, Instant, NodeId, Now, Offset, ReplicaKey, Ticket, Timestamp, Token,
 };
 

@@ -1,11 +1,11 @@
 //! The core's inputs and outputs as text, for scenario traces and the simulator's log.
 
-use kraftd::raft::{
+use kraftd_core::raft::{
     ChangeVoterResponse, ControlRecord, DescribeQuorumResponse, FetchResponse, Input, LeaderHint,
     Output, Peer, PeerName, PeerRequest, PeerResponse, QuorumState, RaftError, ReplicaState,
     Request, Response, VoterNode, Write,
 };
-use kraftd::types::{NodeId, OffsetAndEpoch, ReplicaKey};
+use kraftd_core::types::{NodeId, OffsetAndEpoch, ReplicaKey};
 
 /// `3@20` is epoch 3 up to offset 20, as a snapshot id or the end of an epoch.
 pub(crate) fn end(id: OffsetAndEpoch) -> String {

@@ -6,11 +6,11 @@
 //! > answer 3 added [error=TIMED_OUT] | removed | updated        to request c3
 //! ```
 
-use kraftd::raft::{
+use kraftd_core::raft::{
     AddVoterRequest, ChangeVoterResponse, LeaderHint, PeerResponse, RaftError, RemoveVoterRequest,
     Request, Response, UpdateVoterRequest, UpdateVoterResponse,
 };
-use kraftd::types::ErrorCode;
+use kraftd_core::types::ErrorCode;
 
 use super::args::{Args, cluster, endpoints, key};
 

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use kafka_protocol::protocol::Decodable;
-use kraftd::records::VersionedRecord;
+use kraftd_core::records::VersionedRecord;
 use serde_json::{Value, json};
 
 use super::compare::{Bindings, RECORD_RULES, Sent, change_all};

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::records::batch::{Batch, BatchBuilder, Codec};
-use kraftd::records::rpc::{
+use kraftd_core::records::batch::{Batch, BatchBuilder, Codec};
+use kraftd_core::records::rpc::{
     ApiVersionsRequest, ApiVersionsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
     Message,
 };
-use kraftd::records::text::text;
-use kraftd::records::wire::Format;
-use kraftd::records::{ControlRecord, RecordFault, VersionedRecord};
+use kraftd_core::records::text::text;
+use kraftd_core::records::wire::Format;
+use kraftd_core::records::{ControlRecord, RecordFault, VersionedRecord};
 
 use crate::harness::fixture::{Exchange, batches, exchanges, files, fixtures};
 

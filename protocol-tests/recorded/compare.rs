@@ -9,17 +9,17 @@ mod requests;
 #[path = "../../compat/differential/tree.rs"]
 mod tree;
 
-use bytes::{Buf, Bytes, BytesMut};
-use kafka_protocol::messages::{self as m, ApiKey, RequestHeader};
-use kafka_protocol::protocol::Decodable;
-use kraftd::records::rpc::{self, Message as _};
-use serde_json::{Value, json};
-
-use crate::harness::requests::response_body;
 pub(super) use bindings::Bindings;
 use bindings::Rule::{Epoch, Id, KnownId, Late, Port, Unordered};
 use bindings::Rules;
+use bytes::{Buf, Bytes, BytesMut};
+use kafka_protocol::messages::{self as m, ApiKey, RequestHeader};
+use kafka_protocol::protocol::Decodable;
+use kraftd_core::records::rpc::{self, Message as _};
 use requests::{Request, decode_response, headers, library, local, own};
+use serde_json::{Value, json};
+
+use crate::harness::requests::response_body;
 
 /// The fields of a response that differ in every run, and the lists that Java keeps in hash maps.
 fn rules(api: &str) -> Rules {

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use kraftd::image::{Image, ReplayFault};
-use kraftd::records::{Record, VersionedRecord};
-use kraftd::types::Offset;
+use kraftd_core::image::{Image, ReplayFault};
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::Offset;
 
 use crate::harness::fixture::{RELEASES, files, fixtures, metadata_folders, metadata_records};
 

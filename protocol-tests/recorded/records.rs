@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::image::Image;
-use kraftd::records::{FeatureLevelRecord, Record, VersionedRecord};
-use kraftd::types::features::MetadataVersion;
-use kraftd::types::{Offset, SplitMix};
+use kraftd_core::image::Image;
+use kraftd_core::records::{FeatureLevelRecord, Record, VersionedRecord};
+use kraftd_core::types::features::MetadataVersion;
+use kraftd_core::types::{Offset, SplitMix};
 use serde_json::Value;
 
 use crate::harness::fixture::{lines, unhex};

@@ -1,6 +1,6 @@
 //! Random choices.
 
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 
 /// A range, inclusive.
 #[derive(Clone, Copy, Debug)]

@@ -1,10 +1,10 @@
 //! The settings of the Kafka cluster in a run, which the seed selects.
 
-use kraftd::controller::Settings;
-use kraftd::controller::security::authorize::AuthorizerRules;
-use kraftd::records::{FeatureLevelRecord, Record, VersionedRecord};
-use kraftd::types::SplitMix;
-use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::security::authorize::AuthorizerRules;
+use kraftd_core::records::{FeatureLevelRecord, Record, VersionedRecord};
+use kraftd_core::types::SplitMix;
+use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 
 use crate::chance::{Span, pick, rate};
 

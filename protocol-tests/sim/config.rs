@@ -1,8 +1,8 @@
 //! The settings of a run, which the seed selects. Each seed has its own mix of faults and speeds,
 //! so that rare combinations occur (swarm testing).
 
-use kraftd::node::{RetentionRules, SnapshotRules};
-use kraftd::types::SplitMix;
+use kraftd_core::node::{RetentionRules, SnapshotRules};
+use kraftd_core::types::SplitMix;
 
 use crate::chance::{Chance, Span, pick, rate};
 use crate::cluster::{Cluster, NEWEST_LEVEL};

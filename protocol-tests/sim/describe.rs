@@ -1,8 +1,8 @@
 //! Events and effects of a node in one line each, for the trace of a run.
 
-use kraftd::disk::{Command, Completion};
-use kraftd::node::{Answer, Effect, Event, PeerAnswer, Request};
-use kraftd::raft::{Input, Output, PeerResponse, Response};
+use kraftd_core::disk::{Command, Completion};
+use kraftd_core::node::{Answer, Effect, Event, PeerAnswer, Request};
+use kraftd_core::raft::{Input, Output, PeerResponse, Response};
 
 use crate::shared::trace;
 

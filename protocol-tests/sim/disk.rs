@@ -4,12 +4,12 @@
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
-use kraftd::disk::Recovered;
-use kraftd::raft::{ControlRecord, Loss, QuorumState, VoterNode};
-use kraftd::storage::StorageFault;
-use kraftd::storage::directory::{self, DirectoryOptions, Opened, PARTITION_DIR};
-use kraftd::storage::store::Store;
-use kraftd::types::{Offset, OffsetAndEpoch, Token};
+use kraftd_core::disk::Recovered;
+use kraftd_core::raft::{ControlRecord, Loss, QuorumState, VoterNode};
+use kraftd_core::types::{Offset, OffsetAndEpoch, Token};
+use kraftd_shell::storage::StorageFault;
+use kraftd_shell::storage::directory::{self, DirectoryOptions, Opened, PARTITION_DIR};
+use kraftd_shell::storage::store::Store;
 
 use crate::journal::Journal;
 use crate::laws::log_matching;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use kraftd::raft::{
+use kraftd_core::raft::{
     ControlRecord, Loss, Peer, PeerName, Raft, RaftConfig, RecoveryOptions, VoterNode,
 };
-use kraftd::storage::directory::DirectoryOptions;
-use kraftd::storage::{MetaProperties, RepairOptions};
-use kraftd::types::{NodeId, Offset, ReplicaKey, Uuid};
+use kraftd_core::types::{NodeId, Offset, ReplicaKey, Uuid};
+use kraftd_shell::storage::directory::DirectoryOptions;
+use kraftd_shell::storage::{MetaProperties, RepairOptions};
 
 use crate::cluster::CLUSTER;
 use crate::config::{Config, Setup};

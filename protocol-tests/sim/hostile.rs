@@ -1,11 +1,11 @@
 //! A peer with invalid or false requests. It does not pretend to be a voter: authorization has to
 //! reject such a peer, and no quorum survives it.
 
-use kraftd::raft::{
+use kraftd_core::raft::{
     BeginQuorumEpochRequest, DescribeQuorumRequest, EndQuorumEpochRequest, FetchRequest,
     FetchSnapshotRequest, Request, VoteRequest,
 };
-use kraftd::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix};
+use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix};
 
 use crate::cluster::CLUSTER;
 use crate::host::key;

@@ -1,7 +1,7 @@
 //! A log as the laws see it: the end and the epoch of each batch. Two logs with the same end in the
 //! same epoch are equal up to there (`laws/log_matching.rs`).
 
-use kraftd::types::{Epoch, Offset, OffsetAndEpoch};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Journal {

@@ -60,7 +60,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 // `requests` finds these in the root of both crates.
-use kraftd::{controller, image, records, types};
+use kraftd_core::{controller, image, records, types};
 
 use campaign::{Case, Score, campaign};
 use scenarios::Scenario;

@@ -3,16 +3,16 @@
 
 use std::collections::VecDeque;
 
-use kraftd::controller::Settings;
-use kraftd::controller::brokers::register_controller;
-use kraftd::disk::Command;
-use kraftd::image::Image;
-use kraftd::node::{Node, Parts, SnapshotRules, StoredFiles};
-use kraftd::raft::{Raft, RaftConfig, RecoveryOptions};
-use kraftd::records::ControllerEndpoint;
-use kraftd::storage::directory::Opened;
-use kraftd::storage::store::{Job, Store};
-use kraftd::types::{Instant, Offset, SplitMix, Uuid};
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::brokers::register_controller;
+use kraftd_core::disk::Command;
+use kraftd_core::image::Image;
+use kraftd_core::node::{Node, Parts, SnapshotRules, StoredFiles};
+use kraftd_core::raft::{Raft, RaftConfig, RecoveryOptions};
+use kraftd_core::records::ControllerEndpoint;
+use kraftd_core::types::{Instant, Offset, SplitMix, Uuid};
+use kraftd_shell::storage::directory::Opened;
+use kraftd_shell::storage::store::{Job, Store};
 
 use crate::laws::surveys_valid;
 

@@ -1,10 +1,10 @@
 //! The two proofs on random histories of one partition. A whole cluster needs many seeds for a
 //! log that compaction or retention has made look like a prefix; here it takes a moment.
 
-use kraftd::types::SplitMix;
-use kraftd::types::log_end::LogEnd;
-use kraftd::types::log_end::Questions;
-use kraftd::types::proof::{Open, Proof, damage, prove};
+use kraftd_core::types::SplitMix;
+use kraftd_core::types::log_end::LogEnd;
+use kraftd_core::types::log_end::Questions;
+use kraftd_core::types::proof::{Open, Proof, damage, prove};
 
 use crate::brokers::replica::{Message, Replica};
 use crate::laws::{Counts, overrulings_proven};

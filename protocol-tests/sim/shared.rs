@@ -2,7 +2,7 @@
 
 #[path = "../power/memory/mod.rs"]
 pub(crate) mod memory;
-#[path = "../../src/controller/tests/requests/mod.rs"]
+#[path = "../../src/core/controller/tests/requests/mod.rs"]
 pub(crate) mod requests;
 #[path = "../raft/trace.rs"]
 pub(crate) mod trace;

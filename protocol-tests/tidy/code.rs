@@ -29,11 +29,13 @@ impl Source {
         }
     }
 
-    /// The top-level module of a file in `src`, such as `raft` for `src/raft/election/vote.rs`.
+    /// The top-level module in the file's crate, such as `raft` for `src/core/raft/log/mod.rs`. The
+    /// diagnosis counts as one module.
     pub(crate) fn module(&self) -> Option<&str> {
-        let below = self.path.strip_prefix("src/")?;
+        let roots = ["src/core/", "src/shell/", "src/"];
+        let below = roots.iter().find_map(|root| self.path.strip_prefix(root))?;
         let module = below.split('/').next()?.trim_end_matches(".rs");
-        (module != "lib" && module != "main").then_some(module)
+        (!["lib", "main", "tests"].contains(&module)).then_some(module)
     }
 
     /// The number of the line with this position of the bare text.

@@ -10,19 +10,19 @@ use super::finding::Finding;
 /// The paths in `src` (one after `!` is exempt), the pattern, and what to use instead.
 const RULES: &[[&str; 3]] = &[
     [
-        " ! controller/safeguards/policy",
+        " ! core/controller/safeguards/policy",
         r"(value|stored|get)\(.{0,30}(DEMOTED|SICK_BROKERS|TRUSTED_DISKS|CRASH_DETECTION)\)",
         "a method of `Policy`",
     ],
     [
-        "controller/safeguards/mod",
+        "core/controller/safeguards/mod",
         r"pub(\([^)]*\))? mod ",
         "a private module, and export the items that other rules need",
     ],
     [
-        " ! advice",
+        " ! diagnosis",
         r"Finding(::\w+\(| \{)[^;]*\bCheck::",
-        "a fact of `ClusterFacts`, and a rule in `advice::checks`",
+        "a fact of `ClusterFacts`, and a rule in `kraftd_diagnosis::checks`",
     ],
     ["", "const SILENT_MS", "a limit of `types::silence`"],
     [
@@ -31,34 +31,34 @@ const RULES: &[[&str; 3]] = &[
         "`Failure`, and `report::exit` for the exit code",
     ],
     [
-        "advice observe tools",
+        "diagnosis observer/metadata observer/clients",
         r"pub(\(\w+\))? (async )?fn [^{;]*\) -> Result<[^{;]*, String>",
         "`Failure`",
     ],
     [
         "",
         r"has_field|what\.kind",
-        "a variant of `observe::change::Change`",
+        "a variant of `observer::metadata::change::Change`",
     ],
     [
-        " ! advice/remedies types",
+        " ! diagnosis/remedies core/types",
         "CommandLine::new",
-        "an `Action` of `advice::remedies`",
+        "an `Action` of `kraftd_diagnosis::remedies`",
     ],
     [
-        "advice http ! advice/facts/timeline",
+        "diagnosis observer/http ! diagnosis/facts/timeline",
         "in_controlled_shutdown",
         "`BrokerPhase`",
     ],
     [
-        "advice tools",
+        "diagnosis observer/clients",
         r"QuorumFacts|/ 2 \+ 1",
         "`QuorumView` and `types::majority`",
     ],
     [
-        "cli http tools",
+        "cli observer/http observer/clients",
         "with_unpacked|past::load",
-        "`observe::origin::Origin`",
+        "`observer::metadata::origin::Origin`",
     ],
 ];
 
@@ -89,9 +89,9 @@ pub(crate) fn retired(source: &Source) -> Vec<Finding> {
 fn second_forms_are_found_only_where_they_are_retired() {
     let code = "pub fn a(\n    b: u8,\n) -> Result<u8, String> {}\nconst SILENT_MS: u64 = 1;\n";
     let lines = |path| Vec::from_iter(retired(&Source::new(path, code)).iter().map(|it| it.line));
-    assert_eq!(lines("src/advice/a.rs"), [4, 1]);
-    assert_eq!(lines("src/raft/a.rs"), [4]);
+    assert_eq!(lines("src/diagnosis/a.rs"), [4, 1]);
+    assert_eq!(lines("src/core/raft/a.rs"), [4]);
     assert!(lines("compat/a.rs").is_empty());
     let count = |path| retired(&Source::new(path, "a(Finding::new(Check::Lag));")).len();
-    assert_eq!(["src/cli/a.rs", "src/advice/a.rs"].map(count), [1, 0]);
+    assert_eq!(["src/cli/a.rs", "src/diagnosis/a.rs"].map(count), [1, 0]);
 }

@@ -10,7 +10,17 @@ use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
 /// The folders of the crates.
-const ROOTS: [&str; 4] = ["protocol-tests/sim/", "protocol-tests/", "compat/", "src/"];
+const ROOTS: [&str; 9] = [
+    "protocol-tests/fuzz/",
+    "protocol-tests/sim/",
+    "protocol-tests/twins/",
+    "protocol-tests/",
+    "compat/",
+    "src/core/",
+    "src/diagnosis/",
+    "src/shell/",
+    "src/",
+];
 /// Names of other crates and renamed items can look like an endless chain of re-exports.
 const ALIASES_MAX: usize = 8;
 
@@ -75,10 +85,10 @@ impl<'a> Graph<'a> {
         let parts = source.path[root.len()..].trim_end_matches(".rs").split('/');
         let parts = parts.filter(|it| !["mod", "main", "lib"].contains(it));
         let module: Name = [root].into_iter().chain(parts).map(str::to_owned).collect();
-        let lines: Vec<_> = match root {
-            "src/" => source.product_lines().map(|(_, it)| it).collect(),
+        let lines: Vec<_> = match root.starts_with("src/") {
+            true => source.product_lines().map(|(_, it)| it).collect(),
             // In a module inside of a file, `super` is that file.
-            _ => source
+            false => source
                 .bare
                 .lines()
                 .filter(|it| !(it.starts_with(' ') && it.contains("use super")))
@@ -131,9 +141,12 @@ fn absolute(module: &[String], path: &str) -> Name {
 fn cycle_found_through_groups_and_re_exports() {
     let count = |text: &str| {
         let sources = [
-            Source::new("src/server/mod.rs", "pub use a::A;\npub use b::B;\n"),
-            Source::new("src/server/a.rs", "use super::{\n    B,\n    Own,\n};\n"),
-            Source::new("src/server/b.rs", text),
+            Source::new("src/shell/server/mod.rs", "pub use a::A;\npub use b::B;\n"),
+            Source::new(
+                "src/shell/server/a.rs",
+                "use super::{\n    B,\n    Own,\n};\n",
+            ),
+            Source::new("src/shell/server/b.rs", text),
         ];
         cycles(&sources).len()
     };

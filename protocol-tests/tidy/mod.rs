@@ -16,6 +16,7 @@ mod samples;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::LazyLock;
 
 use finding::Finding;
@@ -127,20 +128,34 @@ fn tests_follow_the_convention() {
 /// The name of a logger is the path of a module, so a move can silence a logger.
 #[test]
 fn each_logger_names_a_module() {
-    let loggers = kraftd::keys::loggers::Loggers::default().levels();
+    let loggers = kraftd_core::keys::loggers::Loggers::default().levels();
     let modules = loggers.keys().filter_map(|it| it.strip_prefix("kraftd."));
     // Its events name their target, so a move cannot silence it.
-    let modules = modules.filter(|it| *it != "audit");
-    let paths = Vec::from_iter(modules.map(|it| root().join("src").join(it.replace('.', "/"))));
-    assert!(!paths.is_empty());
-    for path in paths {
-        let exists = path.join("mod.rs").exists() || path.with_extension("rs").exists();
-        assert!(
-            exists,
-            "a logger names {}: keep that module",
-            path.display()
-        );
+    let modules = Vec::from_iter(modules.filter(|it| *it != "audit"));
+    assert!(!modules.is_empty());
+    for module in modules {
+        let exists = ["src", "src/core", "src/shell"].iter().any(|part| {
+            let path = root().join(part).join(module.replace('.', "/"));
+            path.join("mod.rs").exists() || path.with_extension("rs").exists()
+        });
+        assert!(exists, "a logger names {module}: keep that module");
     }
+}
+
+/// Cargo keeps a library out of a crate only while nothing in its manifest brings it in.
+#[test]
+fn pure_crates_build_without_tokio_and_rustls() {
+    let libraries = |package: &str| {
+        let mut tree = Command::new(env!("CARGO"));
+        tree.args(["tree", "--frozen", "--prefix=none", "--package", package]);
+        let output = tree.current_dir(root()).output().expect("cargo runs");
+        assert!(output.status.success(), "{output:?}");
+        let text = String::from_utf8_lossy(&output.stdout);
+        ["\ntokio v", "\nrustls v"].map(|library| text.contains(library))
+    };
+    assert_eq!(libraries("kraftd-core"), [false, false]);
+    assert_eq!(libraries("kraftd-diagnosis"), [false, false]);
+    assert_eq!(libraries("kraftd-shell"), [true, true]);
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn bindings(code: &str) -> Vec<(usize, Range<usize>)> {
 }
 
 pub(crate) fn unnamed(source: &Source) -> Vec<Finding> {
-    if !matches!(source.module(), Some("controller" | "advice")) {
+    if !matches!(source.module(), Some("controller" | "diagnosis")) {
         return Vec::new();
     }
     let (code, all) = (&source.bare, bindings(&source.bare));
@@ -90,10 +90,10 @@ fn third_fields_and_shadows_are_found() {
         ("{\nlet it = a(|it| it);\nb(|it| it) } c(|it| it)", 1),
     ] {
         assert_eq!(
-            unnamed(&Source::new("src/advice/a.rs", code)).len(),
+            unnamed(&Source::new("src/diagnosis/a.rs", code)).len(),
             count,
             "{code}"
         );
-        assert!(unnamed(&Source::new("src/raft/a.rs", code)).is_empty());
+        assert!(unnamed(&Source::new("src/core/raft/a.rs", code)).is_empty());
     }
 }

@@ -20,7 +20,7 @@ const FIELD: &str = r"(?m)^    (pub(\([^)]*\))? )?\w+: ";
 
 const LIMITS: &[Limit] = &[
     Limit {
-        paths: &["node/"],
+        paths: &["core/node/"],
         structs: &["Node"],
         pattern: FIELD,
         max: 16,
@@ -28,7 +28,7 @@ const LIMITS: &[Limit] = &[
         sample: "    pub(super) a: u8,",
     },
     Limit {
-        paths: &["node/"],
+        paths: &["core/node/"],
         structs: &[],
         pattern: r"(?m)^impl Node\b",
         max: 5,
@@ -36,7 +36,7 @@ const LIMITS: &[Limit] = &[
         sample: "impl Node {}",
     },
     Limit {
-        paths: &["node/"],
+        paths: &["core/node/"],
         structs: &["Writer", "Metadata", "DiskQueue", "Registrar", "Vitals"],
         pattern: r"(?m)^    pub\b",
         max: 0,
@@ -44,7 +44,7 @@ const LIMITS: &[Limit] = &[
         sample: "    pub(super) a: u8,",
     },
     Limit {
-        paths: &["node/"],
+        paths: &["core/node/"],
         structs: &[],
         pattern: r"&('\w+ )?((mut )?Node|mut Raft)\b",
         max: 0,
@@ -52,7 +52,7 @@ const LIMITS: &[Limit] = &[
         sample: "fn f(node: &Node) {}",
     },
     Limit {
-        paths: &["raft/"],
+        paths: &["core/raft/"],
         structs: &["Raft"],
         pattern: FIELD,
         max: 19,
@@ -60,7 +60,7 @@ const LIMITS: &[Limit] = &[
         sample: "    a: u8,",
     },
     Limit {
-        paths: &["raft/"],
+        paths: &["core/raft/"],
         structs: &["AsLeader", "AsFollower"],
         pattern: FIELD,
         max: 9,
@@ -69,10 +69,10 @@ const LIMITS: &[Limit] = &[
     },
     Limit {
         paths: &[
-            "raft/leader/",
-            "raft/follower/",
-            "raft/voters/",
-            "raft/log/",
+            "core/raft/leader/",
+            "core/raft/follower/",
+            "core/raft/voters/",
+            "core/raft/log/",
         ],
         structs: &[],
         pattern: r"\b(Raft|Role)\b",
@@ -81,7 +81,7 @@ const LIMITS: &[Limit] = &[
         sample: "impl Raft {}",
     },
     Limit {
-        paths: &["raft/"],
+        paths: &["core/raft/"],
         structs: &["Log", "Writes", "Calls", "Voters"],
         pattern: r"(?m)^    pub\b",
         max: 0,
@@ -89,7 +89,7 @@ const LIMITS: &[Limit] = &[
         sample: "    pub(super) a: u8,",
     },
     Limit {
-        paths: &["raft/", "node/"],
+        paths: &["core/raft/", "core/node/"],
         structs: &["OwnView", "Status", "Published"],
         pattern: r"\brole: .*\b(String|str)\b",
         max: 0,

@@ -17,35 +17,39 @@ struct Rule {
 
 /// The code that writes the log of another node.
 const COPIES: &[&str] = &[
-    "storage/copy/",
+    "shell/storage/copy/",
     "runtime/observer/download",
     "runtime/observer/mirror",
 ];
 
 const RULES: &[Rule] = &[
-    // No other method of this name takes two arguments. `storage` cannot import an image.
+    // No other method of this name takes two arguments. `fsck` replays through a trait.
     Rule {
         inside: &[""],
-        exempt: &["image/", "storage/"],
+        exempt: &["core/image/", "shell/storage/verify/"],
         pattern: r"Image::replay\b|\w*\.replay\((?:[^(),]|\([^()]*\))+,\s*[^\s)]",
-        exception: Some(("excerpt.", "observe/feed.rs")),
+        exception: Some(("excerpt.", "observer/metadata/feed.rs")),
         instead: "`image::replayer::Replayer`",
         sample: "excerpt.replay(&it.record(), offset)",
     },
     Rule {
         inside: &[""],
-        exempt: &["node/", "observe/follower", "runtime/observer/mirror"],
+        exempt: &[
+            "core/node/",
+            "observer/metadata/follower",
+            "runtime/observer/mirror",
+        ],
         pattern: r"\breplaced_end\b",
         exception: None,
-        instead: "`observe::follower::LogFollower`",
+        instead: "`observer::metadata::follower::LogFollower`",
         sample: "next < log.replaced_end",
     },
     Rule {
-        inside: &["cli/", "observe/", "runtime/", "tools/"],
-        exempt: &["observe/follower"],
+        inside: &["cli/", "observer/", "runtime/"],
+        exempt: &["observer/metadata/follower"],
         pattern: r"\breader::[^;]*\bCursor\b",
         exception: None,
-        instead: "`observe::follower::LogFollower`",
+        instead: "`observer::metadata::follower::LogFollower`",
         sample: "use crate::storage::reader::{Cursor, Item};",
     },
     Rule {
@@ -66,16 +70,16 @@ const RULES: &[Rule] = &[
     },
     Rule {
         inside: &[
-            "advice/",
+            "diagnosis/",
             "cli/quorum/",
             "cli/status",
-            "http/",
-            "tools/quorum/",
+            "observer/http/",
+            "observer/clients/quorum/",
         ],
         exempt: &[],
         pattern: r"\bADVICE\b|\bcheck: &('static )?str|\bcheck\.name\(\)(\.\w+_with| [=!]=)",
         exception: None,
-        instead: "a variant of `advice::Check`",
+        instead: "a variant of `kraftd_diagnosis::Check`",
         sample: "pub check: &'static str,",
     },
 ];

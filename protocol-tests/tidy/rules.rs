@@ -7,7 +7,7 @@ use regex::Regex;
 use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
-/// The modules that each module may import. docs/architecture.md shows the picture.
+/// The modules of its own crate that each module may import. Cargo guards the borders of crates.
 const IMPORTS: &str = "
 types:
 keys: types
@@ -16,30 +16,29 @@ image: keys records types
 raft: types
 controller: image keys records types
 disk: raft records types
-storage: config disk raft records types
 node: controller disk image raft records types
-advice: controller image keys node raft records types
-config: keys types
-auth: config image types
-net: auth config types
-wire: controller node raft records types
-server: auth config controller image keys net node raft records types wire
-observe: advice config controller disk image keys node raft records storage types
-http: advice auth config controller image net node observe raft server types
-runtime: advice auth config controller disk http image net node observe raft records server \
-         storage tools types
-tools: advice config image node observe raft records server storage types
-cli: advice auth config disk http image keys net node observe raft records runtime server storage \
-     tools types
+
+config:
+storage: config
+auth: config
+net: auth config
+wire:
+server: auth config net wire
+
+diagnosis:
+
+version:
+observer: version
+runtime: observer version
+cli: observer runtime version
 ";
 
-const PURE: &str = "types keys records raft disk image controller node advice";
+const PURE: [&str; 2] = ["src/core/", "src/diagnosis/"];
 
 /// Code that pure modules must not contain, with the alternative.
 const IMPURE: &str = "
 std::time | take `now: types::Instant` as an argument
 SystemTime | take the wall clock as an argument
-rand:: | take a seeded `types::SplitMix` as an argument
 new_v4 | take a seeded `types::SplitMix` as an argument
 std::fs | emit a storage command; `storage` does the IO
 std::io | emit a storage command or a request; the shell does the IO
@@ -50,7 +49,6 @@ std::thread | return to the caller; `runtime` owns the threads
 std::sync::mpsc | return outputs; `runtime` owns the channels
 Mutex | take `&mut`; the core has one writer
 RwLock | take `&mut`; the core has one writer
-tokio | return outputs; `server` owns the sockets
 async fn | return outputs; the core never waits
 .await | return outputs; the core never waits
 HashMap | use `IndexMap` or `BTreeMap`: the order must not depend on a hash
@@ -58,9 +56,14 @@ HashSet | use `IndexSet` or `BTreeSet`: the order must not depend on a hash
 ";
 
 /// Allowed lines in pure modules, each with its file.
-const PURE_LINES: [(&str, &str); 1] = [
+const PURE_LINES: [(&str, &str); 2] = [
+    // The caller brings the writer.
+    (
+        "src/core/types/json.rs",
+        "use std::io::self,std::io::Write;",
+    ),
     // The codecs of libraries read slices through this trait.
-    ("src/records/batch/codec.rs", "use std::io::Read;"),
+    ("src/core/records/batch/codec.rs", "use std::io::Read;"),
 ];
 
 const LINE_CHARS_MAX: usize = 100;
@@ -76,18 +79,20 @@ fn finding(source: &Source, line: usize, text: String) -> Finding {
 
 /// The paths in `src` that may read the wall clock, with what they need it for.
 const WALL_CLOCK_READERS: &str = "
-types/time.rs runtime/clock.rs net/clock.rs net/mod.rs | the clocks themselves
-node/leader/ node/snapshots/ raft/leader/mod.rs storage/formats/ | timestamps in records and files
-node/status/ runtime/status.rs runtime/observer/source.rs | the time of a report
-raft/getters.rs runtime/observer/fallback.rs | the time of a report
-raft/recovery/ image/gap.rs cli/recover/ | the gaps after a loss
+core/types/time.rs runtime/clock.rs shell/net/clock.rs shell/net/mod.rs | the clocks themselves
+core/node/leader/ core/node/snapshots/ core/raft/leader/mod.rs | timestamps in records
+shell/storage/formats/ | timestamps in files
+core/node/status/ runtime/status.rs runtime/observer/source.rs | the time of a report
+core/raft/getters.rs runtime/observer/fallback.rs | the time of a report
+core/raft/recovery/ core/image/gap.rs cli/recover/ | the gaps after a loss
 runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore
-server/brokers/log_ends/extents.rs | the age of messages
-raft/own_view.rs wire/raft/own_view.rs | the clock in the answer to a survey
-net/oauth/ net/tls/ server/login.rs server/peer/login.rs runtime/security.rs | validity periods
-controller/security/tokens/ | validity periods of delegation tokens
-observe/past.rs cli/history.rs cli/status.rs cli/access.rs cli/remote.rs | the age of records
+shell/server/brokers/log_ends/extents.rs | the age of messages
+core/raft/own_view.rs shell/wire/raft/own_view.rs | the clock in the answer to a survey
+shell/net/oauth/ shell/net/tls/ runtime/security.rs | validity periods
+shell/server/login.rs shell/server/peer/login.rs | validity periods of logins
+core/controller/security/tokens/ | validity periods of delegation tokens
+observer/metadata/past.rs cli/history.rs cli/status.rs cli/access.rs cli/remote.rs | ages of records
 cli/logging.rs cli/quorum/mod.rs cli/storage_tool/ | timestamps in the output
 ";
 
@@ -116,9 +121,8 @@ pub(crate) fn imports(source: &Source) -> Vec<Finding> {
     let modules = IMPORTS.lines().filter_map(|line| line.split_once(':'));
     let modules: Vec<(&str, &str)> = modules.collect();
     let Some((_, allowed)) = modules.iter().find(|(name, _)| *name == module) else {
-        let text = format!(
-            "`{module}` is unknown: add its imports to IMPORTS and to docs/architecture.md"
-        );
+        let text =
+            format!("`{module}` is unknown: add its imports to IMPORTS and its line to lib.rs");
         return vec![finding(source, 1, text)];
     };
     let mut found = Vec::new();
@@ -172,10 +176,7 @@ fn word_path(text: &str) -> String {
 
 /// Pure modules take time, randomness and bytes as arguments.
 pub(crate) fn purity(source: &Source) -> Vec<Finding> {
-    if !source
-        .module()
-        .is_some_and(|module| PURE.split(' ').any(|it| it == module))
-    {
+    if !PURE.iter().any(|part| source.path.starts_with(part)) {
         return Vec::new();
     }
     let mut found = Vec::new();

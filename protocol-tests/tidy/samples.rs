@@ -7,40 +7,41 @@ use super::{fixtures, idioms, rules};
 /// Lines of `RULE PATH | TEXT | FINDINGS`. `\n` in the text is a line break. Each finding is given
 /// by its beginning; `;` separates several.
 const SAMPLES: &str = r##"
-imports src/raft/election/vote.rs | use crate::image::Image; | 1: `raft` must not import `image`
-imports src/types/ids.rs | \nfn f(x: crate::raft::Epoch) {} | 2: `types` must not
-imports src/image/mod.rs | use crate::{\n types::A,\n server::{B},\n}; | 1: `image` must not
-imports src/node/mod.rs | use crate::storage::Recovered; | 1: `node` must not import `storage`
-imports src/raft/mod.rs | use kafka_protocol::messages; | 1: only `controller`,
+imports src/core/raft/a.rs | use crate::image::Image; | 1: `raft` must not import `image`
+imports src/core/types/ids.rs | \nfn f(x: crate::raft::Epoch) {} | 2: `types` must not
+imports src/core/image/mod.rs | use crate::{\n types::A,\n node::{B},\n}; | 1: `image` must not
+imports src/shell/wire/a.rs | use crate::net::Stream; | 1: `wire` must not import `net`
+imports src/observer/http/a.rs | use crate::cli::A; | 1: `observer` must not import `cli`
+imports src/core/raft/mod.rs | use kafka_protocol::messages; | 1: only `controller`,
 imports src/attic/mod.rs | | 1: `attic` is unknown
-imports src/controller/mod.rs | use crate::image::Image; |
-imports src/controller/mod.rs | use kafka_protocol::messages; |
-imports src/node/mod.rs | use crate::disk::Command; |
-imports src/raft/mod.rs | // crate::image is mentioned |
+imports src/core/controller/mod.rs | use crate::image::Image; |
+imports src/core/controller/mod.rs | use kafka_protocol::messages; |
+imports src/core/node/mod.rs | use crate::disk::Command; |
+imports src/core/raft/mod.rs | // crate::image is mentioned |
 imports src/main.rs | use crate::image::Image; |
-imports src/raft/mod.rs | #[cfg(test)]\nmod tests {\n    use crate::image::Image;\n} |
-purity src/raft/a.rs | use std::time::Instant; | 1: `std::time` in a pure module: take `now
-purity src/raft/a.rs | use std::collections::{BTreeMap, HashMap}; | 1: `HashMap` in a pure module
-purity src/node/mod.rs | std::fs::read(path)?; | 1: `std::fs` in a pure module
-purity src/image/mod.rs | async fn f() {} | 1: `async fn` in a pure module
-purity src/controller/a.rs | let r = rand::random(); | 1: `rand::` in a pure module
-purity src/raft/a.rs | fn f<'a>(x: &'a str) -> &'a str { tokio(x) } | 1: `tokio` in a pure module
-purity src/raft/a.rs | /* std::time /* nested */ tokio */ // HashMap |
-purity src/raft/a.rs | let a = "tokio \" HashMap"; let b = 'x'; |
-purity src/raft/a.rs | let a = r#"tokio " HashMap"#; |
-purity src/raft/a.rs | let operand::B = MyHashMapLike; |
-purity src/raft/tests/mod.rs | use std::collections::HashMap; |
-purity src/server/a.rs | use std::collections::HashMap; |
-purity src/disk/a.rs | use std::{\n fs, io}; | 1: `std::fs` in a; 1: `std::io` in a
-purity src/node/a.rs | let id = Uuid::new_v4(); | 1: `new_v4` in a pure module
-wall_clock src/http/a.rs | let ms = age_ms(at, wall_clock()); | 1: reads the wall clock
-wall_clock src/raft/leader/progress.rs | last_fetch = now.wall; | 1: reads the wall clock
-wall_clock src/raft/leader/progress.rs | let time = now.wall_at(last_fetch); |
-wall_clock src/net/oauth/a.rs | let now = wall_clock(); |
+imports src/core/raft/mod.rs | #[cfg(test)]\nmod tests {\n    use crate::image::Image;\n} |
+purity src/core/raft/a.rs | use std::time::Instant; | 1: `std::time` in a pure module: take `now
+purity src/core/raft/a.rs | use std::collections::{BTreeMap, HashMap}; | 1: `HashMap` in a pure
+purity src/core/node/mod.rs | std::fs::read(path)?; | 1: `std::fs` in a pure module
+purity src/core/image/mod.rs | async fn f() {} | 1: `async fn` in a pure module
+purity src/diagnosis/a.rs | let now = SystemTime::now(); | 1: `SystemTime` in a pure module
+purity src/core/raft/a.rs | fn f<'a>(x: &'a str) -> &'a str { Mutex(x) } | 1: `Mutex` in a pure
+purity src/core/raft/a.rs | /* std::time /* nested */ Mutex */ // HashMap |
+purity src/core/raft/a.rs | let a = "Mutex \" HashMap"; let b = 'x'; |
+purity src/core/raft/a.rs | let a = r#"Mutex " HashMap"#; |
+purity src/core/raft/a.rs | let a = MyHashMapLike; |
+purity src/core/raft/tests/mod.rs | use std::collections::HashMap; |
+purity src/shell/server/a.rs | use std::collections::HashMap; |
+purity src/core/disk/a.rs | use std::{\n fs, io}; | 1: `std::fs` in a; 1: `std::io` in a
+purity src/core/node/a.rs | let id = Uuid::new_v4(); | 1: `new_v4` in a pure module
+wall_clock src/observer/http/a.rs | let ms = age_ms(at, wall_clock()); | 1: reads the wall clock
+wall_clock src/core/raft/leader/progress.rs | last_fetch = now.wall; | 1: reads the wall clock
+wall_clock src/core/raft/leader/progress.rs | let time = now.wall_at(last_fetch); |
+wall_clock src/shell/net/oauth/a.rs | let now = wall_clock(); |
 tests compat/a.rs | #[ignore = "slow"] | 1: make the test
 tests src/a.rs | #[path = "b.rs"]\n#[path = "../compat/b.rs"] | 1: `#[path]` is for
-tests src/raft/vote_tests.rs | | 1: tests belong
-tests src/raft/tests/vote.rs | |
+tests src/core/raft/vote_tests.rs | | 1: tests belong
+tests src/core/raft/tests/vote.rs | |
 log_fields src/a.rs | warn!(\n a = f(b),\n peer = ?peer, "x"); | 1: `?field`
 log_fields src/a.rs | info!(?id, "x"); | 1: `?field`
 log_fields src/a.rs | A => warn!(%id, a = f()?, " ?x"), B => debug!(a, ?id) |

@@ -7,17 +7,16 @@ use kafka_protocol::messages::{
     self as km, alter_partition_request as altered, assign_replicas_to_dirs_request as assigned,
     broker_registration_request as registered,
 };
-use kraftd::controller::safeguards::Sign;
-use kraftd::controller::{Reply, Request};
-use kraftd::image::{Image, Partition};
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::{NodeId, PortState, Uuid};
+use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::controller::{Reply, Request};
+use kraftd_core::image::{Image, Partition};
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::types::{NodeId, PortState, Uuid};
 
 use crate::controller::Controller;
-use crate::logs::{Messages, Replica, older};
+use crate::logs::{Messages, Replica, TOPIC, older};
 use crate::scene::Action;
 
-pub(crate) const TOPIC: Uuid = Uuid::from_u128(0x70);
 /// After an error for the whole request, a Java broker repeats its assignments within 10 s.
 const BACKOFF_TICKS: u32 = 5;
 

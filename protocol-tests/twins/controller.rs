@@ -2,15 +2,15 @@
 
 use std::net::Ipv4Addr;
 
-use kraftd::controller::brokers::signs;
-use kraftd::controller::safeguards::Sign;
-use kraftd::controller::{
+use kraftd_core::controller::brokers::signs;
+use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::controller::{
     self, Context, Reply, Request, Settings, SoftState, View, periodic, works,
 };
-use kraftd::image::Image;
-use kraftd::records::{Record, VersionedRecord};
-use kraftd::types::log_end::{LogAnswer, LogEnds, LogQuery};
-use kraftd::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, Timestamp};
+use kraftd_core::image::Image;
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::log_end::{LogAnswer, LogEnds, LogQuery};
+use kraftd_core::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, Timestamp};
 
 use crate::overrulings::Elections;
 

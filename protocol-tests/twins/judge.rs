@@ -1,8 +1,8 @@
 //! Compares the outcomes of a scene. A worse one needs a cause: a rule of kraftd without which the
 //! harm disappears, in the situation that `docs/differences.md` lists for that rule.
 
-use kraftd::controller::Settings;
-use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, PROTECTIONS, TRUSTED_DISKS};
+use kraftd_core::controller::Settings;
+use kraftd_core::keys::{COMPARE_MS, CRASH_DETECTION, PROTECTIONS, TRUSTED_DISKS};
 
 use crate::controller::settings;
 use crate::logs::Messages;

@@ -6,6 +6,7 @@
 //! TWIN_STEPS=4 cargo test --test twins         all scenes of up to 4 steps
 //! ```
 
+mod answers;
 mod broker;
 mod controller;
 mod judge;

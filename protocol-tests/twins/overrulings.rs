@@ -1,13 +1,13 @@
 //! The law without an exception: another replica than Kafka's choice leads only if one of the two
 //! proofs holds for the true logs.
 
-use kraftd::image::{FoundPartition, Image, Partition};
-use kraftd::records::Record;
-use kraftd::records::rescue::Rescue;
-use kraftd::types::proof::Proof;
-use kraftd::types::{NodeId, PartitionId};
+use kraftd_core::image::{FoundPartition, Image, Partition};
+use kraftd_core::records::Record;
+use kraftd_core::records::rescue::Rescue;
+use kraftd_core::types::proof::Proof;
+use kraftd_core::types::{NodeId, PartitionId};
 
-use crate::broker::TOPIC;
+use crate::logs::TOPIC;
 use crate::true_log::TrueLog;
 
 /// Why Kafka could elect a broker.

@@ -1,15 +1,18 @@
 //! Plays one scene under one controller: replication, writes, and what the users got.
 
-use kraftd::controller::Settings;
-use kraftd::image::{FoundPartition, Image, Partition, configs};
-use kraftd::records::{ConfigRecord, FeatureLevelRecord, PartitionRecord, Record, TopicRecord};
-use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
-use kraftd::types::proof::Proof;
-use kraftd::types::{NodeId, Uuid};
+use kraftd_core::controller::Settings;
+use kraftd_core::image::{FoundPartition, Image, Partition, configs};
+use kraftd_core::records::{
+    ConfigRecord, FeatureLevelRecord, PartitionRecord, Record, TopicRecord,
+};
+use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
+use kraftd_core::types::proof::Proof;
+use kraftd_core::types::{NodeId, Uuid};
 
-use crate::broker::{Broker, Process, TOPIC};
+use crate::answers;
+use crate::broker::{Broker, Process};
 use crate::controller::Controller;
-use crate::logs::{self, History, Messages, Replica, older};
+use crate::logs::{History, Messages, Replica, TOPIC, older};
 use crate::scene::{Action, Step, Variant};
 
 /// So many heartbeat intervals are longer than a session.
@@ -278,7 +281,7 @@ impl Play<'_> {
                         self.queried[it.index.0 as usize] = Some(self.ticks);
                     }
                 }
-                logs::answer(brokers, &self.histories, query)
+                answers::answer(brokers, &self.histories, query)
             });
             self.judge_elections();
         }

@@ -1,6 +1,6 @@
 //! Scenes in which a careless comparison of the logs elects the wrong replica.
 
-use kraftd::keys::CRASH_DETECTION;
+use kraftd_core::keys::CRASH_DETECTION;
 
 use crate::judge::{Exception, Harm, Judge, Verdict};
 use crate::play::{COMPARE_TICKS, Fate, MINUTE_TICKS, Stage};

@@ -6,19 +6,19 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::error::ErrorKind;
+use kraftd_core::image::Image;
+use kraftd_core::types::{Failure, Principal};
+use kraftd_diagnosis::Severity;
+use kraftd_diagnosis::Timeline;
+use kraftd_diagnosis::access::{self, Evidence, Intent, Operation, Question, Resource};
+use kraftd_diagnosis::checks::agreement::with_authorizer;
+use kraftd_diagnosis::checks::source::of_obstacle;
+use kraftd_shell::net::wall_clock;
 
 use super::broker_session::BrokerSession;
 use super::remote::SourceArgs;
 use super::terminal::Text;
 use super::{quorum, report};
-use crate::advice::Severity;
-use crate::advice::Timeline;
-use crate::advice::access::{self, Evidence, Intent, Operation, Question, Resource};
-use crate::advice::checks::agreement::with_authorizer;
-use crate::advice::checks::source::of_obstacle;
-use crate::image::Image;
-use crate::net::wall_clock;
-use crate::types::{Failure, Principal};
 
 /// The lines after the first that are shown without `--all`, besides those of assumptions.
 const LINES_SHOWN: usize = 20;

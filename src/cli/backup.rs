@@ -7,19 +7,19 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::{Failure, NodeId, OffsetAndEpoch};
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::backup::archive;
+use kraftd_shell::storage::backup::rebuild::Content;
+use kraftd_shell::storage::directory::random_id;
 use serde_json::json;
 
 use super::past::Past;
 use super::progress::phase;
 use super::remote::FetchArgs;
+use super::verified;
 use super::{path, report};
-use crate::observe::origin::Origin;
-use crate::storage::MetaProperties;
-use crate::storage::backup::archive;
-use crate::storage::backup::rebuild::Content;
-use crate::storage::directory::random_id;
-use crate::tools::verified;
-use crate::types::{Failure, NodeId, OffsetAndEpoch};
+use crate::observer::metadata::origin::Origin;
 
 /// No controller has this id, so an unpacked backup cannot start as a voter that forgot its vote.
 const NODE_ID: NodeId = NodeId(i32::MAX);

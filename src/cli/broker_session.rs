@@ -1,11 +1,12 @@
 //! The brokers as the source of a command that cannot get the metadata log.
 
+use kraftd_core::types::Failure;
+use kraftd_diagnosis::facts::voter::Answer;
+
 use super::network::Network;
 use super::remote::RemoteArgs;
-use crate::advice::facts::voter::Answer;
+use crate::observer::clients::client_view::{ClientView, Depth};
 use crate::runtime::Client;
-use crate::tools::client_view::{ClientView, Depth};
-use crate::types::Failure;
 
 /// A command that repeats its question keeps the session, which knows the unanswered queries.
 pub(super) struct BrokerSession {

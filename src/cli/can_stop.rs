@@ -4,6 +4,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use kraftd_core::types::format::list;
+use kraftd_core::types::{Failure, FailureKind};
+use kraftd_diagnosis::Severity;
+use kraftd_diagnosis::facts::broker::BrokerFacts;
+use kraftd_diagnosis::stop::{Answer, Nodes, Question, Reply, waves};
+use kraftd_shell::server::brokers::closed_brokers;
 use serde_json::json;
 
 use super::broker_session::BrokerSession;
@@ -11,12 +17,6 @@ use super::look::{Looked, look, never_known, now, sleep};
 use super::remote::SourceArgs;
 use super::terminal::Text;
 use super::{report, watch};
-use crate::advice::Severity;
-use crate::advice::facts::broker::BrokerFacts;
-use crate::advice::stop::{Answer, Nodes, Question, Reply, waves};
-use crate::server::brokers::closed_brokers;
-use crate::types::format::list;
-use crate::types::{Failure, FailureKind};
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\

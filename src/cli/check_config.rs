@@ -3,12 +3,12 @@
 use std::io::{self, Write};
 use std::path::Path;
 
+use kraftd_core::types::{OneLine, counted};
+use kraftd_shell::config::{Config, Finding, Severity};
+use kraftd_shell::storage::recovery::presence;
 use serde_json::json;
 
 use super::configuration;
-use crate::config::{Config, Finding, Severity};
-use crate::storage::recovery::presence;
-use crate::types::{OneLine, counted};
 
 /// No errors, and no warnings with `--strict`.
 pub const FINE: u8 = 0;

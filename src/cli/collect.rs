@@ -1,19 +1,20 @@
 //! Collects the facts for a command: from the controllers and their log, or else from the brokers.
 
+use kraftd_core::image::Image;
+use kraftd_core::types::{Failure, FailureKind};
+use kraftd_diagnosis::checks::quorum::lacks_leader;
+use kraftd_diagnosis::checks::source::of_obstacle;
+use kraftd_diagnosis::facts::source::Source;
+use kraftd_diagnosis::facts::source::SourceKind;
+use kraftd_diagnosis::{ClusterFacts, Timeline};
+use kraftd_shell::storage::strays;
+
 use super::broker_session::BrokerSession;
 use super::past::Past;
 use super::quorum;
 use super::remote::{RemoteArgs, SourceArgs};
 use super::watch::{self, Extent};
-use crate::advice::checks::quorum::lacks_leader;
-use crate::advice::checks::source::of_obstacle;
-use crate::advice::facts::source::Source;
-use crate::advice::facts::source::SourceKind;
-use crate::advice::{ClusterFacts, Timeline};
-use crate::image::Image;
-use crate::observe::Provenance;
-use crate::storage::strays;
-use crate::types::{Failure, FailureKind};
+use crate::observer::metadata::Provenance;
 
 #[derive(Default)]
 pub(super) struct Collected {

@@ -3,7 +3,8 @@
 
 use std::path::Path;
 
-use crate::config::{self, Finding, Loaded};
+use kraftd_shell::config::{self, Finding, Loaded};
+
 use crate::runtime::{self, Logins};
 
 /// Reads the file at `path`, applies `overrides` and runs all checks.
@@ -33,7 +34,7 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> Result<(Loaded, Logins)
 pub(super) fn restart_with_keytab(config: &config::Config) {
     use std::os::unix::process::CommandExt as _;
 
-    let wanted = crate::auth::gssapi::environment(config);
+    let wanted = kraftd_shell::auth::gssapi::environment(config);
     let is_set = |(name, value): &(&str, String)| std::env::var(name).is_ok_and(|it| it == *value);
     if wanted.iter().all(is_set) {
         return;

@@ -6,14 +6,14 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
+use kraftd_core::types::quote;
+use kraftd_shell::config::{self, Config, DIRECTORY_KEYS};
+use kraftd_shell::storage::recovery::presence;
 
 use super::start::Platform;
 use super::storage_tool::{FormatArgs, format_silently};
 use super::usage::StartArgs;
 use super::{configuration, report, start};
-use crate::config::{self, Config, DIRECTORY_KEYS};
-use crate::storage::recovery::presence;
-use crate::types::quote;
 
 /// Where that image looks for a file.
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";

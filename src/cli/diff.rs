@@ -4,17 +4,17 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::Failure;
+use kraftd_shell::storage::reader::Target;
 
 use super::past::{self, At, Past};
 use super::progress::phase;
 use super::remote::{FetchArgs, files};
 use super::{path, report};
-use crate::observe::changes::Changes;
-use crate::observe::iso_time;
-use crate::observe::origin::Origin;
-use crate::observe::past::Start;
-use crate::storage::reader::Target;
-use crate::types::Failure;
+use crate::observer::metadata::changes::Changes;
+use crate::observer::metadata::iso_time;
+use crate::observer::metadata::origin::Origin;
+use crate::observer::metadata::past::Start;
 
 /// Arguments of `diff`.
 #[derive(Debug, Args)]

@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::Path;
 
+use kraftd_core::types::format::EXAMPLES_MAX;
+use kraftd_core::types::{Failure, OneLine, counted};
+use kraftd_shell::storage::strays;
+use kraftd_shell::storage::verify::metadata::Metadata;
+use kraftd_shell::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity};
 use serde_json::{Value, json};
 
-use crate::advice;
-use crate::observe::origin::Origin;
-use crate::storage::strays;
-use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity};
-use crate::tools::metadata::Metadata;
-use crate::types::format::EXAMPLES_MAX;
-use crate::types::{Failure, OneLine, counted};
+use crate::observer::metadata::origin::Origin;
 
 /// Exit code without findings. Notes are not findings.
 pub const SOUND: u8 = 0;
@@ -55,7 +54,8 @@ fn stray_notes(path: &Path) -> Result<Vec<Finding>, Failure> {
     let past = Origin::Files(path.into()).load(None, &mut |_, _| ()).ok();
     let whole = past.filter(|past| !past.lacks_records);
     let image = whole.as_ref().map(|past| &past.image);
-    let findings = advice::checks::strays::findings(&found, image, EXAMPLES_MAX).into_iter();
+    let findings =
+        kraftd_diagnosis::checks::strays::findings(&found, image, EXAMPLES_MAX).into_iter();
     Ok(Vec::from_iter(findings.map(|finding| {
         let what = format!("{} {}", finding.text, finding.advice);
         Finding::note(finding.check.name(), path, what).advise(&finding.advice)
@@ -202,8 +202,9 @@ fn checkpoint(it: &CheckedCheckpoint) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use tempfile::TempDir;
+
+    use super::*;
 
     const LOG: &str = "00000000000000000000.log";
 

@@ -5,15 +5,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use kraftd_core::types::{Failure, FailureKind, OneLine};
+use kraftd_shell::config::{self, HostPort, Scope};
+use kraftd_shell::net::Tls;
+use kraftd_shell::server::peer::{Port, Service};
 
 use super::{container, observe, path, report};
-use crate::config::{self, HostPort, Scope};
-use crate::http::Probe;
-use crate::net::Tls;
+use crate::observer::http::Probe;
 use crate::runtime::HTTP_KEY;
 use crate::runtime::clock::Clock;
-use crate::server::peer::{Port, Service};
-use crate::types::{Failure, FailureKind, OneLine};
 
 /// How long to examine a port without a health check. One that is silent for longer is skipped.
 const EXAMINE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -171,7 +171,10 @@ kraftd check-config --json: one object
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use clap::CommandFactory as _;
+    use serde_json::Value;
 
     use super::*;
     use crate::cli::Cli;
@@ -179,10 +182,8 @@ mod tests {
     use crate::cli::dump::{self, DumpArgs};
     use crate::cli::fsck::fsck;
     use crate::cli::past::{self, At};
-    use crate::observe::changes::Changes;
-    use crate::observe::{Node, View};
-    use serde_json::Value;
-    use std::path::Path;
+    use crate::observer::metadata::changes::Changes;
+    use crate::observer::metadata::{Node, View};
 
     const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped";
     const FULL: &str = "fixtures/4.4.0/full/dynamic-stopped";
@@ -247,7 +248,7 @@ mod tests {
     #[test]
     fn json_keys_of_state_and_diff_documented() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(FULL);
-        let load = |at| crate::observe::past::load(&dir, at, &mut |_, _| ()).unwrap();
+        let load = |at| crate::observer::metadata::past::load(&dir, at, &mut |_, _| ()).unwrap();
         let (before, after) = (load(past::parse_at("0").unwrap()), load(At::NEWEST));
         let view = View {
             image: &after.image,

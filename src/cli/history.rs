@@ -6,18 +6,18 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
+use kraftd_core::types::format::{clock, number};
+use kraftd_core::types::{Failure, Timestamp, quote};
 
 use super::past::{self, At};
 use super::progress::Progress;
 use super::remote::SourceArgs;
 use super::report;
-use crate::observe::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
-use crate::observe::feed::Event;
-use crate::observe::history::{self, Filter, History, KINDS, Span};
-use crate::observe::origin::Origin;
-use crate::observe::undo;
-use crate::types::format::{clock, number};
-use crate::types::{Failure, Timestamp, quote};
+use crate::observer::metadata::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
+use crate::observer::metadata::feed::Event;
+use crate::observer::metadata::history::{self, Filter, History, KINDS, Span};
+use crate::observer::metadata::origin::Origin;
+use crate::observer::metadata::undo;
 
 /// For `kraftd help json`.
 pub(super) const JSON: &str = "\

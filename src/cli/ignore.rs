@@ -1,9 +1,8 @@
 //! The option `--ignore` of `status`, `observe` and `profile save`.
 
 use clap::Args;
-
-use crate::advice::acceptance::{Acceptance, KEY};
-use crate::types::Failure;
+use kraftd_core::types::Failure;
+use kraftd_diagnosis::acceptance::{Acceptance, KEY};
 
 #[derive(Debug, Args)]
 pub(super) struct IgnoreArgs {

@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use clap::Parser;
+use kraftd_core::types::quote;
+use kraftd_shell::config::jvm::{self, Options};
+use kraftd_shell::config::{self, exporter, jaas};
 
 use super::report;
 use super::start::{self, Platform};
 use super::usage::StartArgs;
-use crate::config::jvm::{self, Options};
-use crate::config::{self, exporter, jaas};
-use crate::types::quote;
 
 /// Names the real JVM where `PATH` has none, or another.
 const REAL_HOME: &str = "KRAFTD_JAVA_HOME";

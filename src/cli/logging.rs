@@ -1,14 +1,17 @@
 //! Log lines in the format of Kafka's: `[2026-01-31 12:00:00,123] INFO message (module)`.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::fmt::{self, Write as _};
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use kraftd_core::keys::loggers::{Level, Loggers};
+use kraftd_core::types::OneLine;
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
-use tracing::{Event, Subscriber};
-use tracing_subscriber::filter::Targets;
+use tracing::{Event, Metadata, Subscriber};
+use tracing_subscriber::filter::{FilterFn, Targets};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
@@ -17,9 +20,10 @@ use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::usage::LogArgs;
-use crate::keys::loggers::{Level, Loggers};
 use crate::runtime::{LogLevels, stderr};
-use crate::types::OneLine;
+
+/// Module paths begin with their part, but users know them as `kraftd::raft` or `kraftd::http`.
+const PARTS: [&str; 3] = ["kraftd_core::", "kraftd_shell::", "kraftd::observer::"];
 
 /// Starts logging to stderr for the rest of the process. The result changes the levels later.
 ///
@@ -39,7 +43,7 @@ pub(super) fn start(args: &LogArgs) -> Result<LogLevels, String> {
         .log_internal_errors(false);
     let lines = match format.as_deref() {
         None | Some("text") => lines.event_format(KafkaLike).boxed(),
-        Some("json") => lines.json().boxed(),
+        Some("json") => lines.json().event_format(JsonLine).boxed(),
         Some(other) => {
             return Err(format!("invalid log format {other}: use text or json"));
         }
@@ -118,7 +122,24 @@ const fn to_filter(level: Level) -> LevelFilter {
     }
 }
 
-fn filter(loggers: &Loggers) -> Targets {
+/// The name of a module in `RUST_LOG`, in loggers and in log lines.
+fn public_target(module_path: &str) -> Cow<'_, str> {
+    match PARTS.iter().find_map(|part| module_path.strip_prefix(part)) {
+        Some(below) => format!("kraftd::{below}").into(),
+        None => module_path.into(),
+    }
+}
+
+/// `tracing` asks the filter once for each place that logs, and again after a change of levels.
+fn filter(loggers: &Loggers) -> FilterFn<impl Fn(&Metadata<'_>) -> bool + use<>> {
+    let levels = loggers.targets().map(|(_, level)| level);
+    let most_verbose = levels.fold(loggers.root(), Level::max);
+    let targets = targets(loggers);
+    FilterFn::new(move |event| targets.would_enable(&public_target(event.target()), event.level()))
+        .with_max_level_hint(to_filter(most_verbose))
+}
+
+fn targets(loggers: &Loggers) -> Targets {
     let targets = loggers.targets();
     Targets::new()
         .with_default(to_filter(loggers.root()))
@@ -150,9 +171,33 @@ where
         });
         written?;
         write_time(&mut writer)?;
-        let (level, module) = (event.metadata().level(), module(event.metadata().target()));
+        let target = public_target(event.metadata().target());
+        let (level, module) = (event.metadata().level(), module(&target));
         // Escaped, so that names from requests cannot forge a second line.
         writeln!(writer, " {} {} ({module})", level.as_str(), OneLine(&text))
+    }
+}
+
+/// The library's JSON, with the public target.
+struct JsonLine;
+
+impl<S, N> FormatEvent<S, N> for JsonLine
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        let mut object = String::with_capacity(256);
+        let format = tracing_subscriber::fmt::format().json().with_target(false);
+        format.format_event(context, Writer::new(&mut object), event)?;
+        let members = object.trim_end().strip_suffix('}').ok_or(fmt::Error)?;
+        let target = serde_json::Value::from(public_target(event.metadata().target()));
+        writeln!(writer, r#"{members},"target":{target}}}"#)
     }
 }
 
@@ -189,6 +234,8 @@ mod tests {
     use std::sync::{Arc, Mutex};
 
     use tracing::Level as At;
+    use tracing_subscriber::Registry;
+    use tracing_subscriber::fmt::format::DefaultFields;
 
     use super::*;
 
@@ -224,8 +271,9 @@ mod tests {
     #[test]
     fn filter_matches_logger_levels() {
         let mut levels = loggers(None, Some("info,kraftd::raft::dial=trace")).unwrap();
-        let is_on =
-            |levels: &Loggers, target: &str, level: At| filter(levels).would_enable(target, &level);
+        let is_on = |levels: &Loggers, target: &str, level: At| {
+            targets(levels).would_enable(target, &level)
+        };
         assert!(is_on(&levels, "kraftd::raft::dial", At::TRACE));
         assert!(!is_on(&levels, "kraftd::raft::fetch", At::DEBUG));
         for (logger, level) in [
@@ -233,7 +281,7 @@ mod tests {
             ("root", Level::Fatal),
         ] {
             let logger = logger.to_owned();
-            levels.change(&crate::keys::loggers::Change {
+            levels.change(&kraftd_core::keys::loggers::Change {
                 logger,
                 level: Some(level),
             });
@@ -279,6 +327,47 @@ mod tests {
             assert!(line.contains("INFO forged\\u{2028}\\"), "{line:?}");
             let breaks = |letter: char| letter.is_control() || letter == '\u{2028}';
             assert!(!line.contains(breaks), "{line:?}");
+        }
+    }
+
+    /// The lines for events of each part, of which the levels hide two.
+    fn lines_of_the_parts(
+        format: impl FormatEvent<Registry, DefaultFields> + Send + Sync + 'static,
+    ) -> Vec<String> {
+        let levels = "warn,kraftd::raft::log=debug,kraftd::server=info,kraftd::http=info";
+        let written = Written::default();
+        let writer = written.clone();
+        let lines = tracing_subscriber::fmt::layer().with_writer(move || writer.clone());
+        let subscriber = tracing_subscriber::registry()
+            .with(lines.event_format(format))
+            .with(filter(&loggers(None, Some(levels)).unwrap()));
+        tracing::subscriber::with_default(subscriber, || {
+            tracing::debug!(target: "kraftd_core::raft::log", "shown");
+            tracing::debug!(target: "kraftd_core::raft::leader", "hidden");
+            tracing::info!(target: "kraftd_shell::server::peer", "shown");
+            tracing::info!(target: "kraftd_shell::storage", "hidden");
+            tracing::info!(target: "kraftd::observer::http", "shown");
+            tracing::warn!(target: "kraftd::runtime::observer", "shown");
+        });
+        let text = String::from_utf8(written.0.lock().unwrap().clone()).unwrap();
+        text.lines().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn levels_and_lines_name_modules_without_their_part() {
+        let (text, json) = (lines_of_the_parts(KafkaLike), lines_of_the_parts(JsonLine));
+        let expected = [
+            ("shown (raft)", "kraftd::raft::log"),
+            ("shown (server)", "kraftd::server::peer"),
+            ("shown (http)", "kraftd::http"),
+            ("shown (runtime)", "kraftd::runtime::observer"),
+        ];
+        assert_eq!([text.len(), json.len()], [expected.len(); 2]);
+        for ((text, json), (end, target)) in text.iter().zip(json).zip(expected) {
+            assert!(text.ends_with(end), "{text}");
+            let json: serde_json::Map<_, _> = serde_json::from_str(&json).unwrap();
+            assert!(json.keys().eq(["timestamp", "level", "fields", "target"]));
+            assert_eq!(json["target"], target);
         }
     }
 

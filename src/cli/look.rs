@@ -2,16 +2,17 @@
 
 use std::time::{Duration, Instant};
 
+use kraftd_core::image::Image;
+use kraftd_core::types::{Failure, FailureKind, Offset};
+use kraftd_diagnosis::checks::quorum::lacks_leader;
+use kraftd_diagnosis::checks::source::of_obstacle;
+use kraftd_diagnosis::facts::source::Source;
+use kraftd_diagnosis::stop::{Answer, Evidence, Proof};
+use kraftd_diagnosis::{Check, ClusterFacts, Finding, Severity};
+
 use super::broker_session::BrokerSession;
 use super::remote::SourceArgs;
 use super::{progress, quorum};
-use crate::advice::checks::quorum::lacks_leader;
-use crate::advice::checks::source::of_obstacle;
-use crate::advice::facts::source::Source;
-use crate::advice::stop::{Answer, Evidence, Proof};
-use crate::advice::{Check, ClusterFacts, Finding, Severity};
-use crate::image::Image;
-use crate::types::{Failure, FailureKind, Offset};
 
 /// The pause between two reports for a proof, and its limit while leaders change.
 const POLL: Duration = Duration::from_millis(80);

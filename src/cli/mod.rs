@@ -48,6 +48,7 @@ mod storage_tool;
 mod terminal;
 mod usage;
 mod variables;
+mod verified;
 mod watch;
 
 use std::env;
@@ -55,18 +56,18 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use kraftd_core::types::Failure;
+use kraftd_shell::config::jvm;
+use kraftd_shell::config::providers::kubernetes;
+use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
 use self::report::refuse;
 use self::start::Platform;
 use self::usage::{StartArgs, key_and_value, usage};
-use crate::config::jvm;
-use crate::config::providers::kubernetes;
-use crate::types::Failure;
-use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
 /// A KRaft controller for Apache Kafka clusters.
 #[derive(Debug, Parser)]
-#[command(name = "kraftd", version = crate::types::VERSION, args_conflicts_with_subcommands = true)]
+#[command(name = "kraftd", version = crate::version::VERSION, args_conflicts_with_subcommands = true)]
 #[command(subcommand_negates_reqs = true, disable_help_subcommand = true)]
 struct Cli {
     #[command(flatten)]
@@ -195,7 +196,7 @@ fn command() -> clap::Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    kubernetes::use_client(crate::net::kubernetes::get);
+    kubernetes::use_client(kraftd_shell::net::kubernetes::get);
     if let Some(line) = jvm::command_line() {
         return launcher::run(&line, command);
     }

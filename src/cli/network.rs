@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use kraftd_core::types::Failure;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::runtime::Client;
-use crate::types::Failure;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 

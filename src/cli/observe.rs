@@ -4,17 +4,17 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::Failure;
+use kraftd_core::types::FailureKind;
+use kraftd_shell::server::brokers::BROKER_TIMEOUT;
 
 use super::ignore::IgnoreArgs;
 use super::remote::{self, FetchArgs, RemoteArgs};
 use super::usage::{LogArgs, key_and_value};
 use super::{logging, path};
-use crate::observe::past::{At, parse_after};
+use crate::observer::metadata::past::{At, parse_after};
 use crate::runtime::observer::{Entrance, Follow, Observer};
 use crate::runtime::{self, ClientOptions};
-use crate::server::brokers::BROKER_TIMEOUT;
-use crate::types::Failure;
-use crate::types::FailureKind;
 
 pub(super) const HTTP_DEFAULT: &str = "127.0.0.1:9404";
 

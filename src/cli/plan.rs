@@ -7,19 +7,19 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
+use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::types::format::{bytes, count, number};
+use kraftd_core::types::{Failure, FailureKind};
+use kraftd_diagnosis::QuorumView;
+use kraftd_diagnosis::plan::{Goal, Move, Plan, Request, Space};
+use kraftd_diagnosis::stop::absent;
 use regex::Regex;
 
 use super::broker_session::BrokerSession;
 use super::remote::SourceArgs;
 use super::terminal::Text;
 use super::{network, path, quorum, report};
-use crate::advice::QuorumView;
-use crate::advice::plan::{Goal, Move, Plan, Request, Space};
-use crate::advice::stop::absent;
-use crate::image::{FoundPartition, Image};
 use crate::runtime::Client;
-use crate::types::format::{bytes, count, number};
-use crate::types::{Failure, FailureKind};
 
 /// The partitions in a file of `--batches`. One request may cause at most 10,000 records.
 const BATCH: usize = 1_000;

@@ -26,7 +26,7 @@ pub(super) fn restart() {
     NEXT_LINE.set(Duration::from_micros(START.microseconds()) + PROGRESS_PERIOD);
 }
 
-/// See [`crate::tools::verified::Phase`].
+/// See [`super::verified::Phase`].
 pub(super) fn phase(activity: &'static str) -> Box<dyn FnMut(u64, u64)> {
     let mut progress = Progress::new(activity);
     Box::new(move |total, done| progress.at(total, done))

@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::protection::{Force, Protection};
+use kraftd_core::types::{Failure, FailureKind};
+use kraftd_diagnosis::Severity;
+use kraftd_diagnosis::protections::Table;
+use kraftd_shell::config::Finding;
+use kraftd_shell::storage::listing::PARTITION_DIR;
 
 use super::remote::{self, FetchArgs};
 use super::terminal::Text;
 use super::{configuration, network, path, quorum, report};
-use crate::advice::Severity;
-use crate::advice::protections::Table;
-use crate::config::Finding;
 use crate::runtime;
-use crate::storage::listing::PARTITION_DIR;
-use crate::types::protection::{Force, Protection};
-use crate::types::{Failure, FailureKind};
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\

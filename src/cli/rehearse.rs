@@ -4,14 +4,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::{Failure, FailureKind};
 
 use super::check_config::{self, FINE};
 use super::progress::phase;
 use super::remote::SourceArgs;
 use super::{path, report};
-use crate::observe::rehearsal;
+use crate::observer::metadata::rehearsal;
 use crate::runtime;
-use crate::types::{Failure, FailureKind};
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\

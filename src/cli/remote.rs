@@ -4,18 +4,18 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use clap::{ArgGroup, Args};
+use kraftd_core::types::{Failure, FailureKind, Timestamp};
+use kraftd_diagnosis::facts::source::files_end;
+use kraftd_diagnosis::remedies::Connection;
+pub(super) use kraftd_shell::storage::backup::archive::temporary_dir;
 
 use super::past::Past;
 use super::progress::phase;
 use super::{network, path, report};
-use crate::advice::facts::source::files_end;
-use crate::advice::remedies::Connection;
-use crate::observe::origin::Origin;
+use crate::observer::clients::brokers::{self, Brokers};
+use crate::observer::metadata::origin::Origin;
 use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
-pub(super) use crate::storage::backup::archive::temporary_dir;
-use crate::tools::brokers::{self, Brokers};
-use crate::types::{Failure, FailureKind, Timestamp};
 
 /// How to reach a cluster.
 #[derive(Clone, Debug, Default, Args)]

@@ -3,11 +3,12 @@
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
+use kraftd_core::types::{Failure, FailureKind};
+use kraftd_diagnosis::Severity;
+
 use super::terminal::Text;
-use crate::advice::Severity;
-use crate::observe::text::one_line;
+use crate::observer::metadata::text::one_line;
 use crate::runtime::stderr;
-use crate::types::{Failure, FailureKind};
 
 const TITLE: &str = "kraftd:";
 

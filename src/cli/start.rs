@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
 
+use kraftd_core::raft::RecoveryOptions;
+use kraftd_core::types::split::Choice;
+use kraftd_shell::config::Finding;
+
 use super::usage::{StartArgs, unknown_command};
 use super::{configuration, logging, report};
-use crate::config::Finding;
-use crate::raft::RecoveryOptions;
 use crate::runtime::{self, HTTP_KEY};
-use crate::types::split::Choice;
 
 /// What a way to start adds to the messages.
 #[derive(Default)]

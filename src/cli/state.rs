@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::Failure;
+use kraftd_core::types::shell::word;
 
 use super::past::{self, At};
 use super::progress::phase;
 use super::remote::FetchArgs;
 use super::{path, report};
-use crate::observe::{Unknown, View, json, text};
-use crate::types::Failure;
-use crate::types::shell::word;
+use crate::observer::metadata::{Unknown, View, json, text};
 
 /// Arguments of `state`.
 #[derive(Debug, Args)]

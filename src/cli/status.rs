@@ -3,6 +3,11 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::{Failure, FailureKind};
+use kraftd_diagnosis::Defaults;
+use kraftd_diagnosis::diagnose;
+use kraftd_diagnosis::{Counts, Scope, Severity, Subject, Verdict};
+use kraftd_shell::net::wall_clock;
 use serde_json::json;
 
 use super::collect::{self, Collected};
@@ -10,12 +15,7 @@ use super::ignore::IgnoreArgs;
 use super::remote::SourceArgs;
 use super::terminal::Text;
 use super::{report, status_text};
-use crate::advice::Defaults;
-use crate::advice::diagnose;
-use crate::advice::{self, Counts, Scope, Severity, Subject, Verdict};
-use crate::net::wall_clock;
-use crate::observe::Leaf;
-use crate::types::{Failure, FailureKind};
+use crate::observer::metadata::Leaf;
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -122,7 +122,7 @@ fn print(args: &StatusArgs, all: &Collected, subject: &Subject<'_>, verdict: &Ve
             "provenance": all.provenance.map(|end| Leaf::Provenance(end).json(false)),
         });
         let counts = subject.map(|subject| subject.counts);
-        advice::json::document(verdict, counts, &connection, &source).line()
+        kraftd_diagnosis::json::document(verdict, counts, &connection, &source).line()
     } else {
         status_text::text(Text::for_stdout(), verdict, subject, &connection).into()
     };

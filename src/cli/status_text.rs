@@ -1,12 +1,13 @@
 //! A verdict for a terminal: the answer, the other problems, losses, explanations, then advice.
 
+use kraftd_core::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
+use kraftd_diagnosis::facts::needs::Need;
+use kraftd_diagnosis::remedies::explain::Explanation;
+use kraftd_diagnosis::remedies::{Bootstrap, Connection, Shared};
+use kraftd_diagnosis::stop::survival;
+use kraftd_diagnosis::{Check, Finding, Scope, Severity, Subject, Verdict};
+
 use super::terminal::Text;
-use crate::advice::facts::needs::Need;
-use crate::advice::remedies::explain::Explanation;
-use crate::advice::remedies::{Bootstrap, Connection, Shared};
-use crate::advice::stop::survival;
-use crate::advice::{Check, Finding, Scope, Severity, Subject, Verdict};
-use crate::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
 
 /// The answers of a healthy cluster to frequent questions that no advice answers.
 fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {

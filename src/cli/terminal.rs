@@ -7,10 +7,10 @@ use std::sync::LazyLock;
 use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
 use console::{Term, measure_text_width};
+use kraftd_diagnosis::Severity;
 use regex::Regex;
 
-use crate::advice::Severity;
-use crate::observe::text::one_line;
+use crate::observer::metadata::text::one_line;
 
 /// Longer lines are hard to read, even in a wide terminal.
 const WIDTH_MAX: usize = 120;

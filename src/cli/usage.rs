@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::split::Choice;
 
 use super::report;
-use crate::observe::tree::distance;
-use crate::types::split::Choice;
+use crate::observer::metadata::tree::distance;
 
 /// Parses an argument of `--override`. Java accepts a key without `=` and sets it to an empty
 /// value; here it is an error, since it is always a mistake.
@@ -91,7 +91,7 @@ pub(super) fn unknown_command(word: &str, all: &clap::Command) -> Option<String>
         let is_other = !name.starts_with(word) && !is_swapped;
         Some((distance(&name, word, 2)?, is_other, name))
     });
-    let word = crate::types::OneLine(word);
+    let word = kraftd_core::types::OneLine(word);
     Some(match near.min() {
         Some((_, _, name)) => {
             format!("'{word}' is not a command; did you mean the command '{name}'?")

@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::{Failure, Offset};
+use kraftd_shell::storage::backup::rebuild::{Quorum, Sink};
+use kraftd_shell::storage::verify::metadata::Metadata;
+use kraftd_shell::storage::verify::{Severity, verify};
 use serde_json::Value;
 
-use super::metadata::Metadata;
-use crate::observe::iso_time;
-use crate::observe::leaf::provenance_json;
-use crate::observe::origin::Origin;
-use crate::observe::past::Past;
-use crate::records::{Record, VersionedRecord};
-use crate::storage::backup::rebuild::{Quorum, Sink};
-use crate::storage::verify::{Severity, verify};
-use crate::types::{Failure, Offset};
+use crate::observer::metadata::iso_time;
+use crate::observer::metadata::leaf::provenance_json;
+use crate::observer::metadata::origin::Origin;
+use crate::observer::metadata::past::Past;
 
 /// Begins a phase, such as "Writing". The result takes its total and the part that is done.
 pub(crate) type Phase = fn(&'static str) -> Box<dyn FnMut(u64, u64)>;

@@ -4,21 +4,21 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kraftd_core::image::Image;
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{BrokerEpoch, Diagnosis, Failure};
+use kraftd_diagnosis::ClusterFacts;
+use kraftd_diagnosis::Fact;
+use kraftd_diagnosis::facts::broker::{BrokerFacts, Brokers, WATCH_MS};
+use kraftd_diagnosis::facts::meter::Meter;
+use kraftd_diagnosis::facts::meter::job::Pace;
+use kraftd_shell::server::brokers::Rounds;
 use tokio::time::Instant;
 
 use super::remote::RemoteArgs;
 use super::{network, report};
-use crate::advice::ClusterFacts;
-use crate::advice::Fact;
-use crate::advice::facts::broker::{BrokerFacts, Brokers, WATCH_MS};
-use crate::advice::facts::meter::Meter;
-use crate::advice::facts::meter::job::Pace;
-use crate::image::Image;
+use crate::observer::clients::replica_logs::Listener;
 use crate::runtime::{Client, Measurement};
-use crate::server::brokers::Rounds;
-use crate::tools::elect::answers::Listener;
-use crate::types::reason::Reason;
-use crate::types::{BrokerEpoch, Diagnosis, Failure};
 
 /// Blocked producers leave a gap in few partitions, so the sample is large.
 const PARTITIONS: usize = 20_000;

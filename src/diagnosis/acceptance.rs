@@ -5,12 +5,12 @@ use std::str::FromStr;
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
+use kraftd_core::types::{Failure, Timestamp, quote};
 use regex::Regex;
 
 use super::checks::table::{Check, Trait};
 use super::finding::{Finding, Severity};
 use super::verdict::Verdict;
-use crate::types::{Failure, Timestamp, quote};
 
 /// The key in the file of a node or of a profile.
 pub const KEY: &str = "kraftd.ignore";

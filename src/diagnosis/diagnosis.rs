@@ -3,6 +3,9 @@
 
 use std::cmp::Reverse;
 
+use kraftd_core::types::format::{count, examples, form, list};
+use kraftd_core::types::reason::Reason;
+
 use super::acceptance::Acceptance;
 use super::checks::table::{Check, Trait};
 use super::checks::{
@@ -17,8 +20,6 @@ use super::finding::{Finding, Severity};
 use super::protections::mode::JavaMode;
 use super::remedies::explain::explain_topic;
 use super::verdict::Verdict;
-use crate::types::format::{count, examples, form, list};
-use crate::types::reason::Reason;
 
 /// The only way to a verdict: commands, pages and metrics all call this function.
 pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {

@@ -1,10 +1,11 @@
 //! Whether the node is live and ready, and which voters are missing.
 
+use kraftd_core::node::{Connection, Reachability, Replica, SourceState, Status};
+use kraftd_core::types::format::{age_ms, clock, count, duration};
+use kraftd_core::types::silence::OUT_OF_SYNC_MS;
+use kraftd_core::types::{self, Offset, Timestamp};
+
 use super::facts::quorum::{Contact, Member};
-use crate::node::{Connection, Reachability, Replica, SourceState, Status};
-use crate::types::format::{age_ms, clock, count, duration};
-use crate::types::silence::OUT_OF_SYNC_MS;
-use crate::types::{self, Offset, Timestamp};
 
 /// A core thread that is blocked for this long makes the node not ready, and then not live.
 const BLOCKED_MS: u64 = 5_000;
@@ -310,8 +311,9 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::types::{Epoch, NodeId};
+
     use super::*;
-    use crate::types::{Epoch, NodeId};
 
     const NOW: Timestamp = Timestamp(100_000);
     const NOTHING: Applied = Applied {
@@ -434,9 +436,11 @@ mod tests {
             ""
         );
         assert!(reason(|it| it.leader = None).starts_with("No leader for 1 min 40 s."));
-        assert!(reason(|it| it.loss = Some(crate::node::Loss::Vote)).contains("vote is lost"));
+        assert!(
+            reason(|it| it.loss = Some(kraftd_core::node::Loss::Vote)).contains("vote is lost")
+        );
         assert_eq!(
-            reason(|it| it.download = Some(crate::raft::DownloadProgress::Loading)),
+            reason(|it| it.download = Some(kraftd_core::raft::DownloadProgress::Loading)),
             "This node is catching up: loading the leader's snapshot."
         );
         assert!(reason(|it| it.is_stopping = true).contains("stopping"));

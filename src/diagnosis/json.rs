@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::Json;
+use kraftd_core::types::time::iso_time;
 use serde_json::{Value, json};
 
 use super::facts::condition::Condition;
@@ -12,8 +14,6 @@ use super::finding::{Finding, Severity};
 use super::remedies::explain::Explanation;
 use super::remedies::{Bootstrap, Connection, Shared};
 use super::verdict::Verdict;
-use crate::types::Json;
-use crate::types::time::iso_time;
 
 /// `source` has the keys that describe the source, as far as the caller knows them.
 pub fn document<'a>(

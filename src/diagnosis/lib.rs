@@ -1,9 +1,23 @@
 //! What is wrong with a cluster, since when, and what to do. `docs/status.md` lists the checks.
 //!
-//! A [`Subject`] has the `facts`: an image with its [`Counts`] and its [`Timeline`], and the
-//! [`ClusterFacts`]. [`diagnose`] runs the `checks` on it, whose findings have `remedies`. Command
-//! line, API, page and metrics show that one [`Verdict`]. The questions `stop`, `plan`, `elect` and
-//! `access` read the same facts.
+//! The diagnosis has no IO, and changes nothing in a cluster. The program collects the facts into a
+//! [`Subject`], and [`diagnose`] returns the one [`Verdict`] that commands, API, page and metrics
+//! show.
+//!
+//! | module | has |
+//! |---|---|
+//! | [`facts`] | what is known of the metadata, the quorum and the brokers, or why it is unknown |
+//! | [`checks`] | the table of checks, and the rules that turn facts into findings |
+//! | [`remedies`] | what an operator can do, with its sentence and its commands |
+//! | [`acceptance`] | findings that the user has accepted |
+//! | [`health`] | whether one node is live and ready |
+//! | [`stop`], [`plan`], [`elect`] | the answers of `can-stop`, `plan` and `elect` |
+//! | [`access`], [`protections`] | the answers of the commands with these names |
+//!
+//! Start with `diagnosis.rs` and `checks/table.rs`.
+
+// `println!` panics if stdout is closed or full; only `cli` prints, and handles these errors.
+#![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod acceptance;
 pub mod access;
@@ -22,6 +36,8 @@ pub mod stop;
 mod tests;
 mod verdict;
 
+pub use kraftd_core::controller::configs::min_isr::Defaults;
+
 pub use self::checks::table::Check;
 pub use self::diagnosis::diagnose;
 pub use self::facts::cluster::ClusterFacts;
@@ -36,4 +52,3 @@ pub use self::facts::survey::Scope;
 pub use self::facts::timeline::{Since, Timeline};
 pub use self::finding::{Effect, Finding, Severity};
 pub use self::verdict::Verdict;
-pub use crate::controller::configs::min_isr::Defaults;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::format::{count, list};
+
 use super::checks::table::Check;
 use super::facts::condition::Condition;
 use super::facts::listed::Listed;
@@ -9,7 +11,6 @@ use super::finding::{Finding, Severity};
 use super::protections::mode::JavaMode;
 use super::remedies::Shared;
 use super::remedies::explain::Explanation;
-use crate::types::format::{count, list};
 
 /// The result of [`super::diagnose`]. Views can only read it.
 pub struct Verdict {

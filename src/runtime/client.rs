@@ -9,14 +9,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::time::Duration;
 
+use kraftd_core::types::{NodeId, quote};
+use kraftd_diagnosis::acceptance;
+use kraftd_diagnosis::remedies::Login;
+use kraftd_shell::config::{self, Config, Finding, HostPort, Provided, SecurityProtocol, keys};
+use kraftd_shell::net::oauth;
+use kraftd_shell::server::PeerSettings;
+
 use super::peers;
 use super::security::{self, Secured};
-use crate::advice::acceptance;
-use crate::advice::remedies::Login;
-use crate::config::{self, Config, Finding, HostPort, Provided, SecurityProtocol, keys};
-use crate::net::oauth;
-use crate::server::PeerSettings;
-use crate::types::{NodeId, quote};
 
 /// The beginnings of the keys that apply.
 const KEPT: [&str; 21] = [
@@ -354,7 +355,7 @@ impl ClientConfig {
         let scope = self.config.scope(&self.config.controller_listener_names[0]);
         let outgoing = &mut secured.security.outgoing;
         if self.protocol.has_tls() {
-            outgoing.tls = Some(crate::net::Tls::client(&scope)?);
+            outgoing.tls = Some(kraftd_shell::net::Tls::client(&scope)?);
         }
         if self.protocol.has_sasl() {
             outgoing.login = Some(security::client_login(&scope).map_err(lines)?);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::types::{Instant, Now, Timestamp};
+use kraftd_core::types::{Instant, Now, Timestamp};
 
 /// The monotonic and the wall clock, as numbers for the core.
 #[derive(Clone, Copy, Debug)]

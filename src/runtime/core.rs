@@ -9,6 +9,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use foldhash::HashMap;
+use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::node::{Answer, Effect, Event, Node, Published};
+use kraftd_core::raft::Response;
+use kraftd_core::types::{Instant, Offset, Ticket};
+use kraftd_shell::net::kubernetes;
+use kraftd_shell::server::Peers;
+use kraftd_shell::server::brokers::BrokerClient;
+use kraftd_shell::storage::threads::Disk;
 use tokio::sync::oneshot;
 
 use super::clock::Clock;
@@ -17,15 +25,7 @@ use super::message::Message;
 use super::redirect;
 use super::snapshot::Loader;
 use super::status::{self, Reporter};
-use crate::controller::safeguards::Sign;
-use crate::net::kubernetes;
-use crate::node::{Answer, Effect, Event, Node, Published};
-use crate::observe::live::Live;
-use crate::raft::Response;
-use crate::server::Peers;
-use crate::server::brokers::BrokerClient;
-use crate::storage::threads::Disk;
-use crate::types::{Instant, Offset, Ticket};
+use crate::observer::metadata::live::Live;
 
 /// The core while its thread sleeps.
 #[derive(Default)]

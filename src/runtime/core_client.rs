@@ -11,14 +11,14 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use kraftd_core::node::{Answer, Published, Request};
+use kraftd_core::types::{Instant, NodeId, Ticket};
+use kraftd_shell::server::{self, core::Busy};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::clock::Clock;
 use super::core::{Core, Idle};
 use super::message::Message;
-use crate::node::{Answer, Published, Request};
-use crate::server::{self, core::Busy};
-use crate::types::{Instant, NodeId, Ticket};
 
 pub(super) struct CoreClient {
     sender: Sender<Message>,

@@ -9,19 +9,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-
-use crate::auth::{Credentials, TokenCredential};
-use crate::config::Config;
-use crate::controller::security::tokens::{self, TokenSecret};
-use crate::image::replayer::{Admission, OnFault, Replayer, Visitor};
-use crate::image::{Image, ScramCredential};
-use crate::node::Published;
-use crate::records::batch::RawRecord;
-use crate::records::{Record, VersionedRecord};
-use crate::storage::fault::Result;
-use crate::storage::reader::{Item, Role, Source};
-use crate::types::scram::ScramMechanism;
-use crate::types::{Offset, Principal, SecurityProtocol};
+use kraftd_core::controller::security::tokens::{self, TokenSecret};
+use kraftd_core::image::replayer::{Admission, OnFault, Replayer, Visitor};
+use kraftd_core::image::{Image, ScramCredential};
+use kraftd_core::node::Published;
+use kraftd_core::records::batch::RawRecord;
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::scram::ScramMechanism;
+use kraftd_core::types::{Offset, Principal, SecurityProtocol};
+use kraftd_shell::auth::{Credentials, TokenCredential};
+use kraftd_shell::config::Config;
+use kraftd_shell::storage::fault::Result;
+use kraftd_shell::storage::reader::{Item, Role, Source};
 
 /// The credentials of the cluster whose metadata `published` holds. Without
 /// `delegation.token.secret.key` there are no tokens.
@@ -161,12 +160,12 @@ mod tests {
 
     use base64::Engine as _;
     use base64::engine::general_purpose::STANDARD;
+    use kraftd_core::records::batch::BatchBuilder;
+    use kraftd_core::records::{DelegationTokenRecord, UserScramCredentialRecord};
+    use kraftd_core::types::{NodeId, Timestamp};
+    use kraftd_shell::storage::directory::{self, DirectoryOptions, PARTITION_DIR};
 
     use super::*;
-    use crate::records::batch::BatchBuilder;
-    use crate::records::{DelegationTokenRecord, UserScramCredentialRecord};
-    use crate::storage::directory::{self, DirectoryOptions, PARTITION_DIR};
-    use crate::types::{NodeId, Timestamp};
 
     const MECHANISM: ScramMechanism = ScramMechanism::Sha256;
 
@@ -277,12 +276,12 @@ mod tests {
     #[test]
     fn removed_credentials_and_those_of_an_open_transaction_do_not_count() {
         let dir = copied("lived/static-stopped");
-        let removed = Record::from(crate::records::RemoveUserScramCredentialRecord {
+        let removed = Record::from(kraftd_core::records::RemoveUserScramCredentialRecord {
             name: "old".to_owned(),
             mechanism: MECHANISM.id(),
             ..Default::default()
         });
-        let begin = Record::from(crate::records::BeginTransactionRecord::default());
+        let begin = Record::from(kraftd_core::records::BeginTransactionRecord::default());
         append(dir.path(), &[credential("old"), credential("new")]);
         append(dir.path(), &[removed, begin, credential("open")]);
         let published = started(dir.path());
@@ -299,7 +298,7 @@ mod tests {
     fn dynamic_key_store_is_known_before_there_is_a_leader() {
         let dir = copied("lived/static-stopped");
         let key = "listener.name.controller.ssl.keystore.location";
-        let record = crate::records::ConfigRecord {
+        let record = kraftd_core::records::ConfigRecord {
             resource_type: 4,
             resource_name: "1".to_owned(),
             name: key.to_owned(),
@@ -308,7 +307,7 @@ mod tests {
         };
         append(dir.path(), &[record.into()]);
         let published = started(dir.path());
-        let node = crate::image::ConfigResource::broker(NodeId(1));
+        let node = kraftd_core::image::ConfigResource::broker(NodeId(1));
         let config = published.quorum_access().config(&node).unwrap();
         assert!(config.iter().any(|pair| pair == (key, "new.pem")));
     }

@@ -5,23 +5,23 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::image::Image;
+use kraftd_core::node::Published;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+use kraftd_shell::storage::listing;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
 use super::snapshot;
-use crate::image::Image;
-use crate::node::Published;
-use crate::observe::Provenance;
-use crate::observe::burst::Burst;
-use crate::observe::feed::{Event, Feed};
-use crate::observe::follower::{LogFollower, Read};
-use crate::observe::history::{self, Span};
-use crate::observe::live::Live;
-use crate::observe::past::Start;
-use crate::observe::recent::{EVENTS_MAX, Recent};
-use crate::records::batch::Batch;
-use crate::storage::listing;
-use crate::types::{Offset, OffsetAndEpoch};
+use crate::observer::metadata::Provenance;
+use crate::observer::metadata::burst::Burst;
+use crate::observer::metadata::feed::{Event, Feed};
+use crate::observer::metadata::follower::{LogFollower, Read};
+use crate::observer::metadata::history::{self, Span};
+use crate::observer::metadata::live::Live;
+use crate::observer::metadata::past::Start;
+use crate::observer::metadata::recent::{EVENTS_MAX, Recent};
 
 /// The first and the longest pause while committed records are not on this node's disk.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(2));

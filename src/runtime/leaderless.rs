@@ -1,11 +1,11 @@
 //! Warns while there is no leader, with the state of this node and of its connections to the
 //! others, and while the disk of this node hangs.
 
-use crate::advice::health;
-use crate::raft::{PeerName, Raft};
-use crate::server::PeerStatus;
-use crate::types::silence::LEADER_LOST_MS;
-use crate::types::{Instant, NodeId};
+use kraftd_core::raft::{PeerName, Raft};
+use kraftd_core::types::silence::LEADER_LOST_MS;
+use kraftd_core::types::{Instant, NodeId};
+use kraftd_diagnosis::health;
+use kraftd_shell::server::PeerStatus;
 
 /// The time between two checks, in milliseconds.
 const CHECK_MS: u64 = 1_000;
@@ -133,9 +133,10 @@ fn warning(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String {
 mod tests {
     use std::time::Duration;
 
+    use kraftd_core::raft::{Boot, QuorumState, RaftConfig, VoterNode};
+    use kraftd_core::types::{Epoch, ReplicaKey, Uuid};
+
     use super::*;
-    use crate::raft::{Boot, QuorumState, RaftConfig, VoterNode};
-    use crate::types::{Epoch, ReplicaKey, Uuid};
 
     /// Node 1 of the voters 1, 2 and 3 at its start in epoch 5, with this leader.
     fn raft(leader: Option<i32>) -> Raft {
@@ -152,7 +153,17 @@ mod tests {
             cluster_id: "c".to_owned(),
             endpoints: voter(1).endpoints,
             static_voters: [1, 2, 3].map(voter).to_vec(),
-            ..crate::raft::tests::config(&[])
+            election_timeout_ms: 1_000,
+            fetch_timeout_ms: 2_000,
+            election_backoff_ms_max: 1_000,
+            bootstrap: Vec::new(),
+            request_timeout_ms: 2_000,
+            retry_backoff_ms: 20,
+            fetch_bytes_max: 1 << 20,
+            snapshot_bytes_max: 1 << 20,
+            auto_join: false,
+            kraft_versions: (0, 1),
+            seed: 1,
         };
         let boot = Boot {
             quorum_state: Some(QuorumState {

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
+use kraftd_shell::config::{Config, Finding, Severity};
+use kraftd_shell::server::brokers::BROKER_TIMEOUT;
+
 use super::client::{Client, ClientConfig};
 use super::security::{self, Secured};
-use crate::config::keys::BROKER_CLIENT_CONFIG;
-use crate::config::{Config, Finding, Severity};
-use crate::server::brokers::BROKER_TIMEOUT;
 
 /// What the files of a controller's configuration contain.
 #[derive(Debug)]
@@ -83,7 +84,7 @@ mod tests {
         if let Some(text) = client {
             std::fs::write(file, text).unwrap();
         }
-        secure(&crate::config::load(&path, &[])?.config)
+        secure(&kraftd_shell::config::load(&path, &[])?.config)
     }
 
     #[test]

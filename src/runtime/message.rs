@@ -1,9 +1,8 @@
 //! Messages to the core thread.
 
+use kraftd_core::node::{Answer, Event, Request};
+use kraftd_core::types::{Instant, NodeId, Ticket};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
-
-use crate::node::{Answer, Event, Request};
-use crate::types::{Instant, NodeId, Ticket};
 
 /// A message to the core thread.
 pub(super) enum Message {

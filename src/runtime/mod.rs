@@ -42,39 +42,38 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::image::Image;
+use kraftd_core::node::{Event, Node};
+use kraftd_core::raft::RecoveryOptions;
+use kraftd_core::types::Offset;
+use kraftd_shell::config::Config;
+use kraftd_shell::config::moved::AUTHORIZER;
+pub use kraftd_shell::server::LogLevels;
+use kraftd_shell::server::{self, Listening, OpenFiles};
+use kraftd_shell::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR};
+use kraftd_shell::storage::{RESTORE, RepairOptions};
+pub use progress::PROGRESS_PERIOD;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
+pub use self::client::{Client, ClientConfig, ClientOptions, HTTP_KEY};
 use self::clock::Clock;
 use self::core::{Core, End};
 use self::core_client::CoreClient;
+pub use self::logins::{Logins, secure};
 use self::message::Message;
+pub use self::meter::Measurement;
 use self::monitor::Monitor;
 use self::parts::FirstImage;
-use self::shell::Shell;
-use self::signals::Signals;
-use self::thread::CoreThread;
-use crate::config::Config;
-use crate::config::moved::AUTHORIZER;
-use crate::controller::Settings;
-use crate::image::Image;
-use crate::node::{Event, Node};
-use crate::observe::live::Live;
-use crate::raft::RecoveryOptions;
-use crate::server::{self, Listening, OpenFiles};
-use crate::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR};
-use crate::storage::{RESTORE, RepairOptions};
-use crate::types::Offset;
-
-pub use self::client::{Client, ClientConfig, ClientOptions, HTTP_KEY};
-pub use self::logins::{Logins, secure};
-pub use self::meter::Measurement;
 pub use self::parts::{check_authorizer, settings_in};
 pub use self::protections::try_file;
+use self::shell::Shell;
+use self::signals::Signals;
 pub use self::signals::exit_on_stop;
 pub use self::snapshot::load_whole as load_snapshot;
-pub use crate::server::LogLevels;
-pub use progress::PROGRESS_PERIOD;
+use self::thread::CoreThread;
+use crate::observer::metadata::live::Live;
 
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);

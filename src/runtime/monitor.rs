@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use kraftd_core::controller::Settings;
+use kraftd_shell::config::Config;
+use kraftd_shell::server::PeerSettings;
 use tokio::sync::watch;
 
 use super::core::Core;
 use super::prober::Prober;
 use super::security::Secured;
 use super::{feed, progress, systemd, voters};
-use crate::config::Config;
-use crate::controller::Settings;
-use crate::http;
-use crate::observe::live::Live;
-use crate::server::PeerSettings;
+use crate::observer::http;
+use crate::observer::metadata::live::Live;
 
 /// The HTTP server, if it is configured. Dropping it stops the server.
 pub(super) struct Monitor(Option<http::Server>);

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::Weak;
 use std::time::Duration;
 
+use kraftd_core::types::report::Volume;
+use kraftd_diagnosis::facts::digest::Digester;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::advice::facts::digest::Digester;
-use crate::observe::live::Live;
-use crate::types::report::Volume;
+use crate::observer::metadata::live::Live;
 
 const PERIOD: Duration = Duration::from_secs(1);
 

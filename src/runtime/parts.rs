@@ -3,21 +3,22 @@
 use std::collections::HashMap;
 use std::path::Path;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::brokers::register_controller::{self, Registration};
+use kraftd_core::controller::configs::policies::Policies;
+use kraftd_core::controller::security::authorize::AuthorizerRules;
+use kraftd_core::image::Image;
+use kraftd_core::node::{Parts, RetentionRules, SnapshotRules, StoredFiles};
+use kraftd_core::raft::{ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
+use kraftd_core::records::ControllerEndpoint;
+use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
+use kraftd_core::types::ids::base64url;
+use kraftd_core::types::{NodeId, Offset, ReplicaKey, Uuid};
+use kraftd_shell::config::moved::AUTHORIZER;
+use kraftd_shell::config::{self, Config, own_host};
+use kraftd_shell::storage::directory::{Opened, PARTITION_DIR, random_id};
+
 use super::clock::Clock;
-use crate::config::moved::AUTHORIZER;
-use crate::config::{self, Config, own_host};
-use crate::controller::Settings;
-use crate::controller::brokers::register_controller::{self, Registration};
-use crate::controller::configs::policies::Policies;
-use crate::controller::security::authorize::AuthorizerRules;
-use crate::image::Image;
-use crate::node::{Parts, RetentionRules, SnapshotRules, StoredFiles};
-use crate::raft::{ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
-use crate::records::ControllerEndpoint;
-use crate::storage::directory::{Opened, PARTITION_DIR, random_id};
-use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
-use crate::types::ids::base64url;
-use crate::types::{NodeId, Offset, ReplicaKey, Uuid};
 
 /// The lowest and the highest supported kraft.version (KIP-853).
 const KRAFT_VERSIONS: (u16, u16) = (0, 1);
@@ -307,7 +308,7 @@ pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
     };
     tracing::info!(
         "kraftd {} node.id={} process.roles=controller cluster.id={} directory.id={} voters={:?}",
-        crate::types::VERSION,
+        crate::version::VERSION,
         config.node_id,
         opened.cluster_id,
         base64url(opened.directory_id),

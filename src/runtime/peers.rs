@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
+use kraftd_shell::config::Config;
+use kraftd_shell::server::brokers::BrokerClient;
+use kraftd_shell::server::security::Security;
+use kraftd_shell::server::{PeerSettings, Peers};
 use tokio::runtime::Handle;
 
 use super::message::Message;
 use super::parts;
-use crate::config::Config;
-use crate::server::brokers::BrokerClient;
-use crate::server::security::Security;
-use crate::server::{PeerSettings, Peers};
 
 /// `ports` are those of the bound listeners.
 pub(super) fn settings(

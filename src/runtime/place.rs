@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::storage::reader::{Item, Role, Source};
-use crate::types::Offset;
+use kraftd_core::types::Offset;
+use kraftd_shell::storage::reader::{Item, Role, Source};
 
 /// File and position of the batch with `offset` in the log of `directory`, if it is found.
 pub(super) fn find(directory: &Path, offset: Offset) -> Option<String> {
@@ -27,10 +27,11 @@ pub(super) fn find(directory: &Path, offset: Offset) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::records::batch::BatchBuilder;
+    use kraftd_core::records::{NoOpRecord, Record};
+    use kraftd_core::types::{Epoch, Timestamp};
+
     use super::*;
-    use crate::records::batch::BatchBuilder;
-    use crate::records::{NoOpRecord, Record};
-    use crate::types::{Epoch, Timestamp};
 
     #[test]
     fn record_has_the_file_and_position_of_its_batch() {

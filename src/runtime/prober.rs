@@ -8,17 +8,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::node::{Reachability, Status};
+use kraftd_core::raft::{DescribeQuorumResponse, OwnView, RaftError};
+use kraftd_core::types::silence::VOTER_UNREACHABLE_MS;
+use kraftd_core::types::{ErrorCode, NodeId};
+use kraftd_shell::config::{Config, HostPort};
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::peer::Connection;
 use tokio::time::{Instant, sleep};
 
 use super::status::Probed;
-use crate::config::{Config, HostPort};
-use crate::node::{Reachability, Status};
-use crate::observe::live::Live;
-use crate::raft::{DescribeQuorumResponse, OwnView, RaftError};
-use crate::server::PeerSettings;
-use crate::server::peer::Connection;
-use crate::types::silence::VOTER_UNREACHABLE_MS;
-use crate::types::{ErrorCode, NodeId};
+use crate::observer::metadata::live::Live;
 
 /// The time between two checks for work.
 const PERIOD: Duration = Duration::from_millis(100);

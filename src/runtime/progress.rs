@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::node::Status;
+use kraftd_core::raft::DownloadProgress;
+use kraftd_core::types::Offset;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::clock::Clock;
-use crate::node::Status;
-use crate::observe::live::Live;
-use crate::raft::DownloadProgress;
-use crate::types::Offset;
+use crate::observer::metadata::live::Live;
 
 /// The time between two lines about long work.
 pub const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
@@ -80,8 +80,9 @@ fn catch_up_line(status: &Status, applied: Offset, due: Offset) -> Option<String
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::types::NodeId;
+
     use super::*;
-    use crate::types::NodeId;
 
     #[test]
     fn only_a_lasting_lag_or_a_download_is_reported() {

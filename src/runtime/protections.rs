@@ -5,24 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::safeguards::{Action, Policy};
+use kraftd_core::image::{Broker, Image, ScanPosition};
+use kraftd_core::types::protection::{Standing, Trial};
+use kraftd_core::types::{BrokerEpoch, NodeId, Offset};
+use kraftd_diagnosis::protections::exemption::Exemption;
+use kraftd_diagnosis::protections::judge::{Means, without_directory_ids};
+use kraftd_diagnosis::protections::rights::{Doubts, doubts, sample, untried};
+use kraftd_shell::config::Config;
+use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::brokers::Trier;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::logins::Logins;
 use super::parts;
-use crate::advice::protections::exemption::Exemption;
-use crate::advice::protections::judge::{Means, without_directory_ids};
-use crate::advice::protections::rights::{Doubts, doubts, sample, untried};
-use crate::config::Config;
-use crate::config::keys::BROKER_CLIENT_LISTENER;
-use crate::controller::Settings;
-use crate::controller::safeguards::{Action, Policy};
-use crate::image::{Broker, Image, ScanPosition};
-use crate::observe::live::Live;
-use crate::server::PeerSettings;
-use crate::server::brokers::Trier;
-use crate::types::protection::{Standing, Trial};
-use crate::types::{BrokerEpoch, NodeId, Offset};
+use crate::observer::metadata::live::Live;
 
 const PAUSE: Duration = Duration::from_secs(1);
 const PARALLEL: usize = 16;

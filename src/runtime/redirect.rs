@@ -7,11 +7,12 @@ use std::cmp::Ordering;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
+use kraftd_core::node::{Answer, Request};
+use kraftd_core::raft::{self, FetchResponse, LeaderHint, Raft, RaftError};
+use kraftd_core::types::{ApiError, ErrorCode, Instant, NodeId};
+
 use super::clock::Clock;
 use super::message::Message;
-use crate::node::{Answer, Request};
-use crate::raft::{self, FetchResponse, LeaderHint, Raft, RaftError};
-use crate::types::{ApiError, ErrorCode, Instant, NodeId};
 
 /// Longer than the default `broker.heartbeat.interval.ms`, so each broker sends a heartbeat.
 const REDIRECT_MS: u64 = 3_000;

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use kraftd_core::controller::security::tokens::TokenSecret;
+use kraftd_core::image::{ConfigResource, Image};
+use kraftd_core::node::Published;
+use kraftd_core::types::{NodeId, OneLine, Timestamp};
+use kraftd_shell::auth::ClientLogin;
+use kraftd_shell::config::{Config, Finding, Provided, Scope};
+use kraftd_shell::net::{self, Tls, Urgency, oauth};
+use kraftd_shell::server::security::{self, Security};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::credentials;
-use crate::auth::ClientLogin;
-use crate::config::{Config, Finding, Provided, Scope};
-use crate::controller::security::tokens::TokenSecret;
-use crate::http;
-use crate::image::{ConfigResource, Image};
-use crate::net::{self, Tls, Urgency, oauth};
-use crate::node::Published;
-use crate::server::security::{self, Security};
-use crate::types::{NodeId, OneLine, Timestamp};
+use crate::observer::http;
 
 /// How often files and dynamic configurations are compared with what is in use.
 const PERIOD: Duration = Duration::from_secs(5);

@@ -4,6 +4,11 @@ use std::path::Path;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
+use kraftd_core::node::Event;
+use kraftd_shell::config::Config;
+use kraftd_shell::net::aside::Runtimes;
+use kraftd_shell::storage::directory::{self, DirectoryOptions, Opened};
+use kraftd_shell::storage::{RepairOptions, StorageFault};
 use tokio::sync::oneshot::{self, error::RecvError};
 use tokio::time::timeout;
 
@@ -13,11 +18,6 @@ use super::message::Message;
 use super::signals::Signals;
 use super::stderr;
 use super::thread::{self, CoreThread};
-use crate::config::Config;
-use crate::net::aside::Runtimes;
-use crate::node::Event;
-use crate::storage::directory::{self, DirectoryOptions, Opened};
-use crate::storage::{RepairOptions, StorageFault};
 
 /// How long the node may take to stop: a leader waits up to 5 s for its successor, then the disk
 /// finishes its writes.

@@ -4,16 +4,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 
+use kraftd_core::disk::StoredSnapshot;
+use kraftd_core::image::Image;
+use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
+use kraftd_core::node::{Event, Loaded};
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+use kraftd_shell::storage::reader::read_ahead;
+use kraftd_shell::storage::snapshot::{self, SnapshotFile};
+
 use super::message::Message;
 use super::progress::Loading;
-use crate::disk::StoredSnapshot;
-use crate::image::Image;
-use crate::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
-use crate::node::{Event, Loaded};
-use crate::records::{Record, VersionedRecord};
-use crate::storage::reader::read_ahead;
-use crate::storage::snapshot::{self, SnapshotFile};
-use crate::types::{Offset, OffsetAndEpoch};
 
 /// Loads snapshots on another thread and notifies the core.
 #[derive(Clone)]
@@ -153,10 +154,11 @@ fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> Result<()
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::records::{BeginTransactionRecord, EndTransactionRecord};
+    use kraftd_core::types::{Epoch, Timestamp};
+    use kraftd_shell::storage::snapshot::SnapshotWriter;
+
     use super::*;
-    use crate::records::{BeginTransactionRecord, EndTransactionRecord};
-    use crate::storage::snapshot::SnapshotWriter;
-    use crate::types::{Epoch, Timestamp};
 
     #[test]
     fn transaction_marks_are_rejected() {

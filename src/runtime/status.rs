@@ -4,18 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use kraftd_core::node::{Connection, Node, Reachability, Replica, Status};
+use kraftd_core::raft::{DescribeQuorumResponse, PeerName, RoleName};
+use kraftd_core::types::protection::Standing;
+use kraftd_core::types::report::NodeReport;
+use kraftd_core::types::{Epoch, Instant, NodeId, Now, Timestamp};
+use kraftd_shell::net::Tls;
+use kraftd_shell::server::refusals::refusals;
+use kraftd_shell::server::{PeerStatus, Peers};
 
-use crate::advice::{self};
-use crate::net::Tls;
-use crate::node::{Connection, Node, Reachability, Replica, Status};
-use crate::observe::Provenance;
-use crate::observe::live::Live;
-use crate::raft::{DescribeQuorumResponse, PeerName, RoleName};
-use crate::server::refusals::refusals;
-use crate::server::{PeerStatus, Peers};
-use crate::types::protection::Standing;
-use crate::types::report::NodeReport;
-use crate::types::{Epoch, Instant, NodeId, Now, Timestamp};
+use crate::observer::metadata::Provenance;
+use crate::observer::metadata::live::Live;
 
 /// The time between two statuses, in milliseconds.
 const PERIOD_MS: u64 = 250;
@@ -131,7 +130,7 @@ pub(super) fn report(live: &Live) -> NodeReport {
     NodeReport {
         refusals: refusals().report(status.node_id, tokio::time::Instant::now(), now),
 
-        findings: advice::checks::node::for_commands(&status, applied, now),
+        findings: kraftd_diagnosis::checks::node::for_commands(&status, applied, now),
         ..live.report(&status)
     }
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{env, io};
 
+use kraftd_core::node::Status;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::node::Status;
-use crate::observe::live::Live;
+use crate::observer::metadata::live::Live;
 
 /// Enough for a `WatchdogSec` of 2 or more.
 const PERIOD: Duration = Duration::from_millis(500);

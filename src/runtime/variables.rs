@@ -5,10 +5,10 @@
 
 use std::path::Path;
 
-use crate::raft::RecoveryOptions;
-use crate::storage::StorageFault;
-use crate::types::time::iso_time;
-use crate::types::{Epoch, Now, Offset, Timestamp, quote};
+use kraftd_core::raft::RecoveryOptions;
+use kraftd_core::types::time::iso_time;
+use kraftd_core::types::{Epoch, Now, Offset, Timestamp, quote};
+use kraftd_shell::storage::StorageFault;
 
 const ACCEPT_LOST_LOG: &str = "KRAFTD_ACCEPT_LOST_LOG";
 const RESTORED: &str = "KRAFTD_RESTORED";

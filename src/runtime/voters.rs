@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::node::{Replica, Status};
+use kraftd_core::types::reason::{CallStep, Reason};
+use kraftd_core::types::{HostPort, NodeId, Uuid};
+use kraftd_diagnosis::checks::quorum;
+use kraftd_diagnosis::facts::node::{Heard, leadership};
+use kraftd_diagnosis::facts::voter::VoterFacts;
+use kraftd_diagnosis::health;
+use kraftd_shell::server::PeerSettings;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::status::Probed;
-use crate::advice::checks::quorum;
-use crate::advice::facts::node::{Heard, leadership};
-use crate::advice::facts::voter::VoterFacts;
-use crate::advice::health;
-use crate::node::{Replica, Status};
-use crate::observe::live::Live;
-use crate::server::PeerSettings;
-use crate::tools::quorum::view;
-use crate::types::reason::{CallStep, Reason};
-use crate::types::{HostPort, NodeId, Uuid};
+use crate::observer::clients::quorum::view;
+use crate::observer::metadata::live::Live;
 
 const TICK: Duration = Duration::from_secs(1);
 /// The pause between two queries of a voter: while something is wrong, and otherwise.

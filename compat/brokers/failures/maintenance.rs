@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 use serde_json::{Value, json};
 
 use super::REASSIGN;

@@ -1,7 +1,7 @@
 //! Settings with `kafka-configs.sh` of each release: kraftd's own keys, the keys of Kafka 3.9, and
 //! values without effect. Java's controller and kraftd take turns on one directory.
 
-use kraftd::keys;
+use kraftd_core::keys;
 
 use super::cluster::Cluster;
 use super::status::{CONFIGS, status};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{ProduceRequest, TopicName};
-use kraftd::records::batch::BatchBuilder;
-use kraftd::types::{Epoch, Offset, Timestamp};
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::types::{Epoch, Offset, Timestamp};
 use serde_json::Value;
 
 use super::cluster::Cluster;

@@ -1,6 +1,6 @@
 //! Random changes with Kafka's tools, and the script of `kraftd history --undo`.
 
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 use serde_json::Value;
 
 use super::cluster::Cluster;

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use kafka_protocol::messages::MetadataRequest;
-use kraftd::config::HostPort;
 use kraftd::runtime::{ClientConfig, ClientOptions};
-use kraftd::server::brokers::log_ends::{self, Recipient};
-use kraftd::server::peer::PeerSettings;
-use kraftd::types::log_end::{LogEnds, QueriedPartition};
-use kraftd::types::{NodeId, PartitionId};
+use kraftd_core::types::log_end::{LogEnds, QueriedPartition};
+use kraftd_core::types::{NodeId, PartitionId};
+use kraftd_shell::config::HostPort;
+use kraftd_shell::server::brokers::log_ends::{self, Recipient};
+use kraftd_shell::server::peer::PeerSettings;
 
 use crate::harness::{CLUSTER_ID, call, connect, until};
 

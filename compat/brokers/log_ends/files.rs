@@ -6,9 +6,9 @@ use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::{fs, thread};
 
-use kraftd::types::Uuid;
-use kraftd::types::cleanup::Cleanup;
-use kraftd::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, Questions};
+use kraftd_core::types::Uuid;
+use kraftd_core::types::cleanup::Cleanup;
+use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, Questions};
 
 use super::client::{TIMEOUT, query, until_led};
 use super::pair::{A, B, Pair};

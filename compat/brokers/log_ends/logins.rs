@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use kraftd::server::peer::Connection;
-use kraftd::types::log_end::{NoLogEnd, QueryFailure};
+use kraftd_core::types::log_end::{NoLogEnd, QueryFailure};
+use kraftd_shell::server::peer::Connection;
 
 use super::client::{TIMEOUT, query, until_led, with_client};
 use crate::harness::{Driver, Kind, OLDEST, SCRIPTS, Setup, free_port, release, rows, until};

@@ -14,8 +14,8 @@ use kafka_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
 use kafka_protocol::messages::{self as m, ApiKey};
 use kafka_protocol::protocol::{Decodable, Encodable};
-use kraftd::types::Uuid;
-use kraftd::types::features::supported_features;
+use kraftd_core::types::Uuid;
+use kraftd_core::types::features::supported_features;
 
 use super::client::TIMEOUT;
 use crate::harness::{CLUSTER_ID, call, connect, hold, now, read_frame, until};

@@ -5,10 +5,10 @@ use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, BrokerId, BrokerRegistrationRequest, UnregisterBrokerRequest,
 };
-use kraftd::image::Broker;
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::NodeId;
-use kraftd::types::features::supported_features;
+use kraftd_core::image::Broker;
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::types::NodeId;
+use kraftd_core::types::features::supported_features;
 use uuid::Uuid;
 
 use super::{Generator, Request, text};

@@ -148,7 +148,7 @@ impl Generator {
     /// does so only for a forwarded request; after a direct one, the states would differ.
     pub(super) fn stores_invalid_value(request: &Request) -> bool {
         let is_invalid = |key: &str, value: Option<&str>| {
-            let known = kraftd::keys::find(key).zip(value);
+            let known = kraftd_core::keys::find(key).zip(value);
             known.is_some_and(|(key, value)| key.read(value).is_err())
         };
         match request {

@@ -5,8 +5,8 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
     ControllerRegistrationRequest, DescribeClusterRequest, UpdateFeaturesRequest,
 };
-use kraftd::records::rpc::UnregisterControllerRequest;
-use kraftd::types::features::supported_features;
+use kraftd_core::records::rpc::UnregisterControllerRequest;
+use kraftd_core::types::features::supported_features;
 use uuid::Uuid;
 
 use super::{Generator, Request, text};

@@ -18,17 +18,17 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{DeleteTopicsRequest, EnvelopeRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use kraftd::image::Image;
-use kraftd::records::Record;
-use kraftd::types::Offset;
+use kraftd_core::image::Image;
+use kraftd_core::records::Record;
+use kraftd_core::types::Offset;
+use random::Random;
 use serde_json::Value;
+pub(crate) use topics::ids;
 use uuid::Uuid;
 
 use super::requests::Request;
 use super::side::Logged;
 use super::step::{Principal, Step, bytes_of};
-use random::Random;
-pub(crate) use topics::ids;
 
 /// Creates a request.
 type CreateRequest = fn(&mut Generator) -> Request;
@@ -248,7 +248,7 @@ impl Generator {
 
     /// The approximate end of the log.
     fn registered_at(&self, broker: i32) -> Offset {
-        let at = self.image.registered_at(kraftd::types::NodeId(broker));
+        let at = self.image.registered_at(kraftd_core::types::NodeId(broker));
         at.unwrap_or(Offset(0))
     }
 }

@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
     BrokerId, ElectLeadersRequest, ListPartitionReassignmentsRequest,
 };
-use kraftd::types::{NodeId, PartitionId};
+use kraftd_core::types::{NodeId, PartitionId};
 use uuid::Uuid;
 
 use super::brokers::directory;

@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
     DescribeDelegationTokenRequest, DescribeQuorumRequest, DescribeUserScramCredentialsRequest,
     IncrementalAlterConfigsRequest, UpdateFeaturesRequest,
 };
-use kraftd::types::features::supported_features;
+use kraftd_core::types::features::supported_features;
 use uuid::Uuid;
 
 use super::topics::ids;

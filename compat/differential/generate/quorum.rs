@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
     DescribeQuorumRequest, RemoveRaftVoterRequest, UpdateRaftVoterRequest,
 };
 use kafka_protocol::protocol::StrBytes;
-use kraftd::records::rpc::{AddRaftVoterRequest, RaftVoterListener};
+use kraftd_core::records::rpc::{AddRaftVoterRequest, RaftVoterListener};
 
 use super::{Generator, Request, text, topic_name};
 use crate::harness::CLUSTER_ID;

@@ -1,6 +1,6 @@
 //! Random choices from a seed.
 
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 use uuid::Uuid;
 
 /// See the module.

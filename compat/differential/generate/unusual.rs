@@ -16,9 +16,9 @@ use kafka_protocol::messages::{
     BrokerRegistrationRequest, ControllerRegistrationRequest, CreateTopicsRequest,
     IncrementalAlterConfigsRequest,
 };
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::features::supported_features;
-use kraftd::types::{NodeId, PartitionId};
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::types::features::supported_features;
+use kraftd_core::types::{NodeId, PartitionId};
 use uuid::Uuid;
 
 use super::topics::ids;

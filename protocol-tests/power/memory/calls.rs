@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kraftd::storage::fs::{FileSystem, Handle, Metadata, Mode, Site, Space};
-use kraftd::types::{SplitMix, Uuid};
+use kraftd_core::types::{SplitMix, Uuid};
+use kraftd_shell::storage::fs::{FileSystem, Handle, Metadata, Mode, Site, Space};
 
 use super::inode::{Content, Inode, Link, Names};
 use super::tree::Tree;

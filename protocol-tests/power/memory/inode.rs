@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 
 /// A disk writes this many bytes completely or not at all.
 const SECTOR: usize = 512;

@@ -10,13 +10,13 @@ mod tree;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kraftd::disk::control::to_wire;
-use kraftd::raft::ControlRecord;
-use kraftd::records::VersionedRecord;
-use kraftd::storage::MetaProperties;
-use kraftd::storage::format::FirstSnapshot;
-use kraftd::storage::fs::{self, FileSystem as _, Mode, Mounted, Site};
-use kraftd::types::{ReplicaKey, SplitMix, Timestamp};
+use kraftd_core::disk::control::to_wire;
+use kraftd_core::raft::ControlRecord;
+use kraftd_core::records::VersionedRecord;
+use kraftd_core::types::{ReplicaKey, SplitMix, Timestamp};
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::format::FirstSnapshot;
+use kraftd_shell::storage::fs::{self, FileSystem as _, Mode, Mounted, Site};
 
 use self::calls::Shared;
 use self::inode::{Content, Inode};
@@ -248,6 +248,6 @@ pub(crate) fn format(
         control: &Vec::from_iter(control.iter().map(to_wire)),
         records: bootstrap,
     };
-    kraftd::storage::format::write(root, &identity, Some(snapshot)).expect("a working disk");
+    kraftd_shell::storage::format::write(root, &identity, Some(snapshot)).expect("a working disk");
     memory.write_back();
 }

@@ -6,8 +6,8 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 
-use kraftd::storage::fs::{Kind, Metadata, Space};
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
+use kraftd_shell::storage::fs::{Kind, Metadata, Space};
 
 use super::inode::{Content, Inode, Luck, Names};
 

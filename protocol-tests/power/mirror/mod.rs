@@ -5,12 +5,12 @@ mod source;
 
 use std::path::Path;
 
-use kraftd::node::RetentionRules;
-use kraftd::observe::follower::{LogFollower, Read};
-use kraftd::observe::past::{self, At};
+use kraftd::observer::metadata::follower::{LogFollower, Read};
+use kraftd::observer::metadata::past::{self, At};
 use kraftd::runtime::observer::mirror::{Mirror, Original, Progress};
-use kraftd::storage::fs::Site;
-use kraftd::types::{Failure, Now, SplitMix};
+use kraftd_core::node::RetentionRules;
+use kraftd_core::types::{Failure, Now, SplitMix};
+use kraftd_shell::storage::fs::Site;
 
 use self::source::{Node, SOURCE};
 use super::download;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use kraftd::image::Image;
-use kraftd::records::batch::{Batch, BatchBuilder};
-use kraftd::records::{ConfigRecord, Record, VersionedRecord};
-use kraftd::storage::snapshot::{self, SnapshotWriter};
-use kraftd::types::{Epoch, Offset, OffsetAndEpoch, SplitMix, Timestamp};
+use kraftd_core::image::Image;
+use kraftd_core::records::batch::{Batch, BatchBuilder};
+use kraftd_core::records::{ConfigRecord, Record, VersionedRecord};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, SplitMix, Timestamp};
+use kraftd_shell::storage::snapshot::{self, SnapshotWriter};
 
 use crate::power::memory::Memory;
 

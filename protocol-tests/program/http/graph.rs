@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use kraftd::advice::facts::series::{DOWN, Period, Recorder};
-use kraftd::advice::{Condition, Counts, Defaults};
-use kraftd::image::Image;
-use kraftd::image::replayer::{OnFault, Replayer};
-use kraftd::records::batch::{Batch, BatchBuilder};
-use kraftd::records::{
+use kraftd_core::image::Image;
+use kraftd_core::image::replayer::{OnFault, Replayer};
+use kraftd_core::records::batch::{Batch, BatchBuilder};
+use kraftd_core::records::{
     AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, PartitionRecord, Record,
     RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
 };
-use kraftd::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
+use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
+use kraftd_diagnosis::facts::series::{DOWN, Period, Recorder};
+use kraftd_diagnosis::{Condition, Counts, Defaults};
 
 use super::page::shows;
 use super::*;

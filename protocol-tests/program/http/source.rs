@@ -5,9 +5,9 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use kraftd::records::batch::BatchBuilder;
-use kraftd::records::{ConfigRecord, Record};
-use kraftd::types::{Epoch, Offset, Timestamp};
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::records::{ConfigRecord, Record};
+use kraftd_core::types::{Epoch, Offset, Timestamp};
 use serde_json::{Value, json};
 
 use super::client::Client;

@@ -87,7 +87,7 @@ fn manual_lists_every_check() {
     let (status, quorum) = (read("status.md"), read("quorum.md"));
     // The generated table names each check without explaining it.
     let (status, _) = status.split_once("| not checked |").unwrap();
-    for check in kraftd::advice::Check::ALL {
+    for check in kraftd_diagnosis::Check::ALL {
         let name = format!("`{check}`");
         assert!(
             status.contains(&name) || (!check.is_advice() && quorum.contains(&name)),

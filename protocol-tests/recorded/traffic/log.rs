@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use kraftd::records::batch::Batch;
-use kraftd::records::{Record, VersionedRecord};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::{Record, VersionedRecord};
 use serde_json::{Value, json};
 
 use crate::recorded::compare::Bindings;

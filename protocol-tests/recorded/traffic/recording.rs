@@ -30,9 +30,12 @@ pub(crate) struct Frame {
 
 /// All frames of a recording, each response with the index of its request.
 pub(crate) fn frames(release: &str, life: &str) -> Vec<(Frame, Option<usize>)> {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
+    // The tests of the program and those of the shell include this file.
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut folders = package.ancestors().map(|folder| folder.join("fixtures"));
+    let folder = folders.find(|folder| folder.is_dir()).unwrap();
     let file = format!("traffic/{life}.tsv");
-    let text = std::fs::read_to_string(Path::new(folder).join(release).join(file)).unwrap();
+    let text = std::fs::read_to_string(folder.join(release).join(file)).unwrap();
     let mut step = String::new();
     let mut frames = Vec::new();
     for (line, text) in (1..).zip(text.lines()) {

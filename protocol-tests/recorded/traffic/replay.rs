@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use bytes::Bytes;
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::Decodable;
-use kraftd::records::rpc::{BrokerHeartbeatRequest, Message};
+use kraftd_core::records::rpc::{BrokerHeartbeatRequest, Message};
 
 use super::allowed::{DIFFERENCES, LEFT_OUT, adjust};
 use super::log::Log;

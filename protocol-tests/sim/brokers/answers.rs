@@ -1,7 +1,7 @@
 //! What a broker answers to the controller's query for the ends of its logs.
 
-use kraftd::types::NodeId;
-use kraftd::types::log_end::{
+use kraftd_core::types::NodeId;
+use kraftd_core::types::log_end::{
     LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, Responder, Wanted,
 };
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::image::{FoundPartition, Image};
-use kraftd::types::ids::is_reserved;
-use kraftd::types::{NodeId, PartitionId, SplitMix, Uuid};
+use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::types::ids::is_reserved;
+use kraftd_core::types::{NodeId, PartitionId, SplitMix, Uuid};
 
 use super::ailment::Health;
 use super::metadata::Metadata;

@@ -1,13 +1,13 @@
 //! A broker's copy of the metadata log, which it fetches from the leader of the quorum.
 
 use bytes::{Bytes, BytesMut};
-use kraftd::image::Image;
-use kraftd::raft::{
+use kraftd_core::image::Image;
+use kraftd_core::raft::{
     FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, LeaderHint,
     RaftError, Request,
 };
-use kraftd::records::batch::Batch;
-use kraftd::types::{Epoch, Offset, OffsetAndEpoch, ReplicaKey};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, ReplicaKey};
 
 use crate::journal::Journal;
 use crate::laws::Laws;

@@ -5,9 +5,9 @@ use kafka_protocol::messages::{
     broker_registration_request as registered,
 };
 use kafka_protocol::protocol::StrBytes;
-use kraftd::controller::{Reply, Request, Settings};
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::{ApiError, ErrorCode};
+use kraftd_core::controller::{Reply, Request, Settings};
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::types::{ApiError, ErrorCode};
 
 use super::broker::{Broker, Channel, Stage};
 use super::replica::{Role, incarnation};

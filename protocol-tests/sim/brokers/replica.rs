@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::image::{ConfigResource, Image, Partition, configs};
-use kraftd::types::{PartitionId, SplitMix, Uuid};
+use kraftd_core::image::{ConfigResource, Image, Partition, configs};
+use kraftd_core::types::{PartitionId, SplitMix, Uuid};
 
 use super::wear::Wear;
 use crate::shared::true_log::{Entry, TrueLog};

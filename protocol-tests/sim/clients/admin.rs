@@ -5,11 +5,11 @@ use kafka_protocol::messages::{
     incremental_alter_configs_request as changed,
 };
 use kafka_protocol::protocol::StrBytes;
-use kraftd::controller::Request;
-use kraftd::image::{ConfigResource, FoundPartition, Image};
-use kraftd::keys::{DEMOTED, TRUSTED_DISKS};
-use kraftd::types::SplitMix;
-use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
+use kraftd_core::controller::Request;
+use kraftd_core::image::{ConfigResource, FoundPartition, Image};
+use kraftd_core::keys::{DEMOTED, TRUSTED_DISKS};
+use kraftd_core::types::SplitMix;
+use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 
 use crate::brokers::FIRST;
 use crate::chance::{any, pick};

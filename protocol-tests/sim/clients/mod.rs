@@ -9,8 +9,8 @@ mod security;
 
 use kafka_protocol::messages::{self as km, alter_client_quotas_request as quota};
 use kafka_protocol::protocol::StrBytes;
-use kraftd::controller::Request;
-use kraftd::controller::configs::quotas::AlterClientQuotas;
+use kraftd_core::controller::Request;
+use kraftd_core::controller::configs::quotas::AlterClientQuotas;
 
 /// Sets the quotas of `count` users to numbers from `first` on: one record each, at any level.
 pub(crate) fn write(first: u64, count: u64) -> Request {

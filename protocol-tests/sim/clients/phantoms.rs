@@ -7,12 +7,12 @@ use kafka_protocol::messages::{
     broker_registration_request as registered, create_partitions_request as grown,
     create_topics_request as created, elect_leaders_request::TopicPartitions,
 };
-use kraftd::controller::{Request, Settings};
-use kraftd::image::{Broker, FoundPartition, Image};
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::records::{Record, VersionedRecord};
-use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
-use kraftd::types::{NodeId, SplitMix, Uuid};
+use kraftd_core::controller::{Request, Settings};
+use kraftd_core::image::{Broker, FoundPartition, Image};
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
+use kraftd_core::types::{NodeId, SplitMix, Uuid};
 
 use super::admin::{self, MIN_ISR, UNCLEAN, text};
 use super::security;
@@ -356,7 +356,7 @@ impl<'a> Phantoms<'a> {
             let resource = &mut request.resources[0];
             resource.configs[0].config_operation = i8::from(self.hits(200));
             if self.hits(300) {
-                resource.resource_type = kraftd::image::configs::BROKER;
+                resource.resource_type = kraftd_core::image::configs::BROKER;
                 resource.resource_name = text(pick(self.rng, &["", "", "20"]));
             }
         }

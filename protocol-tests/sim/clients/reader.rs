@@ -1,11 +1,11 @@
 //! A node outside of the quorum, whose requests are close to the state of their receiver: at the
 //! edges of its log, its epochs and its snapshots. Only its real votes disturb the quorum.
 
-use kraftd::raft::{
+use kraftd_core::raft::{
     AddVoterRequest, BeginQuorumEpochRequest, DescribeQuorumRequest, FetchRequest,
     FetchSnapshotRequest, Raft, RemoveVoterRequest, Request, VoteRequest,
 };
-use kraftd::types::{Epoch, NodeId, Offset, ReplicaKey, SplitMix, Uuid};
+use kraftd_core::types::{Epoch, NodeId, Offset, ReplicaKey, SplitMix, Uuid};
 
 use crate::chance::{any, pick};
 use crate::disk::Disk;

@@ -6,13 +6,13 @@ use kafka_protocol::messages::{
     self as km, alter_client_quotas_request as quota, create_topics_request as created,
     elect_leaders_request as elected,
 };
-use kraftd::advice::PartitionName;
-use kraftd::advice::facts::quorum::QuorumView;
-use kraftd::advice::plan::{self, Goal, Plan};
-use kraftd::advice::remedies::Action;
-use kraftd::controller::Request;
-use kraftd::controller::configs::quotas::AlterClientQuotas;
-use kraftd::image::{Acl, Image, QuotaEntity};
+use kraftd_core::controller::Request;
+use kraftd_core::controller::configs::quotas::AlterClientQuotas;
+use kraftd_core::image::{Acl, Image, QuotaEntity};
+use kraftd_diagnosis::PartitionName;
+use kraftd_diagnosis::facts::quorum::QuorumView;
+use kraftd_diagnosis::plan::{self, Goal, Plan};
+use kraftd_diagnosis::remedies::Action;
 
 use super::admin::{self, text};
 

@@ -8,9 +8,9 @@ use kafka_protocol::messages::{
     self as km, alter_user_scram_credentials_request as scram,
     controller_registration_request::Feature,
 };
-use kraftd::controller::{Request, Settings};
-use kraftd::records::rpc::UnregisterControllerRequest;
-use kraftd::types::SplitMix;
+use kraftd_core::controller::{Request, Settings};
+use kraftd_core::records::rpc::UnregisterControllerRequest;
+use kraftd_core::types::SplitMix;
 
 use super::admin::text;
 use crate::chance::pick;

@@ -8,8 +8,8 @@ mod stakes;
 mod standalone;
 mod voters;
 
-use kraftd::types::split::{Choice, Reach, Split};
-use kraftd::types::{Epoch, Offset, majority};
+use kraftd_core::types::split::{Choice, Reach, Split};
+use kraftd_core::types::{Epoch, Offset, majority};
 
 use self::stakes::Stakes;
 use self::voters::Voters;

@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
-use kraftd::image::Image;
-use kraftd::image::gap::Gap;
-use kraftd::storage::MetaProperties;
-use kraftd::storage::backup::rebuild::{Content, Quorum};
-use kraftd::storage::formats::origin_file;
-use kraftd::types::{OffsetAndEpoch, Timestamp, Uuid, majority};
+use kraftd_core::image::Image;
+use kraftd_core::image::gap::Gap;
+use kraftd_core::types::{OffsetAndEpoch, Timestamp, Uuid, majority};
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::backup::rebuild::{Content, Quorum};
+use kraftd_shell::storage::formats::origin_file;
 
 use super::voters::Voters;
 use crate::chance::pick;
@@ -147,7 +147,7 @@ impl Voters {
         let identity = MetaProperties::new(CLUSTER.to_owned(), host.key.id, host.key.directory);
         let memory = Memory::new();
         let mounted = memory.mount();
-        kraftd::storage::fs::create_dir_all(&partition()).expect("a working disk");
+        kraftd_shell::storage::fs::create_dir_all(&partition()).expect("a working disk");
         let written = content.fill(Path::new(ROOT), &identity);
         written.expect("a working disk");
         memory.write_back();

@@ -1,7 +1,7 @@
 //! What the brokers have in the two histories, and so whether a stop of the quorum saves anything.
 
-use kraftd::types::NodeId;
-use kraftd::types::split::Reach;
+use kraftd_core::types::NodeId;
+use kraftd_core::types::split::Reach;
 
 use super::voters::Voters;
 use crate::brokers::FIRST;

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use kraftd::raft::{ControlRecord, VoterNode};
-use kraftd::types::Uuid;
+use kraftd_core::raft::{ControlRecord, VoterNode};
+use kraftd_core::types::Uuid;
 
 use super::voters::Voters;
 use crate::chance::pick;

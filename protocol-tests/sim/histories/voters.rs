@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::controller::{Request, Settings};
-use kraftd::disk::Command;
-use kraftd::image::Image;
-use kraftd::node::{self, Answer, Effect, Event, Loaded, PeerAnswer};
-use kraftd::raft::{self, CallFault, PeerRequest, RecoveryOptions};
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::{CallId, NodeId, Now, Offset, OffsetAndEpoch, SplitMix, Ticket, Timestamp};
+use kraftd_core::controller::{Request, Settings};
+use kraftd_core::disk::Command;
+use kraftd_core::image::Image;
+use kraftd_core::node::{self, Answer, Effect, Event, Loaded, PeerAnswer};
+use kraftd_core::raft::{self, CallFault, PeerRequest, RecoveryOptions};
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::types::{
+    CallId, NodeId, Now, Offset, OffsetAndEpoch, SplitMix, Ticket, Timestamp,
+};
 
 use crate::brokers::broker::Broker;
 use crate::config::Config;

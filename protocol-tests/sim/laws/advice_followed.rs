@@ -12,13 +12,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::advice::Finding;
-use kraftd::advice::elect::{Case, Outcome, Restored};
-use kraftd::advice::remedies::{Action, MayLose, Remedy};
-use kraftd::controller::Request;
-use kraftd::image::{FoundPartition, Image};
-use kraftd::node::Answer;
-use kraftd::types::{NodeId, PartitionId};
+use kraftd_core::controller::Request;
+use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::node::Answer;
+use kraftd_core::types::{NodeId, PartitionId};
+use kraftd_diagnosis::Finding;
+use kraftd_diagnosis::elect::{Case, Outcome, Restored};
+use kraftd_diagnosis::remedies::{Action, MayLose, Remedy};
 
 use crate::brokers::replica::{Key, is_unclean_allowed};
 use crate::clients::admin;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::types::Ticket;
+use kraftd_core::types::Ticket;
 
 /// The open requests with their nodes.
 #[derive(Debug, Default)]

@@ -1,9 +1,9 @@
 //! An audit record precedes the records that it counts, in their batch. It counts every record that
 //! only administration writes, and none that only nodes request. Without the key there is none.
 
-use kraftd::records::Record;
-use kraftd::records::audit::Audit;
-use kraftd::records::batch::Batch;
+use kraftd_core::records::Record;
+use kraftd_core::records::audit::Audit;
+use kraftd_core::records::batch::Batch;
 
 /// Returns the number of audit records in a committed batch.
 pub(crate) fn holds(batch: &Batch, is_on: bool) -> u64 {

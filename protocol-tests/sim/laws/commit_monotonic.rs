@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::types::Offset;
+use kraftd_core::types::Offset;
 
 /// The newest high watermark of each process: in its outputs, and in its core.
 #[derive(Debug, Default)]

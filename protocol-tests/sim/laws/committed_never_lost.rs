@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::types::{Epoch, Offset, OffsetAndEpoch};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 use super::loss_admitted::Lost;
 use crate::journal::Journal;

@@ -1,8 +1,8 @@
 //! When a leader first reports a high watermark, a majority of its voters has all earlier records
 //! on disk, in the log or in a snapshot. This is not checked in an epoch in which a disk lost data.
 
-use kraftd::raft::VoterNode;
-use kraftd::types::{OffsetAndEpoch, ReplicaKey};
+use kraftd_core::raft::VoterNode;
+use kraftd_core::types::{OffsetAndEpoch, ReplicaKey};
 
 use crate::journal::Journal;
 

@@ -4,7 +4,7 @@
 //! the end that the last start found. In a log that Java wrote, only an end without a complete
 //! batch counts as torn, and not if the rest would make one of several voters the only one.
 
-use kraftd::types::Offset;
+use kraftd_core::types::Offset;
 
 /// A log that lost its end to damage, of which the start reports nothing.
 #[derive(Debug)]

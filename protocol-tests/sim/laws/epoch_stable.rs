@@ -1,8 +1,8 @@
 //! If only the connections of one follower are unreliable, and all voters support the pre-vote,
 //! epoch and leader do not change.
 
-use kraftd::raft::RoleName;
-use kraftd::types::Epoch;
+use kraftd_core::raft::RoleName;
+use kraftd_core::types::Epoch;
 
 /// Epoch and leader that must not change; `None` while there are other faults.
 #[derive(Debug, Default)]

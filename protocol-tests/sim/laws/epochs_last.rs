@@ -2,8 +2,8 @@
 //! Among fewer it costs less than two years of epochs. The epochs of partitions stay near the epoch
 //! of the quorum.
 
-use kraftd::records::Record;
-use kraftd::types::{Epoch, Timestamp};
+use kraftd_core::records::Record;
+use kraftd_core::types::{Epoch, Timestamp};
 
 const YEAR_S: i64 = 365 * 86_400;
 

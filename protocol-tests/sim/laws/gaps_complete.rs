@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::image::Image;
-use kraftd::records::Record;
-use kraftd::types::Epoch;
+use kraftd_core::image::Image;
+use kraftd_core::records::Record;
+use kraftd_core::types::Epoch;
 
 #[derive(Default)]
 pub(crate) struct Law {

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::disk::Command;
-use kraftd::node::{Answer, Effect};
-use kraftd::raft::{PeerRequest, RaftError, Request, Response};
-use kraftd::records::batch::Batch;
-use kraftd::types::{Epoch, Offset, OffsetAndEpoch};
+use kraftd_core::disk::Command;
+use kraftd_core::node::{Answer, Effect};
+use kraftd_core::raft::{PeerRequest, RaftError, Request, Response};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// A voter has started with the choice. A holder whose log ends in the same epoch as the chosen
 /// one keeps its log. No voter keeps the other history.

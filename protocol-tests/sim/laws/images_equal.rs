@@ -4,12 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::image::Image;
-use kraftd::raft::ControlRecord;
-use kraftd::records::batch::Batch;
-use kraftd::records::control::ControlRecord as Wire;
-use kraftd::records::{NoOpRecord, Record, VersionedRecord};
-use kraftd::types::{Offset, Uuid};
+use kraftd_core::image::Image;
+use kraftd_core::raft::ControlRecord;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::control::ControlRecord as Wire;
+use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
+use kraftd_core::types::{Offset, Uuid};
 
 pub(crate) struct Law {
     /// The image below each offset.

@@ -2,8 +2,8 @@
 //! fenced. A fenced broker is in no ISR, except as its last member. A model broker leads no
 //! partition in a directory that the controller knows to have failed.
 
-use kraftd::image::{FoundPartition, Image};
-use kraftd::types::NodeId;
+use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::types::NodeId;
 
 use crate::shared::requests::SPARED;
 

@@ -2,7 +2,7 @@
 //! after each short leadership, and after a crash as the leader. The times hold for the default
 //! timeouts. `epoch_stable.rs` checks that a sick voter, or a second one, does not try.
 
-use kraftd::types::Epoch;
+use kraftd_core::types::Epoch;
 
 /// From the start of the process, or from its cure.
 pub(crate) const TAKEOVER_MS: u64 = 5_000;

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kraftd::records::batch::Batch;
-use kraftd::types::{Offset, OffsetAndEpoch};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use crate::journal::Journal;
 

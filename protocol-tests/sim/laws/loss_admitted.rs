@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::image::gap::first_producer_id;
-use kraftd::types::{Epoch, OffsetAndEpoch};
+use kraftd_core::image::gap::first_producer_id;
+use kraftd_core::types::{Epoch, OffsetAndEpoch};
 
 use crate::journal::Journal;
 

@@ -23,11 +23,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::ElectLeadersRequest;
-use kraftd::controller::levels::elr_enabled;
-use kraftd::image::{ConfigResource, Image, Partition};
-use kraftd::records::Record;
-use kraftd::types::log_end::LogAnswer;
-use kraftd::types::{Epoch, NodeId, PartitionId, Uuid};
+use kraftd_core::controller::levels::elr_enabled;
+use kraftd_core::image::{ConfigResource, Image, Partition};
+use kraftd_core::records::Record;
+use kraftd_core::types::log_end::LogAnswer;
+use kraftd_core::types::{Epoch, NodeId, PartitionId, Uuid};
 
 use crate::brokers::replica::{Key, Message, is_unclean_allowed, life_of, min_isr};
 

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::image::Image;
-use kraftd::records::Record;
-use kraftd::types::{Epoch, PartitionId, Uuid};
+use kraftd_core::image::Image;
+use kraftd_core::records::Record;
+use kraftd_core::types::{Epoch, PartitionId, Uuid};
 
 #[derive(Default)]
 pub(crate) struct Law {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::types::Epoch;
+use kraftd_core::types::Epoch;
 
 /// Node and process that led each epoch.
 #[derive(Debug, Default)]

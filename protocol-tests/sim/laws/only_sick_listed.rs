@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::controller::Settings;
-use kraftd::controller::configs::own::stored;
-use kraftd::controller::safeguards::BrokerList;
-use kraftd::image::Image;
-use kraftd::keys::{SICK_ACTION, SICK_BROKERS};
-use kraftd::records::Record;
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::configs::own::stored;
+use kraftd_core::controller::safeguards::BrokerList;
+use kraftd_core::image::Image;
+use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
+use kraftd_core::records::Record;
 
 use crate::brokers::FIRST;
 

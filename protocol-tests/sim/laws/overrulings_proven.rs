@@ -3,7 +3,7 @@
 //!
 //! In return, a replica that plainly has all messages of the leader and more is not ignored.
 
-use kraftd::types::proof::Proof;
+use kraftd_core::types::proof::Proof;
 
 use crate::shared::true_log::TrueLog;
 

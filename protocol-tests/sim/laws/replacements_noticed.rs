@@ -4,9 +4,9 @@
 //! Two replacements can look like a restart, and need `--restored`: all files overwritten in place,
 //! and a segment that lacks only records after the stored commit offset.
 
-use kraftd::disk::Recovered;
-use kraftd::raft::Loss;
-use kraftd::types::ReplicaKey;
+use kraftd_core::disk::Recovered;
+use kraftd_core::raft::Loss;
+use kraftd_core::types::ReplicaKey;
 
 use crate::disk::{Change, Disk, Replaced};
 use crate::journal::Journal;

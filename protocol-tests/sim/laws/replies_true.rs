@@ -3,9 +3,9 @@
 //! fails because its rule has made a record that cannot be written or replayed.
 
 use kafka_protocol::messages as km;
-use kraftd::controller::{Reply, Request};
-use kraftd::image::{Acl, Image, QuotaEntity};
-use kraftd::types::{ApiError, ErrorCode, NodeId, PartitionId};
+use kraftd_core::controller::{Reply, Request};
+use kraftd_core::image::{Acl, Image, QuotaEntity};
+use kraftd_core::types::{ApiError, ErrorCode, NodeId, PartitionId};
 
 /// The committed images from the arrival of a request to its reply.
 struct Images<'a>(&'a [Image]);

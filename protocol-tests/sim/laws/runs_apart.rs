@@ -1,8 +1,8 @@
 //! Once a quorum has committed a record after a move, every later leader has that record. No voter
 //! with the directory of another run erases it.
 
-use kraftd::raft::Raft;
-use kraftd::types::{Epoch, Offset};
+use kraftd_core::raft::Raft;
+use kraftd_core::types::{Epoch, Offset};
 
 pub(crate) struct Law {
     /// The end of the log from which the move took the metadata.

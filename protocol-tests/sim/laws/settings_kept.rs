@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::controller::Request;
-use kraftd::image::Image;
-use kraftd::image::configs::TOPIC;
-use kraftd::records::Record;
+use kraftd_core::controller::Request;
+use kraftd_core::image::Image;
+use kraftd_core::image::configs::TOPIC;
+use kraftd_core::records::Record;
 
 #[derive(Default)]
 pub(crate) struct Law {

@@ -4,15 +4,15 @@
 //! held for no longer than the limit of one controller, and not while all is in sync.
 //!
 //! A replica need not be waited for if it is not registered, has lost its directory, or waits
-//! itself for a waiting broker. `src/controller/brokers/tests/guard.rs` has the exact rules for
+//! itself for a waiting broker. `src/core/controller/brokers/tests/guard.rs` has the exact rules for
 //! these, for old heartbeats and for what waiting cannot cure. Reassignments are not checked.
 
 use std::collections::BTreeMap;
 
-use kraftd::controller::Settings;
-use kraftd::image::{FoundPartition, Image, Partition};
-use kraftd::records::Record;
-use kraftd::types::{Epoch, NodeId, Uuid};
+use kraftd_core::controller::Settings;
+use kraftd_core::image::{FoundPartition, Image, Partition};
+use kraftd_core::records::Record;
+use kraftd_core::types::{Epoch, NodeId, Uuid};
 
 use crate::brokers::replica::min_isr;
 use crate::clients::admin;

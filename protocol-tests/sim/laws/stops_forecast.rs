@@ -7,12 +7,12 @@
 //! A partition whose ISR a replica has yet to leave is checked only for a wrong yes: the order
 //! decides who stays. The questions have no voters and no silent brokers.
 
-use kraftd::advice::ClusterFacts;
-use kraftd::advice::stop::{Evidence, Nodes, Question, Reply};
-use kraftd::controller::{self, Context, Request, Settings, SoftState, View};
-use kraftd::image::{FoundPartition, Image, Partition};
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::{NodeId, Now, Offset};
+use kraftd_core::controller::{self, Context, Request, Settings, SoftState, View};
+use kraftd_core::image::{FoundPartition, Image, Partition};
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::types::{NodeId, Now, Offset};
+use kraftd_diagnosis::ClusterFacts;
+use kraftd_diagnosis::stop::{Evidence, Nodes, Question, Reply};
 use serde_json::json;
 
 use crate::brokers::FIRST;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::raft::{RecoveryOptions, Survey};
-use kraftd::types::{Epoch, Offset};
+use kraftd_core::raft::{RecoveryOptions, Survey};
+use kraftd_core::types::{Epoch, Offset};
 
 type Position = (Epoch, Offset);
 

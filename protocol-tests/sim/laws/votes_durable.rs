@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::raft::QuorumState;
-use kraftd::types::{Epoch, NodeId, ReplicaKey};
+use kraftd_core::raft::QuorumState;
+use kraftd_core::types::{Epoch, NodeId, ReplicaKey};
 
 /// The vote of each node in each epoch.
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 //! within a time that grows with their slowness. A node that calls itself ready has a working disk,
 //! in a quorum that commits. The times hold for the default timeouts.
 
-use kraftd::types::Offset;
+use kraftd_core::types::Offset;
 
 /// The time in which readiness follows the truth.
 const DETECTION_MS: u64 = 7_000;

@@ -1,9 +1,9 @@
 //! A start finds what the disk reported as durable, and perhaps some of the writes after it, in
 //! their order. It reports no loss that the node did not have, and what it finds is durable.
 
-use kraftd::disk::Recovered;
-use kraftd::raft::{Loss, QuorumState};
-use kraftd::types::{Epoch, OffsetAndEpoch};
+use kraftd_core::disk::Recovered;
+use kraftd_core::raft::{Loss, QuorumState};
+use kraftd_core::types::{Epoch, OffsetAndEpoch};
 
 use crate::disk::{self, Change, Disk};
 use crate::journal::Journal;

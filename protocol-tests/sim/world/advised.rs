@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::advice::Timeline;
-use kraftd::advice::remedies::MayLose;
-use kraftd::node::Answer;
-use kraftd::observe::feed::{Event, Feed};
-use kraftd::records::batch::Batch;
-use kraftd::types::SplitMix;
+use kraftd::observer::metadata::feed::{Event, Feed};
+use kraftd_core::node::Answer;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::SplitMix;
+use kraftd_diagnosis::Timeline;
+use kraftd_diagnosis::remedies::MayLose;
 
 use crate::brokers::replica::Key;
 

@@ -1,8 +1,8 @@
 //! Brokers fall sick and recover, and the operator changes `kraftd.sick.broker.action`.
 
-use kraftd::controller::safeguards::queried;
-use kraftd::image::{ConfigResource, FoundPartition};
-use kraftd::keys::SICK_ACTION;
+use kraftd_core::controller::safeguards::queried;
+use kraftd_core::image::{ConfigResource, FoundPartition};
+use kraftd_core::keys::SICK_ACTION;
 
 use super::{Event, Phase, World};
 use crate::brokers::ailment::{Ailment, Health};

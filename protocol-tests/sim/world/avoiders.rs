@@ -1,8 +1,8 @@
 //! Any set of voters has `kraftd.leadership=avoid` in its files, and an operator changes it.
 
-use kraftd::image::ConfigResource;
-use kraftd::keys::LEADERSHIP;
-use kraftd::raft::RoleName;
+use kraftd_core::image::ConfigResource;
+use kraftd_core::keys::LEADERSHIP;
+use kraftd_core::raft::RoleName;
 
 use super::{Event, World};
 use crate::clients::admin;

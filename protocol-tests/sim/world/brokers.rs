@@ -1,9 +1,9 @@
 //! The model brokers at work: replication, producers, their connections, and their faults.
 
-use kraftd::node::{self, Answer};
-use kraftd::raft::Response;
-use kraftd::types::features::METADATA_VERSION;
-use kraftd::types::{NodeId, ReplicaKey};
+use kraftd_core::node::{self, Answer};
+use kraftd_core::raft::Response;
+use kraftd_core::types::features::METADATA_VERSION;
+use kraftd_core::types::{NodeId, ReplicaKey};
 
 use super::calls::TIMEOUT_MS;
 use super::link::{Call, Caller};

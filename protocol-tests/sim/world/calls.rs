@@ -1,10 +1,10 @@
 //! Requests of brokers and clients, and registrations of controllers. Each can be late or lost, and
 //! so can its reply.
 
-use kraftd::controller::{Reply, Request};
-use kraftd::node::{self, Answer};
-use kraftd::raft::CallFault;
-use kraftd::types::{ApiError, ErrorCode};
+use kraftd_core::controller::{Reply, Request};
+use kraftd_core::node::{self, Answer};
+use kraftd_core::raft::CallFault;
+use kraftd_core::types::{ApiError, ErrorCode};
 
 use super::link::{Call, Caller, OpenRequest};
 use super::{Event, World};

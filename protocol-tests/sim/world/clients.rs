@@ -1,8 +1,8 @@
 //! Clients send their requests, mostly to an active controller, and repeat them after a failure.
 
-use kraftd::controller::Request;
-use kraftd::node;
-use kraftd::types::{Offset, Principal, SecurityProtocol};
+use kraftd_core::controller::Request;
+use kraftd_core::node;
+use kraftd_core::types::{Offset, Principal, SecurityProtocol};
 
 use super::event::Client;
 use super::link::{Call, Caller};

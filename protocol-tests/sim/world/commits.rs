@@ -1,9 +1,9 @@
 //! The laws about commits, published images and snapshots.
 
-use kraftd::node::{Loaded, Published};
-use kraftd::raft::RoleName;
-use kraftd::records::Record;
-use kraftd::types::{Offset, OffsetAndEpoch};
+use kraftd_core::node::{Loaded, Published};
+use kraftd_core::raft::RoleName;
+use kraftd_core::records::Record;
+use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::World;
 use super::brokers::log_of;

@@ -1,8 +1,8 @@
 //! Scenes in which a careless comparison of the logs elects the wrong replica.
 
-use kraftd::image::{ConfigResource, FoundPartition, Partition};
-use kraftd::keys::{COMPARE_MS, TRUSTED_DISKS};
-use kraftd::types::NodeId;
+use kraftd_core::image::{ConfigResource, FoundPartition, Partition};
+use kraftd_core::keys::{COMPARE_MS, TRUSTED_DISKS};
+use kraftd_core::types::NodeId;
 
 use super::World;
 use crate::brokers::FIRST;

@@ -3,9 +3,9 @@
 //! In some runs the sound voters stay a majority. In the others any number of voters loses data,
 //! and the operator sets the options on any of them; `losses.rs` says what must hold then.
 
-use kraftd::raft::{Loss, RecoveryOptions};
-use kraftd::storage::snapshot;
-use kraftd::types::OffsetAndEpoch;
+use kraftd_core::raft::{Loss, RecoveryOptions};
+use kraftd_core::types::OffsetAndEpoch;
+use kraftd_shell::storage::snapshot;
 
 use super::rot::Rot;
 use super::{Event, World};

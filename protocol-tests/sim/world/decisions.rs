@@ -1,9 +1,9 @@
 //! Shows the inputs and effects of each process to the laws about its decisions.
 
-use kraftd::node::{self, Answer, Effect};
-use kraftd::raft;
-use kraftd::types::Now;
-use kraftd::types::log_end::Wanted;
+use kraftd_core::node::{self, Answer, Effect};
+use kraftd_core::raft;
+use kraftd_core::types::Now;
+use kraftd_core::types::log_end::Wanted;
 
 use super::World;
 use super::watch::Watch;
@@ -145,5 +145,5 @@ type Seen<'a> = (
     &'a mut Watch,
     Process<'a>,
     &'a mut History,
-    &'a std::collections::BTreeMap<kraftd::types::Ticket, super::link::OpenRequest>,
+    &'a std::collections::BTreeMap<kraftd_core::types::Ticket, super::link::OpenRequest>,
 );

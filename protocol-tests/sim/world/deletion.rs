@@ -3,7 +3,7 @@
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicName};
-use kraftd::controller::{RECORDS_PER_OPERATION_MAX, Request};
+use kraftd_core::controller::{RECORDS_PER_OPERATION_MAX, Request};
 
 use super::World;
 use super::link::{Call, Caller};

@@ -1,6 +1,6 @@
 //! Scripts that bring many requests to the laws about decisions in a short time.
 
-use kraftd::raft::{Raft, RoleName};
+use kraftd_core::raft::{Raft, RoleName};
 
 use super::event::Client;
 use super::link::Caller;

@@ -2,9 +2,9 @@
 
 use std::hash::Hash as _;
 
-use kraftd::node::{self, Effect};
-use kraftd::raft::{PeerRequest, Request};
-use kraftd::types::{Epoch, Instant, Now, Offset, Timestamp};
+use kraftd_core::node::{self, Effect};
+use kraftd_core::raft::{PeerRequest, Request};
+use kraftd_core::types::{Epoch, Instant, Now, Offset, Timestamp};
 
 use super::link::{Call, Caller};
 use super::{Event, World};
@@ -169,7 +169,8 @@ impl World {
                 self.send(at, call, &to, request);
             }
             Effect::Register { to, registration } => {
-                let request = kraftd::controller::Request::ControllerRegistration(*registration);
+                let request =
+                    kraftd_core::controller::Request::ControllerRegistration(*registration);
                 match resolve(&to.host).filter(|to| *to < self.hosts.len()) {
                     Some(to) => self.call(Call::new(Caller::Controller(at, life), to, 0, request)),
                     None => self.at(1, Event::Reply(Caller::Controller(at, life), None)),

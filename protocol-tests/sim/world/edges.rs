@@ -1,8 +1,8 @@
 //! Scenes at the edge of an exception of a law, which random faults rarely reach.
 
-use kraftd::controller::Request;
-use kraftd::image::{ConfigResource, Partition};
-use kraftd::types::NodeId;
+use kraftd_core::controller::Request;
+use kraftd_core::image::{ConfigResource, Partition};
+use kraftd_core::types::NodeId;
 
 use super::World;
 use super::illness::{HUNG, Illness};

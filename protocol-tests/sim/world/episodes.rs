@@ -1,9 +1,9 @@
 //! Machines stay sick for a long time, and the quorum must work meanwhile. All timeouts have their
 //! defaults.
 
-use kraftd::advice::health::{Applied, why_not_ready};
-use kraftd::node::{Reachability, Status};
-use kraftd::types::majority;
+use kraftd_core::node::{Reachability, Status};
+use kraftd_core::types::majority;
+use kraftd_diagnosis::health::{Applied, why_not_ready};
 
 use super::World;
 use super::illness::{HUNG, Illness};

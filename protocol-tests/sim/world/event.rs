@@ -1,11 +1,11 @@
 //! The events that the world schedules.
 
-use kraftd::disk::Completion;
-use kraftd::node::{Answer, PeerAnswer};
-use kraftd::raft::{CallFault, PeerName, Request};
-use kraftd::storage::store::JobKind;
-use kraftd::types::log_end::LogQuery;
-use kraftd::types::{CallId, OffsetAndEpoch};
+use kraftd_core::disk::Completion;
+use kraftd_core::node::{Answer, PeerAnswer};
+use kraftd_core::raft::{CallFault, PeerName, Request};
+use kraftd_core::types::log_end::LogQuery;
+use kraftd_core::types::{CallId, OffsetAndEpoch};
+use kraftd_shell::storage::store::JobKind;
 
 use super::link::{Call, Caller, SentRequest};
 use crate::brokers::answers::Answered;
@@ -56,7 +56,7 @@ pub(crate) enum Event {
     StopLate(usize, u64),
     Resume(usize),
     /// A sign of a broker reaches a process.
-    Sign(usize, u64, Box<kraftd::controller::safeguards::Sign>),
+    Sign(usize, u64, Box<kraftd_core::controller::safeguards::Sign>),
     /// The query of a process reaches its broker.
     Query(usize, u64, Box<LogQuery>),
     LogEnds(usize, u64, Box<Answered>),

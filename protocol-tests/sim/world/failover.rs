@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use kraftd::node::PeerAnswer;
-use kraftd::raft::{PeerRequest, Request, Response};
-use kraftd::types::Epoch;
+use kraftd_core::node::PeerAnswer;
+use kraftd_core::raft::{PeerRequest, Request, Response};
+use kraftd_core::types::Epoch;
 
 use super::{Event, Phase, World};
 use crate::chance::{Span, pick};

@@ -3,9 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd::raft::Loss;
-use kraftd::storage::snapshot;
-use kraftd::types::{Offset, OffsetAndEpoch, SplitMix};
+use kraftd_core::raft::Loss;
+use kraftd_core::types::{Offset, OffsetAndEpoch, SplitMix};
+use kraftd_shell::storage::snapshot;
 
 use super::own_draws::FileFaults;
 use super::rot::segments;

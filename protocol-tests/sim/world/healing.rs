@@ -1,8 +1,8 @@
 //! After the faults, the controller must bring the brokers and their partitions back.
 
-use kraftd::controller::safeguards::Policy;
-use kraftd::image::{FoundPartition, Partition};
-use kraftd::types::NodeId;
+use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::image::{FoundPartition, Partition};
+use kraftd_core::types::NodeId;
 
 use super::World;
 use crate::brokers::broker::Stage;

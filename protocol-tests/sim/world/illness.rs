@@ -1,6 +1,6 @@
 //! The lasting faults of each machine.
 
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 
 use crate::chance::{pick, rate};
 

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::raft::{FetchRequest, Request};
-use kraftd::types::{Offset, ReplicaKey, Uuid};
+use kraftd_core::raft::{FetchRequest, Request};
+use kraftd_core::types::{Offset, ReplicaKey, Uuid};
 
 use super::{Event, World};
 

@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
-use kraftd::raft::{PeerName, PeerRequest};
-use kraftd::types::{CallId, Offset};
-use kraftd::{controller, node};
+use kraftd_core::raft::{PeerName, PeerRequest};
+use kraftd_core::types::{CallId, Offset};
+use kraftd_core::{controller, node};
 
 use crate::brokers::broker::Channel;
 

@@ -4,9 +4,9 @@
 //! up. A node that knows of their commit would reject the next leader for ever, so the operator
 //! makes it forget.
 
-use kraftd::node::PeerAnswer;
-use kraftd::raft::{CallFault, PeerName, Response, RoleName};
-use kraftd::types::{Offset, ReplicaKey};
+use kraftd_core::node::PeerAnswer;
+use kraftd_core::raft::{CallFault, PeerName, Response, RoleName};
+use kraftd_core::types::{Offset, ReplicaKey};
 
 use super::damage::Damage;
 use super::link::State;

@@ -2,9 +2,9 @@
 
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
-use kraftd::controller::Request;
-use kraftd::raft::Loss;
-use kraftd::types::{Epoch, SplitMix};
+use kraftd_core::controller::Request;
+use kraftd_core::raft::Loss;
+use kraftd_core::types::{Epoch, SplitMix};
 
 use super::World;
 use super::damage::Damage;

@@ -53,9 +53,13 @@ mod watch;
 
 use std::collections::BTreeMap;
 
-use kraftd::controller::Settings;
-use kraftd::raft::PeerName;
-use kraftd::types::{Epoch, NodeId, Offset, SplitMix, Ticket};
+use event::{Client, Event};
+use illness::Sickness;
+use kraftd_core::controller::Settings;
+use kraftd_core::raft::PeerName;
+use kraftd_core::types::{Epoch, NodeId, Offset, SplitMix, Ticket};
+use link::{Caller, Link, OpenRequest};
+use own_draws::{Ailments, FileFaults, Queries, WallClock};
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::Broker;
@@ -66,11 +70,6 @@ use crate::laws::Laws;
 use crate::log::Trace;
 use crate::scenarios::Scenario;
 use crate::shared::requests::Requests;
-
-use event::{Client, Event};
-use illness::Sickness;
-use link::{Caller, Link, OpenRequest};
-use own_draws::{Ailments, FileFaults, Queries, WallClock};
 
 /// One random generator for each purpose, so that they do not influence each other.
 pub(super) struct Generators {
@@ -302,7 +301,7 @@ impl World {
             };
             law!(process.idle_wakes.1 < 200, "{at} requests endless timers");
         }
-        self.input(at, kraftd::node::Event::WakeUp);
+        self.input(at, kraftd_core::node::Event::WakeUp);
     }
 
     fn handle(&mut self, event: Event) {

@@ -3,9 +3,9 @@
 
 use std::collections::VecDeque;
 
-use kraftd::node::{self, PeerAnswer};
-use kraftd::raft::{CallFault, Peer, PeerName, PeerRequest, Request};
-use kraftd::types::CallId;
+use kraftd_core::node::{self, PeerAnswer};
+use kraftd_core::raft::{CallFault, Peer, PeerName, PeerRequest, Request};
+use kraftd_core::types::CallId;
 
 use super::link::{Caller, Link, SentRequest, State};
 use super::{Event, World};

@@ -1,9 +1,12 @@
 //! The operator adds and removes voters and upgrades kraft.version (KIP-853), and
 //! helps after losses.
 
-use kraftd::raft::{AddVoterRequest, ChangeVoterResponse, Loss, Mark, RemoveVoterRequest, Request};
-use kraftd::types::features::KRAFT_VERSION;
-use kraftd::types::{Epoch, ErrorCode, Offset, ReplicaKey};
+use kraftd_core::raft::{
+    AddVoterRequest, ChangeVoterResponse, Loss, Mark, RemoveVoterRequest, Request,
+};
+use kraftd_core::raft::{Raft, VoterNode};
+use kraftd_core::types::features::KRAFT_VERSION;
+use kraftd_core::types::{Epoch, ErrorCode, Offset, ReplicaKey};
 
 use super::World;
 use super::damage::Damage;
@@ -12,7 +15,6 @@ use crate::clients::admin;
 use crate::cluster::CLUSTER;
 use crate::config::Setup;
 use crate::host::{bootstrap, endpoints, format};
-use kraftd::raft::{Raft, VoterNode};
 
 /// Enough for a survey that gives up silent voters, and for several elections.
 const HELP_MS: u64 = 25_000;

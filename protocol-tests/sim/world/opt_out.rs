@@ -1,7 +1,7 @@
 //! An operator keeps trying `kraftd.protections.enable=false` while a partition is offline.
 
-use kraftd::image::ConfigResource;
-use kraftd::keys::{COMPARE_MS, PROTECTIONS};
+use kraftd_core::image::ConfigResource;
+use kraftd_core::keys::{COMPARE_MS, PROTECTIONS};
 
 use super::World;
 use super::link::{Call, Caller};

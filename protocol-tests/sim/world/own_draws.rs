@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::controller::Settings;
-use kraftd::keys::{COMPARE_MS, CRASH_DETECTION, SICK_ACTION};
-use kraftd::types::SplitMix;
+use kraftd_core::controller::Settings;
+use kraftd_core::keys::{COMPARE_MS, CRASH_DETECTION, SICK_ACTION};
+use kraftd_core::types::SplitMix;
 
 use crate::brokers::replica::Lag;
 use crate::chance::{Chance, pick, rate};

@@ -1,8 +1,8 @@
 //! The counterexamples of Raft's paper and of Ongaro's thesis. Each script asserts that it reaches
 //! the state in which a weaker rule would fail; the laws do the rest.
 
-use kraftd::raft::{PeerRequest, Raft, Request, RoleName};
-use kraftd::types::{Instant, Now, OffsetAndEpoch, Timestamp};
+use kraftd_core::raft::{PeerRequest, Raft, Request, RoleName};
+use kraftd_core::types::{Instant, Now, OffsetAndEpoch, Timestamp};
 
 use super::{Event, World};
 use crate::studies::Study;

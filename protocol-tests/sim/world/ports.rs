@@ -1,7 +1,7 @@
 //! What the sockets show of the brokers: true signs of crashes, and during the faults false ones.
 
-use kraftd::controller::safeguards::{Probe, Sign};
-use kraftd::types::{NodeId, PortState};
+use kraftd_core::controller::safeguards::{Probe, Sign};
+use kraftd_core::types::{NodeId, PortState};
 
 use super::{Event, Phase, World};
 use crate::chance::{Chance, any, pick};
@@ -41,7 +41,7 @@ impl World {
         if let Sign::Probed(probe, PortState::Refuses) = &*sign {
             (self.laws.guard).doubts(raft.epoch(), probe.broker.0, None, self.now);
         }
-        self.input(at, kraftd::node::Event::Broker(sign));
+        self.input(at, kraftd_core::node::Event::Broker(sign));
     }
 
     pub(super) fn probe(&mut self, node: usize, mut probe: Probe) {

@@ -1,14 +1,14 @@
 //! Processes: start, crash, stop, power failure and pause.
 
-use kraftd::controller::Settings;
-use kraftd::disk::Recovered;
-use kraftd::image::Image;
-use kraftd::node;
-use kraftd::raft::Loss;
-use kraftd::storage::StorageFault;
-use kraftd::storage::directory::Opened;
-use kraftd::storage::store::Store;
-use kraftd::types::{NodeId, Offset};
+use kraftd_core::controller::Settings;
+use kraftd_core::disk::Recovered;
+use kraftd_core::image::Image;
+use kraftd_core::node;
+use kraftd_core::raft::Loss;
+use kraftd_core::types::{NodeId, Offset};
+use kraftd_shell::storage::StorageFault;
+use kraftd_shell::storage::directory::Opened;
+use kraftd_shell::storage::store::Store;
 
 use super::{Event, World};
 use crate::chance::{Chance, pick};
@@ -76,7 +76,7 @@ impl World {
         for (nodes, mode) in [(&self.avoiders, "avoid"), (&self.preferrers, "prefer")] {
             if nodes.contains(&at) {
                 let file = &mut start.settings.static_configs;
-                file.insert(kraftd::keys::LEADERSHIP.to_owned(), mode.to_owned());
+                file.insert(kraftd_core::keys::LEADERSHIP.to_owned(), mode.to_owned());
             }
         }
         if opened.recovered.torn_bytes > 0 {

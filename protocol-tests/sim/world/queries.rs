@@ -1,11 +1,11 @@
 //! The controller's queries for log ends, their faults, and faults that make elections doubtful.
 
-use kraftd::controller::Request;
-use kraftd::image::ConfigResource;
-use kraftd::keys::COMPARE_MS;
-use kraftd::node;
-use kraftd::types::features::METADATA_VERSION;
-use kraftd::types::log_end::{LogQuery, NoLogEnd, QueryFailure, Wanted};
+use kraftd_core::controller::Request;
+use kraftd_core::image::ConfigResource;
+use kraftd_core::keys::COMPARE_MS;
+use kraftd_core::node;
+use kraftd_core::types::features::METADATA_VERSION;
+use kraftd_core::types::log_end::{LogQuery, NoLogEnd, QueryFailure, Wanted};
 
 use super::{Event, Phase, World};
 use crate::brokers::answers::Answered;

@@ -1,7 +1,7 @@
 //! Situations in which a weaker rule of recovery gives an epoch two leaders or loses committed
-//! records; see `src/raft/recovery/mod.rs`. Each must break a law if the nodes ignore their losses.
+//! records; see `src/core/raft/recovery/mod.rs`. Each must break a law if the nodes ignore their losses.
 
-use kraftd::raft::RoleName;
+use kraftd_core::raft::RoleName;
 
 use super::World;
 use super::damage::Damage;

@@ -4,8 +4,8 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use kraftd::disk::Recovered;
-use kraftd::types::Offset;
+use kraftd_core::disk::Recovered;
+use kraftd_core::types::Offset;
 
 use super::World;
 use crate::chance::{Chance, any};

@@ -2,8 +2,8 @@
 
 use std::hash::Hasher as _;
 
-use kraftd::raft::RecoveryOptions;
-use kraftd::types::Ticket;
+use kraftd_core::raft::RecoveryOptions;
+use kraftd_core::types::Ticket;
 
 use super::{Event, Phase, World};
 use crate::config::{Kind, Setup};

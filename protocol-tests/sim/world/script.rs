@@ -1,6 +1,6 @@
 //! Actions of the scenarios, and the run with bad connections of a follower.
 
-use kraftd::raft::Raft;
+use kraftd_core::raft::Raft;
 
 use super::{Event, World};
 use crate::laws::liveness;

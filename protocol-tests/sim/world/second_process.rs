@@ -4,9 +4,9 @@
 use kafka_protocol::messages::{
     AssignReplicasToDirsRequest, assign_replicas_to_dirs_request as assigned,
 };
-use kraftd::controller::Request;
-use kraftd::image::FoundPartition;
-use kraftd::types::{NodeId, Uuid};
+use kraftd_core::controller::Request;
+use kraftd_core::image::FoundPartition;
+use kraftd_core::types::{NodeId, Uuid};
 
 use super::World;
 use super::link::{Call, Caller};

@@ -1,9 +1,9 @@
 //! Faults that last: a disk whose syncs are slow or never end, and links that are slow or accept no
 //! connections.
 
-use kraftd::disk::Completion;
-use kraftd::node::{self, PeerAnswer};
-use kraftd::raft::PeerName;
+use kraftd_core::disk::Completion;
+use kraftd_core::node::{self, PeerAnswer};
+use kraftd_core::raft::PeerName;
 
 use super::illness::{HUNG, Illness, Sickness};
 use super::{Event, Phase, World};

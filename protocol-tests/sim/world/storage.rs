@@ -2,11 +2,11 @@
 
 use std::cell::RefCell;
 
-use kraftd::disk::{Command, Completion, ReceiveError, SnapshotOrder, SnapshotPart};
-use kraftd::node;
-use kraftd::raft::Loss;
-use kraftd::storage::store::JobKind;
-use kraftd::types::{Offset, OffsetAndEpoch};
+use kraftd_core::disk::{Command, Completion, ReceiveError, SnapshotOrder, SnapshotPart};
+use kraftd_core::node;
+use kraftd_core::raft::Loss;
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+use kraftd_shell::storage::store::JobKind;
 
 use super::{Event, World};
 use crate::chance::Chance;

@@ -1,6 +1,6 @@
 //! Voters with `kraftd.leadership=prefer` in their files.
 
-use kraftd::types::Epoch;
+use kraftd_core::types::Epoch;
 
 use super::World;
 use super::illness::{HUNG, Illness};

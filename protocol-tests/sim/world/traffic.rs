@@ -1,9 +1,9 @@
 //! Requests that reach a node, and its responses.
 
 use bytes::BytesMut;
-use kraftd::node::{self, Answer, PeerAnswer};
-use kraftd::raft::{FetchSnapshotResponse, PeerRequest, Request, Response};
-use kraftd::types::{Epoch, ErrorCode, Ticket};
+use kraftd_core::node::{self, Answer, PeerAnswer};
+use kraftd_core::raft::{FetchSnapshotResponse, PeerRequest, Request, Response};
+use kraftd_core::types::{Epoch, ErrorCode, Ticket};
 
 use super::link::{Caller, OpenRequest, SentRequest};
 use super::{Event, Phase, World};

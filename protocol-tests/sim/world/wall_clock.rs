@@ -1,6 +1,6 @@
 //! The wall clock of one voter steps by hours or years, in both directions.
 
-use kraftd::types::{Epoch, Timestamp};
+use kraftd_core::types::{Epoch, Timestamp};
 
 use super::{Event, Phase, World};
 use crate::chance::pick;

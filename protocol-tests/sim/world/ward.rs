@@ -1,7 +1,7 @@
 //! Scenes with sick brokers and no other fault, so that times and inaction can be laws.
 
-use kraftd::controller::Request;
-use kraftd::types::NodeId;
+use kraftd_core::controller::Request;
+use kraftd_core::types::NodeId;
 
 use super::World;
 use crate::brokers::FIRST;

@@ -6,12 +6,12 @@ mod scene;
 
 use std::collections::BTreeMap;
 
-use kraftd::keys::{COMPARE_MS, PROTECTIONS, SICK_ACTION};
+use kraftd_core::keys::{COMPARE_MS, PROTECTIONS, SICK_ACTION};
+use play::{Moment, play};
 
 use crate::controller::settings;
 use crate::play::{COMPARE_TICKS, Stage};
 use crate::scene::Variant;
-use play::{Moment, play};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {

@@ -1,11 +1,13 @@
 //! Plays one scene under steady writes, with Kafka's default times. A tick is two seconds.
 
-use kraftd::controller::Settings;
-use kraftd::controller::configs::own::stored;
-use kraftd::image::{FoundPartition, Partition};
-use kraftd::keys::SICK_BROKERS;
-use kraftd::records::{NoOpRecord, Record};
-use kraftd::types::log_end::{Details, LogEnd, LogEnds, LogQuery, NoLogEnd, QueryFailure, Wanted};
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::configs::own::stored;
+use kraftd_core::image::{FoundPartition, Partition};
+use kraftd_core::keys::SICK_BROKERS;
+use kraftd_core::records::{NoOpRecord, Record};
+use kraftd_core::types::log_end::{
+    Details, LogEnd, LogEnds, LogQuery, NoLogEnd, QueryFailure, Wanted,
+};
 
 use super::scene::{Event, Step};
 use crate::broker::{Broker, Process};
@@ -276,7 +278,10 @@ impl Play<'_> {
         };
         let joins = |id: &i32| {
             let own = &replicas[*id as usize - 1];
-            let broker = self.controller.image.broker(kraftd::types::NodeId(*id));
+            let broker = self
+                .controller
+                .image
+                .broker(kraftd_core::types::NodeId(*id));
             !it.isr().contains(id)
                 && own.end.is_some()
                 && own.fetched_at == self.ticks

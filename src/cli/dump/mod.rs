@@ -17,6 +17,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::Failure;
+use kraftd_shell::storage::reader::{DamageKind, Item, MetadataFile, Source};
 
 use self::print::{Printer, Shown};
 use self::read::{Read, read};
@@ -24,10 +27,7 @@ use self::select::{Offsets, Selection, Type};
 use super::progress::Progress;
 use super::remote::FetchArgs;
 use super::{path, report};
-use crate::observe::origin::Origin;
-use crate::records::batch::Batch;
-use crate::storage::reader::{DamageKind, Item, MetadataFile, Source};
-use crate::types::Failure;
+use crate::observer::metadata::origin::Origin;
 
 /// Arguments of `dump`.
 #[derive(Clone, Debug, Default, Args)]

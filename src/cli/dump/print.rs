@@ -2,16 +2,16 @@
 
 use std::io::{self, Write};
 
+use kraftd_core::records::batch::{Batch, BatchHeader, RawRecord};
+use kraftd_core::records::text::text;
+use kraftd_core::records::wire::Reader;
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_shell::storage::reader::{Damage, DamageKind, MetadataFile, Role};
+use kraftd_shell::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use serde_json::{Map, Value, json};
 
 use super::read::{Read, has_header};
-use crate::observe::secrets::is_secret_config;
-use crate::records::batch::{Batch, BatchHeader, RawRecord};
-use crate::records::text::text;
-use crate::records::wire::Reader;
-use crate::records::{Record, VersionedRecord};
-use crate::storage::reader::{Damage, DamageKind, MetadataFile, Role};
-use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
+use crate::observer::metadata::secrets::is_secret_config;
 
 /// Replaces a secret, as in Kafka's logs.
 const REDACTED: &str = "(redacted)";

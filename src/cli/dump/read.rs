@@ -2,9 +2,9 @@
 
 use std::io::{self};
 
-use crate::records::VersionedRecord;
-use crate::records::batch::{Batch, BatchFault, RawRecord};
-use crate::records::control::ControlRecord;
+use kraftd_core::records::VersionedRecord;
+use kraftd_core::records::batch::{Batch, BatchFault, RawRecord};
+use kraftd_core::records::control::ControlRecord;
 
 /// A decoded record.
 #[derive(Debug)]

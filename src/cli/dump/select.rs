@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
+use kraftd_core::image::configs;
+use kraftd_core::records::{Record, control};
+use kraftd_core::types::{Offset, Uuid, ids};
+
 use super::read::Read;
-use crate::image::configs;
-use crate::observe::tree::distance;
-use crate::records::{Record, control};
-use crate::types::{Offset, Uuid, ids};
+use crate::observer::metadata::tree::distance;
 
 /// `A..B`, both inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,15 +3,15 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::text::text;
+use kraftd_core::types::counted;
+use kraftd_shell::storage::StorageFault;
+use kraftd_shell::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
 use serde_json::json;
 
 use super::print::name;
 use super::read::{Read, decode};
-use crate::records::batch::Batch;
-use crate::records::text::text;
-use crate::storage::StorageFault;
-use crate::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
-use crate::types::counted;
 
 /// Counters and findings of one file.
 #[derive(Debug, Default)]

@@ -1,25 +1,27 @@
 //! `kraftd elect`: gives partitions without a leader to the replica with the best log.
 
+mod saved;
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use kraftd_core::image::Image;
+use kraftd_core::types::{ErrorCode, Failure, FailureKind, NodeId, PartitionId};
+use kraftd_diagnosis::elect::{self, Admin, Case, Options, Refusals, Reorder, Report, Restored};
+use kraftd_diagnosis::{ClusterFacts, Counts, Defaults, PartitionName, Scope, Subject};
+use kraftd_shell::config::HostPort;
+use kraftd_shell::server::peer::{Changes, Connection};
 
+use self::saved::Saved;
 use super::network::with_client;
 use super::past::Past;
 use super::remote::{self, FetchArgs};
 use super::terminal::Text;
 use super::{path, progress, quorum, report};
-use crate::advice::elect::{self, Admin, Case, Options, Refusals, Reorder, Report, Restored};
-use crate::advice::{ClusterFacts, Counts, Defaults, PartitionName, Scope, Subject};
-use crate::config::HostPort;
-use crate::image::Image;
+use crate::observer::clients::replica_logs::{self, Listener};
 use crate::runtime::{Client, ClientOptions};
-use crate::server::peer::{Changes, Connection};
-use crate::tools::elect::answers::{self, Listener};
-use crate::tools::elect::saved::{self, Saved};
-use crate::types::{ErrorCode, Failure, FailureKind, NodeId, PartitionId};
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -199,7 +201,7 @@ fn compare(
     let listener = named.unwrap_or_else(|| Listener::first_for(&client.settings));
     let timeout = (!client.has_timeout).then_some(QUERY_TIMEOUT);
     let query = async |client: &Client| {
-        let brokers = answers::Brokers {
+        let brokers = replica_logs::Brokers {
             settings: &client.settings,
             cluster_id,
             listener: &listener,

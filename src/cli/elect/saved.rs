@@ -3,13 +3,12 @@
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::ids::{base64url, parse_base64url};
+use kraftd_core::types::{Failure, quote};
+use kraftd_diagnosis::PartitionName;
+use kraftd_diagnosis::elect::Reorder;
+use kraftd_shell::storage::fs::atomic;
 use serde_json::{Value, json};
-
-use crate::advice::PartitionName;
-use crate::advice::elect::Reorder;
-use crate::storage::fs::atomic;
-use crate::types::ids::{base64url, parse_base64url};
-use crate::types::{Failure, quote};
 
 const FORMAT: &str = "kraftd-elect";
 const VERSION: u64 = 1;

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use kraftd_diagnosis::acceptance::{self, Acceptance};
+use kraftd_shell::config::{self, Line, keys};
 use regex::Regex;
 
-use crate::advice::acceptance::{self, Acceptance};
-use crate::config::{self, Line, keys};
-use crate::observe::tree::distance;
+use crate::observer::metadata::tree::distance;
 use crate::runtime::{ClientConfig, ClientOptions};
 
 /// The kind of node that a file is for.

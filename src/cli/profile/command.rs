@@ -8,15 +8,14 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args, Subcommand};
+use kraftd_core::types::Failure;
+use kraftd_shell::config;
 
 use super::check::{BROKERS, CONTROLLERS, Role, Side};
 use super::{CURRENT, Profile, Profiles};
-
 use crate::cli::ignore::IgnoreArgs;
 use crate::cli::{path, report};
-use crate::config;
-use crate::observe::text::one_line;
-use crate::types::Failure;
+use crate::observer::metadata::text::one_line;
 
 const VARIABLES: [&str; 5] = [
     "KRAFTD_PROFILE",

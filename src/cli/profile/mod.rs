@@ -8,9 +8,10 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::quote;
+
 pub(super) use self::check::Side;
 use self::check::{BROKERS, CONTROLLERS, Role};
-use crate::types::quote;
 
 pub(super) const FOLDER_VARIABLE: &str = "KRAFTD_PROFILES";
 /// The file with the name of the current profile.

@@ -7,6 +7,18 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use kraftd_core::types::Failure;
+use kraftd_core::types::FailureKind;
+use kraftd_core::types::reason::Reason;
+use kraftd_diagnosis::Check;
+use kraftd_diagnosis::ClusterFacts;
+use kraftd_diagnosis::Finding;
+use kraftd_diagnosis::checks;
+use kraftd_diagnosis::checks::quorum::{contradictions, doubt_voters};
+use kraftd_diagnosis::facts::members::Quorum;
+use kraftd_diagnosis::facts::voter::Way;
+use kraftd_diagnosis::facts::voter::{Answer, Target};
+use kraftd_diagnosis::remedies::Bootstrap;
 
 use super::broker_session::BrokerSession;
 use super::network::Network;
@@ -14,20 +26,8 @@ use super::network::with_client;
 use super::remote::RemoteArgs;
 use super::report;
 use super::terminal::Text;
-use crate::advice::Check;
-use crate::advice::ClusterFacts;
-use crate::advice::Finding;
-use crate::advice::checks;
-use crate::advice::checks::quorum::{contradictions, doubt_voters};
-use crate::advice::facts::members::Quorum;
-use crate::advice::facts::voter::Way;
-use crate::advice::facts::voter::{Answer, Target};
-use crate::advice::remedies::Bootstrap;
+use crate::observer::clients::quorum::survey;
 use crate::runtime::{Client, ClientOptions};
-use crate::tools::quorum::survey;
-use crate::types::Failure;
-use crate::types::FailureKind;
-use crate::types::reason::Reason;
 
 /// The pause between two reports of `--watch`.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
@@ -115,7 +115,7 @@ pub(super) fn facts_of(remote: &RemoteArgs, answers: Vec<Answer>) -> ClusterFact
 }
 
 pub(super) fn findings(facts: &ClusterFacts) -> Vec<Finding> {
-    checks::quorum::findings(facts, crate::net::wall_clock())
+    checks::quorum::findings(facts, kraftd_shell::net::wall_clock())
 }
 
 async fn query(client: &Client, known: &[Target]) -> Vec<Answer> {

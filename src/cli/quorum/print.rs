@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::raft::RoleName;
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::format::span;
+use kraftd_core::types::ids::base64url;
+use kraftd_diagnosis::Finding;
+use kraftd_diagnosis::facts::members::{Controller, Quorum};
+use kraftd_diagnosis::facts::quorum::Member;
+use kraftd_diagnosis::facts::voter::VoterFacts;
+use kraftd_diagnosis::remedies::Bootstrap;
 use serde_json::{Value, json};
 
-use crate::advice::Finding;
-use crate::advice::facts::members::{Controller, Quorum};
-use crate::advice::facts::quorum::Member;
-use crate::advice::facts::voter::VoterFacts;
-use crate::advice::remedies::Bootstrap;
 use crate::cli::terminal::Text;
-use crate::observe::iso_time;
-use crate::raft::RoleName;
+use crate::observer::metadata::iso_time;
 use crate::runtime::observer::Observer;
-use crate::types::Timestamp;
-use crate::types::format::span;
-use crate::types::ids::base64url;
 
 /// Heading and JSON key of each column.
 const CONTROLLER_COLUMNS: [(&str, &str); 12] = [

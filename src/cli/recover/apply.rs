@@ -7,26 +7,26 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::format::list;
+use kraftd_core::types::{Failure, NodeId};
+use kraftd_shell::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::backup::replace::{Owner, create_private, keep_old, replace_log};
+use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_shell::storage::formats::origin_file::Run;
+use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
+use kraftd_shell::storage::fs::atomic;
+use kraftd_shell::storage::fs::lock::{self, DirLock};
+use kraftd_shell::storage::listing::PARTITION_DIR;
 use rustix::process::geteuid;
 
 use super::folder::{Folder, is_unused};
 use super::staged::Staged;
 use crate::cli::progress::phase;
 use crate::cli::{path, report};
-use crate::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
-use crate::observe::origin::Origin;
-use crate::observe::past::Past;
+use crate::observer::metadata::origin::Origin;
+use crate::observer::metadata::past::Past;
 use crate::runtime::check_authorizer;
-use crate::storage::MetaProperties;
-use crate::storage::backup::replace::{Owner, create_private, keep_old, replace_log};
-use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use crate::storage::formats::origin_file::Run;
-use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use crate::storage::fs::atomic;
-use crate::storage::fs::lock::{self, DirLock};
-use crate::storage::listing::PARTITION_DIR;
-use crate::types::format::list;
-use crate::types::{Failure, NodeId};
 
 /// Arguments of `apply`.
 #[derive(Debug, Args)]

@@ -2,15 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-use super::verified::{self, Phase};
-use crate::image::gap::Gap;
-use crate::observe::change::Change;
-use crate::observe::changes::Changes;
-use crate::observe::past::Past;
-use crate::storage::MetaProperties;
-use crate::storage::backup::rebuild::{Content, Quorum};
-use crate::storage::formats::origin_file::Run;
-use crate::types::{Failure, NodeId, OffsetAndEpoch, Timestamp};
+use kraftd_core::image::gap::Gap;
+use kraftd_core::types::{Failure, NodeId, OffsetAndEpoch, Timestamp};
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::backup::rebuild::{Content, Quorum};
+use kraftd_shell::storage::formats::origin_file::Run;
+
+use crate::cli::verified::{self, Phase};
+use crate::observer::metadata::change::Change;
+use crate::observer::metadata::changes::Changes;
+use crate::observer::metadata::past::Past;
 
 /// A recovery, complete before the first write.
 pub(crate) struct Plan {

@@ -4,18 +4,19 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::format::{form, list};
+use kraftd_core::types::{Failure, Offset, PortState, ReplicaKey, majority};
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_shell::storage::fs::lock;
+use kraftd_shell::storage::listing::Location;
+
+use super::content::{Plan, recency};
 use super::ports;
 use crate::cli::progress::phase;
 use crate::cli::report;
-use crate::observe::iso_time;
-use crate::observe::origin::Origin;
-use crate::storage::MetaProperties;
-use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use crate::storage::fs::lock;
-use crate::storage::listing::Location;
-use crate::tools::recovery::{Plan, recency};
-use crate::types::format::{form, list};
-use crate::types::{Failure, Offset, PortState, ReplicaKey, majority};
+use crate::observer::metadata::iso_time;
+use crate::observer::metadata::origin::Origin;
 
 /// One of the directories that the user has named.
 pub(super) struct Copy<'a> {

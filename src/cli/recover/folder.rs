@@ -2,23 +2,24 @@
 
 use std::path::Path;
 
+use kraftd_core::types::format::{examples, form};
+use kraftd_core::types::{Failure, NodeId, OffsetAndEpoch, PortState, ReplicaKey};
+use kraftd_shell::config::moved::NodeFile;
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::backup::rebuild::Quorum;
+use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_shell::storage::formats::origin_file::Run;
+use kraftd_shell::storage::listing::PARTITION_DIR;
+
+use super::content::{matters, position};
 use super::ports;
 use crate::cli::progress::phase;
-use crate::config::moved::NodeFile;
-use crate::observe::change::Change;
-use crate::observe::changes::Changes;
-use crate::observe::iso_time;
-use crate::observe::origin::Origin;
-use crate::observe::past::{At, Past, Target};
-use crate::storage::MetaProperties;
-use crate::storage::backup::rebuild::Quorum;
-use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use crate::storage::formats::origin_file::Run;
-use crate::storage::listing::PARTITION_DIR;
-use crate::tools::recovery::{matters, position};
-use crate::tools::verified;
-use crate::types::format::{examples, form};
-use crate::types::{Failure, NodeId, OffsetAndEpoch, PortState, ReplicaKey};
+use crate::cli::verified;
+use crate::observer::metadata::change::Change;
+use crate::observer::metadata::changes::Changes;
+use crate::observer::metadata::iso_time;
+use crate::observer::metadata::origin::Origin;
+use crate::observer::metadata::past::{At, Past, Target};
 
 /// The name of the node's new file in its folder.
 pub(super) const NODE_FILE: &str = "server.properties";

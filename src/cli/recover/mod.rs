@@ -2,6 +2,7 @@
 //! reads.
 
 pub(super) mod apply;
+mod content;
 mod copies;
 mod folder;
 mod node_files;
@@ -16,12 +17,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::Failure;
 
 use self::plan::{Request, check_target, prepare};
 use super::progress::phase;
 use super::{path, report};
-use crate::observe::origin::Origin;
-use crate::types::Failure;
+use crate::observer::metadata::origin::Origin;
 
 /// Arguments of `recover`.
 #[derive(Debug, Args)]

@@ -6,21 +6,24 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::format::list;
+use kraftd_core::types::{Failure, NodeId, OneLine};
+use kraftd_shell::config::Finding;
+use kraftd_shell::config::moved::{
+    self, AUTHORIZER, Checked, Derived, Files, NodeFile, Override, Target,
+};
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::backup::rebuild::Quorum;
+use kraftd_shell::storage::backup::replace::{copy_log, create_private};
+use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_shell::storage::listing::PARTITION_DIR;
+
+use super::content::Plan;
 use super::copies::Copy;
 use super::folder::NODE_FILE;
 use super::ports;
 use crate::cli::report;
-use crate::config::Finding;
-use crate::config::moved::{self, AUTHORIZER, Checked, Derived, Files, NodeFile, Override, Target};
 use crate::runtime;
-use crate::storage::MetaProperties;
-use crate::storage::backup::rebuild::Quorum;
-use crate::storage::backup::replace::{copy_log, create_private};
-use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use crate::storage::listing::PARTITION_DIR;
-use crate::tools::recovery::Plan;
-use crate::types::format::list;
-use crate::types::{Failure, NodeId, OneLine};
 
 pub(super) fn read(paths: &[PathBuf]) -> Result<Files, String> {
     let mut files = Files::new();

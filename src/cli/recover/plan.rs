@@ -3,22 +3,23 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::image::gap::Gap;
+use kraftd_core::types::{Failure, OffsetAndEpoch};
+use kraftd_shell::net::wall_clock;
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::backup::rebuild::Quorum;
+use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_shell::storage::fs::lock;
+use kraftd_shell::storage::listing::Location;
+
+use super::content::{Plan, recency};
 use super::voters::VoterArgs;
 use crate::cli::past::Past;
 use crate::cli::progress::phase;
 use crate::cli::report;
-use crate::image::gap::Gap;
-use crate::net::wall_clock;
-use crate::observe::iso_time;
-use crate::observe::origin::Origin;
-use crate::storage::MetaProperties;
-use crate::storage::backup::rebuild::Quorum;
-use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use crate::storage::fs::lock;
-use crate::storage::listing::Location;
-use crate::tools::recovery::{Plan, recency};
-use crate::tools::verified;
-use crate::types::{Failure, OffsetAndEpoch};
+use crate::cli::verified;
+use crate::observer::metadata::iso_time;
+use crate::observer::metadata::origin::Origin;
 
 /// The arguments of `recover`, which `move` fills in too.
 pub(super) struct Request<'a> {

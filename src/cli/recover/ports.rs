@@ -1,11 +1,12 @@
 //! Which nodes of a copy of the metadata still listen.
 
+use kraftd_core::image::{Endpoint, Image};
+use kraftd_core::raft::VoterNode;
+use kraftd_core::types::{Failure, NodeId, PortState};
+use kraftd_shell::config::HostPort;
+use kraftd_shell::server::brokers::port_states;
+
 use crate::cli::network;
-use crate::config::HostPort;
-use crate::image::{Endpoint, Image};
-use crate::raft::VoterNode;
-use crate::server::brokers::port_states;
-use crate::types::{Failure, NodeId, PortState};
 
 pub(super) type Port = (NodeId, HostPort);
 

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
+use kraftd_core::raft::VoterNode;
+use kraftd_core::types::format::{self, form};
+use kraftd_core::types::{NodeId, OneLine};
+use kraftd_shell::config::HostPort;
+use kraftd_shell::config::moved::{SERVERS, VOTERS};
+use kraftd_shell::storage::backup::rebuild::Quorum;
 use serde_json::json;
 
-use crate::config::HostPort;
-use crate::config::moved::{SERVERS, VOTERS};
-use crate::observe::iso_time;
-use crate::raft::VoterNode;
-use crate::storage::backup::rebuild::Quorum;
-use crate::tools::recovery::Plan;
-use crate::tools::verified;
-use crate::types::format::{self, form};
-use crate::types::{NodeId, OneLine};
+use super::content::Plan;
+use crate::cli::verified;
+use crate::observer::metadata::iso_time;
 
 fn address(voter: &VoterNode) -> Option<String> {
     let (_, host, port) = voter.endpoints.first().cloned()?;

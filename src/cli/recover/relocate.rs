@@ -5,7 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_core::types::Failure;
+use kraftd_core::types::format::list;
+use kraftd_shell::config::moved::{Files, Override};
 
+use super::content::Plan;
 use super::copies::{self, Copy};
 use super::node_files::{self, NewFiles};
 use super::plan::{Request, check_target, prepare};
@@ -13,11 +17,7 @@ use super::print::{START, print_steps};
 use super::voters::VoterArgs;
 use crate::cli::progress::phase;
 use crate::cli::{path, report};
-use crate::config::moved::{Files, Override};
-use crate::observe::iso_time;
-use crate::tools::recovery::Plan;
-use crate::types::Failure;
-use crate::types::format::list;
+use crate::observer::metadata::iso_time;
 
 /// Arguments of `move`.
 #[derive(Debug, Args)]

@@ -5,12 +5,13 @@ use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::Failure;
+use kraftd_shell::config::moved::NodeFile;
+use kraftd_shell::storage::backup::replace::{Owner, create_private, free_name};
+use kraftd_shell::storage::fs::atomic;
+use kraftd_shell::storage::listing::REPLACED;
+
 use super::node_files::write_private;
-use crate::config::moved::NodeFile;
-use crate::storage::backup::replace::{Owner, create_private, free_name};
-use crate::storage::fs::atomic;
-use crate::storage::listing::REPLACED;
-use crate::types::Failure;
 
 /// The new file of a node, beside the place that it will take. Dropping deletes it.
 pub(super) struct Staged {

@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-
-use crate::config::HostPort;
-use crate::config::voters::parse_servers;
-use crate::raft::VoterNode;
-use crate::storage::backup::rebuild::Quorum;
-use crate::storage::directory::random_id;
-use crate::types::NodeId;
+use kraftd_core::raft::VoterNode;
+use kraftd_core::types::NodeId;
+use kraftd_shell::config::HostPort;
+use kraftd_shell::config::voters::parse_servers;
+use kraftd_shell::storage::backup::rebuild::Quorum;
+use kraftd_shell::storage::directory::random_id;
 
 /// A node id, and its address if that changes.
 type Entry = (NodeId, Option<HostPort>);

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use kraftd_core::records::{FeatureLevelRecord, Record, VersionedRecord};
+use kraftd_core::types::features::{
+    FEATURES, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
+};
+
 use super::{DependenciesArgs, MappingArgs, ended};
-use crate::records::{FeatureLevelRecord, Record, VersionedRecord};
-use crate::types::features::{FEATURES, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 
 /// Prints the default level of every feature for a release.
 pub(crate) fn version_mapping(args: &MappingArgs) -> ExitCode {

@@ -5,22 +5,22 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::format::list;
+use kraftd_core::types::ids::{base64url, is_reserved};
+use kraftd_core::types::{NodeId, Timestamp, Uuid};
+use kraftd_shell::config::access::explain;
+use kraftd_shell::config::{Config, Role};
+use kraftd_shell::storage::directory::{PARTITION_DIR, random_id};
+use kraftd_shell::storage::fault::StorageFault;
+use kraftd_shell::storage::format::{self, FirstSnapshot};
+use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_shell::storage::recovery::presence;
 use rustix::fs::{Access, access};
 
 use super::features::{Levels, QuorumKind};
 use super::voters::{self, Voter};
 use super::{FormatArgs, ended, info, report, restore, scram};
-use crate::config::access::explain;
-use crate::config::{Config, Role};
-use crate::records::{Record, VersionedRecord};
-use crate::storage::directory::{PARTITION_DIR, random_id};
-use crate::storage::fault::StorageFault;
-use crate::storage::format::{self, FirstSnapshot};
-use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::recovery::presence;
-use crate::types::format::list;
-use crate::types::ids::{base64url, is_reserved};
-use crate::types::{NodeId, Timestamp, Uuid};
 
 /// Formats the directories that are not formatted yet.
 pub(crate) fn format(args: &FormatArgs) -> ExitCode {

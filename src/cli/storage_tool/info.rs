@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use kraftd_core::types::ids::base64url;
+use kraftd_shell::config::Config;
+use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+
 use super::{ConfigArg, ended, report};
-use crate::config::Config;
-use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::types::ids::base64url;
 
 /// Prints the directories, their metadata and the problems found.
 pub(crate) fn info(args: &ConfigArg) -> ExitCode {

@@ -12,15 +12,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-
-use super::report;
-use crate::config::{self, Config, Purpose};
-use crate::storage::directory::random_id;
-use crate::types::ids::base64url;
-
 pub(super) use features::{feature_dependencies, version_mapping};
 pub(super) use format::{format, format_silently};
 pub(super) use info::info;
+use kraftd_core::types::ids::base64url;
+use kraftd_shell::config::{self, Config, Purpose};
+use kraftd_shell::storage::directory::random_id;
+
+use super::report;
 
 /// Arguments of `format`.
 #[derive(Debug, Args)]

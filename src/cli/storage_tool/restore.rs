@@ -5,14 +5,15 @@
 
 use std::path::Path;
 
+use kraftd_core::records::ControlRecord;
+use kraftd_core::types::{NodeId, Offset, Uuid};
+use kraftd_shell::storage::directory::PARTITION_DIR;
+use kraftd_shell::storage::fault::Result;
+use kraftd_shell::storage::formats::commit_file::{self, COMMIT_FILE};
+use kraftd_shell::storage::reader::{Item, Role, Source};
+use kraftd_shell::storage::recovery::presence;
+
 use super::{FormatArgs, report};
-use crate::records::ControlRecord;
-use crate::storage::directory::PARTITION_DIR;
-use crate::storage::fault::Result;
-use crate::storage::formats::commit_file::{self, COMMIT_FILE};
-use crate::storage::reader::{Item, Role, Source};
-use crate::storage::recovery::presence;
-use crate::types::{NodeId, Offset, Uuid};
 
 /// The log in `dir`, which has no `meta.properties`; `None` if no node has run there.
 ///

@@ -1,9 +1,9 @@
 //! SCRAM credentials for the bootstrap records (KIP-900).
 
-use crate::records::{Record, UserScramCredentialRecord, VersionedRecord};
-use crate::types::{ScramMechanism, Uuid};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use kraftd_core::records::{Record, UserScramCredentialRecord, VersionedRecord};
+use kraftd_core::types::{ScramMechanism, Uuid};
 
 const ITERATIONS_MIN: i32 = ScramMechanism::ITERATIONS_MIN;
 const ITERATIONS_MAX: i32 = ScramMechanism::ITERATIONS_MAX;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
-use crate::config::{Config, own_host};
-use crate::records::ControlRecord;
-use crate::records::control::{
+use kraftd_core::records::ControlRecord;
+use kraftd_core::records::control::{
     KRaftVersion, KRaftVersionFeature, KRaftVoter, KRaftVoters, VoterEndpoint,
 };
-use crate::types::ids::parse_base64url;
-use crate::types::{NodeId, Uuid};
+use kraftd_core::types::ids::parse_base64url;
+use kraftd_core::types::{NodeId, Uuid};
+use kraftd_shell::config::{Config, own_host};
 
 /// A voter of `--initial-controllers`.
 #[derive(Clone, Debug, PartialEq, Eq)]

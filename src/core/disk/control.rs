@@ -19,7 +19,7 @@ const TRANSACTION_MARKER_MAX: u32 = 1;
 /// An offset and what is wrong with its record.
 type Blame = (Offset, String);
 
-pub(crate) fn decode(batch: &Batch) -> Result<Vec<(Offset, wire::ControlRecord)>, Blame> {
+pub fn decode(batch: &Batch) -> Result<Vec<(Offset, wire::ControlRecord)>, Blame> {
     if batch.count() > BATCH_RECORDS_MAX {
         let why = format!("there are {} in one batch", batch.count());
         return Err((batch.base_offset(), why));
@@ -42,7 +42,7 @@ pub(crate) fn decode(batch: &Batch) -> Result<Vec<(Offset, wire::ControlRecord)>
 ///
 /// # Errors
 /// The offset of the record that cannot be read, and why.
-pub(crate) fn fetched(batch: &Batch) -> Result<Vec<(Offset, ControlRecord)>, Blame> {
+pub fn fetched(batch: &Batch) -> Result<Vec<(Offset, ControlRecord)>, Blame> {
     let records = decode(batch)?.into_iter();
     let known = |(offset, record)| from_wire(record).map(|record| (offset, record));
     Ok(records.filter_map(known).collect())
@@ -102,7 +102,7 @@ fn voter_of(voter: &VoterNode) -> KRaftVoter {
 }
 
 /// The record for `raft`; `None` for the header and footer of a snapshot.
-pub(crate) fn from_wire(record: wire::ControlRecord) -> Option<ControlRecord> {
+pub fn from_wire(record: wire::ControlRecord) -> Option<ControlRecord> {
     let ids =
         |voters: &[LeaderChangeVoter]| voters.iter().map(|voter| NodeId(voter.voter_id)).collect();
     Some(match record {
@@ -180,26 +180,5 @@ mod tests {
         let known = ControlRecord::KraftVersion(1);
         builder.push_control(&to_wire(&known)).unwrap();
         assert_eq!(fetched(&builder.build()), Ok(vec![(Offset(6), known)]));
-    }
-
-    #[test]
-    fn too_many_records_in_a_batch_are_rejected() {
-        use crate::storage::FaultKind;
-        use crate::storage::reader::scan::wire_records;
-
-        let path = std::path::Path::new("x.log");
-        let batch = |count| {
-            let mut builder = BatchBuilder::control(Offset(5), Epoch(1), Timestamp(1));
-            for _ in 0..count {
-                builder
-                    .push_control(&wire::SnapshotFooter::default().into())
-                    .unwrap();
-            }
-            builder.build()
-        };
-        assert_eq!(wire_records(path, &batch(1000)).unwrap().len(), 1000);
-        let fault = wire_records(path, &batch(1001)).unwrap_err();
-        assert_eq!(fault.kind, FaultKind::Unsupported);
-        assert!(fault.sentence.contains("at offset 5"), "{fault}");
     }
 }

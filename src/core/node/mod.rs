@@ -41,10 +41,7 @@ mod tests;
 pub use crate::raft::Loss;
 pub use core::Node;
 pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published, Request};
-#[cfg(test)]
-pub(crate) use load::replayer::first_fault;
-#[cfg(test)]
-pub(crate) use responses::validate;
+pub use responses::validate;
 pub use snapshots::retention::{RetentionRules, StoredFiles};
 pub use snapshots::snapshot_state::SnapshotRules;
 pub use status::counters::{Counters, Series};

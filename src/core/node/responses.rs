@@ -16,7 +16,7 @@ use crate::types::Epoch;
 
 /// # Errors A response without any valid batch is invalid. So the next fetch waits for a backoff,
 /// and the voters replace a leader that sends only invalid batches.
-pub(crate) fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
+pub fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
     Ok(match answer {
         // A leader without new records has responded, too.
         PeerAnswer::Raft(Response::Fetch(mut response))
@@ -141,7 +141,7 @@ mod tests {
     /// Written by a Kafka 4.4.0 controller.
     const LOG: &[u8] = include_bytes!(concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/fixtures/4.4.0/lived/dynamic-killed/__cluster_metadata-0/00000000000000000000.log"
+        "/../../fixtures/4.4.0/lived/dynamic-killed/__cluster_metadata-0/00000000000000000000.log"
     ));
     const LEADER_EPOCH: Epoch = Epoch(i32::MAX);
 

@@ -197,12 +197,12 @@ impl fmt::Display for Comparison {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::Standing::*;
     use super::*;
 
     /// Broker 1 leads partition 0. The standings are those of the brokers from 1 on.
-    pub(crate) fn sample(standings: &[Standing]) -> Comparison {
+    fn sample(standings: &[Standing]) -> Comparison {
         let replicas = (1..).zip(standings).map(|(broker, &standing)| Compared {
             broker,
             end: (!matches!(standing, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),

@@ -227,6 +227,13 @@ impl Disk {
     }
 }
 
+impl Settings {
+    /// The value in effect: empty if the key is not set, and `None` if the broker hides the key.
+    pub fn get(&self, key: &str) -> Option<&str> {
+        Some(&self.values.iter().find(|setting| setting.key == key)?.value)
+    }
+}
+
 impl Progress {
     /// The time until the replicas have caught up, if their lag shrinks.
     pub fn left_ms(&self) -> Option<u64> {

@@ -4,7 +4,7 @@
 use indexmap::IndexMap;
 
 /// `String.hashCode` of Java: over UTF-16 code units.
-pub(crate) fn string_hash(text: &str) -> i32 {
+pub fn string_hash(text: &str) -> i32 {
     text.encode_utf16().fold(0, |hash: i32, unit| {
         hash.wrapping_mul(31).wrapping_add(i32::from(unit))
     })

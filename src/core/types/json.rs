@@ -1,5 +1,7 @@
 //! JSON documents of any size: their long parts are produced while they are written.
 
+use std::io::{self, Write};
+
 use serde_json::Value;
 
 pub enum Json<'a> {
@@ -36,5 +38,39 @@ impl<'a> Json<'a> {
             let found = long.iter_mut().find_map(|it| it.take_if(|it| it.0 == key));
             (key, found.map_or(Self::Whole(value), |it| it.1))
         }))
+    }
+}
+
+impl Json<'_> {
+    fn write(self, out: &mut dyn Write) -> io::Result<()> {
+        let (parts, brackets): (Box<dyn Iterator<Item = _>>, _) = match self {
+            Self::Whole(value) => return Ok(serde_json::to_writer(out, &value)?),
+            Self::Text(text) => return Ok(serde_json::to_writer(out, text)?),
+            Self::Array(items) => (Box::new(items.map(|it| (None, it))), b"[]"),
+            Self::Object(pairs) => (Box::new(pairs.map(|(key, it)| (Some(key), it))), b"{}"),
+        };
+        out.write_all(&brackets[..1])?;
+        for (at, (key, part)) in parts.enumerate() {
+            out.write_all(if at > 0 { b"," } else { b"" })?;
+            if let Some(key) = key {
+                serde_json::to_writer(&mut *out, &key)?;
+                out.write_all(b":")?;
+            }
+            part.write(out)?;
+        }
+        out.write_all(&brackets[1..])
+    }
+
+    /// # Errors
+    /// If writing to `out` fails.
+    pub fn write_line(self, out: &mut dyn Write) -> io::Result<()> {
+        self.write(out)?;
+        out.write_all(b"\n")
+    }
+
+    pub fn line(self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.write_line(&mut bytes).expect("memory takes all");
+        bytes
     }
 }

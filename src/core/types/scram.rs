@@ -88,7 +88,7 @@ impl ScramMechanism {
     }
 
     /// HMAC with the hash function of this mechanism.
-    pub(crate) fn hmac(self, key: &[u8], message: &[u8]) -> Vec<u8> {
+    pub fn hmac(self, key: &[u8], message: &[u8]) -> Vec<u8> {
         const ANY: &str = "HMAC takes keys of any length";
         match self {
             Self::Sha256 => {
@@ -105,7 +105,7 @@ impl ScramMechanism {
     }
 
     /// The hash function of this mechanism.
-    pub(crate) fn hash(self, bytes: &[u8]) -> Vec<u8> {
+    pub fn hash(self, bytes: &[u8]) -> Vec<u8> {
         match self {
             Self::Sha256 => Sha256::digest(bytes).to_vec(),
             Self::Sha512 => Sha512::digest(bytes).to_vec(),

@@ -1,7 +1,8 @@
 //! The permissions that a client needs for its work.
 
+use kraftd_core::types::Failure;
+
 use super::{Operation, Resource};
-use crate::types::Failure;
 
 /// The words of a question, from flags or parameters.
 pub struct Intent<'a> {

@@ -6,18 +6,18 @@ mod related;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
-pub use self::intent::Intent;
-use crate::controller::security::authorize::{
+use kraftd_core::controller::security::authorize::{
     ALLOW, AuthorizerRules, Host, Reason, WILDCARD, decide, is_for, is_to, operation_name,
     pattern_name, permission_name, resource_name,
 };
-pub use crate::controller::security::authorize::{Operation, Resource};
-use crate::image::{Acl, Acls};
-use crate::types::format::{clock, count, list};
-use crate::types::time::iso_time;
-use crate::types::{Failure, OneLine, Principal, Timestamp, Uuid, quote};
+pub use kraftd_core::controller::security::authorize::{Operation, Resource};
+use kraftd_core::image::{Acl, Acls};
+use kraftd_core::types::format::{clock, count, list};
+use kraftd_core::types::time::iso_time;
+use kraftd_core::types::{Failure, OneLine, Principal, Timestamp, Uuid, quote};
+use serde_json::{Value, json};
+
+pub use self::intent::Intent;
 
 const PREFIXED: i8 = 4;
 const BY_ADDRESS: &str = "Unknown: it depends on the client's address (--host).";

@@ -1,8 +1,9 @@
 //! Permissions on other resources that a client needs besides, or that are enough instead.
 
+use kraftd_core::controller::security::authorize::{is_for, is_to};
+use kraftd_core::image::Acl;
+
 use super::{ALLOW, Answer, Evidence, Operation, PREFIXED, Question, Resource, outcome};
-use crate::controller::security::authorize::{is_for, is_to};
-use crate::image::Acl;
 
 const ANY_TOPIC: &str = "WRITE on any topic is enough for an idempotent producer.";
 

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::types::format::{examples, form};
+use kraftd_core::types::ids::base64url;
+use kraftd_core::types::quote;
+
 use super::table::Check;
-use crate::advice::facts::cluster::ClusterFacts;
-use crate::advice::facts::quorum::Member;
-use crate::advice::facts::settings::{AUTHORIZER, SHARED};
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::subject::brokers_have;
-use crate::advice::finding::{Finding, Severity};
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::types::format::{examples, form};
-use crate::types::ids::base64url;
-use crate::types::quote;
+use crate::facts::cluster::ClusterFacts;
+use crate::facts::quorum::Member;
+use crate::facts::settings::{AUTHORIZER, SHARED};
+use crate::facts::subject::Subject;
+use crate::facts::subject::brokers_have;
+use crate::finding::{Finding, Severity};
 
 /// A running replica fetches at least every 500 ms.
 const FETCH_MS_MAX: u64 = 1_500;

@@ -1,11 +1,12 @@
 //! What kraftd has observed outranks what it infers. These rules connect the findings of others.
 
+use kraftd_core::types::format::{clock, list};
+use kraftd_core::types::report::Stage;
+
 use super::outages;
 use super::table::Trait;
-use crate::advice::facts::subject::Subject;
-use crate::advice::finding::{Finding, Severity};
-use crate::types::format::{clock, list};
-use crate::types::report::Stage;
+use crate::facts::subject::Subject;
+use crate::finding::{Finding, Severity};
 
 /// Makes each observed cause as severe as the worst finding about its brokers, so that it comes
 /// first. Then replaces the actions whose premise kraftd has seen to be false.

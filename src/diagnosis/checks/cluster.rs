@@ -2,20 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::controller::configs::own;
+use kraftd_core::image::{Broker, ZkMigration};
+use kraftd_core::keys::SHUTDOWN_GUARD;
+use kraftd_core::node::Replica;
+use kraftd_core::types::format::{age_ms, clock, count, examples, form, number};
+use kraftd_core::types::{PartitionId, quote};
+
 use super::elections::{self, LOSS_MS};
 use super::table::Check;
-use crate::advice::facts::counts::Load;
-use crate::advice::facts::layout::INTERNAL;
-use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::facts::timeline::Since;
-use crate::advice::finding::Finding;
-use crate::advice::remedies::Action;
-use crate::controller::configs::own;
-use crate::image::{Broker, ZkMigration};
-use crate::keys::SHUTDOWN_GUARD;
-use crate::node::Replica;
-use crate::types::format::{age_ms, clock, count, examples, form, number};
-use crate::types::{PartitionId, quote};
+use crate::facts::counts::Load;
+use crate::facts::layout::INTERNAL;
+use crate::facts::subject::{Subject, brokers_have};
+use crate::facts::timeline::Since;
+use crate::finding::Finding;
+use crate::remedies::Action;
 
 /// A broker may differ from the mean of its rack by this share, and always by one.
 const SKEW_PERCENT: usize = 10;

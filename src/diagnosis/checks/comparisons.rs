@@ -1,18 +1,19 @@
 //! The comparisons of logs before doubtful elections: for whom they wait, and how they have ended.
 
+use kraftd_core::image::Broker;
+use kraftd_core::keys::COMPARE_MS;
+use kraftd_core::records::comparison::Doubt;
+use kraftd_core::types::format::{age_ms, clock, count, examples, form};
+use kraftd_core::types::{NodeId, NoteKind, PartitionId};
+
 use super::elections::{LOSS_MS, recent, with_topics};
 use super::table::Check;
-use crate::advice::facts::layout::TRANSACTIONS;
-use crate::advice::facts::listed::PartitionName;
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::timeline::Since;
-use crate::advice::finding::Finding;
-use crate::advice::remedies::Action;
-use crate::image::Broker;
-use crate::keys::COMPARE_MS;
-use crate::records::comparison::Doubt;
-use crate::types::format::{age_ms, clock, count, examples, form};
-use crate::types::{NodeId, NoteKind, PartitionId};
+use crate::facts::layout::TRANSACTIONS;
+use crate::facts::listed::PartitionName;
+use crate::facts::subject::Subject;
+use crate::facts::timeline::Since;
+use crate::finding::Finding;
+use crate::remedies::Action;
 
 /// The advice for a broker that is down, if an election waits for the end of its start.
 pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Option<String> {

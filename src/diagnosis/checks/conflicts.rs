@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::image::{Broker, Endpoint};
+use kraftd_core::types::format::count;
+use kraftd_core::types::report::Stage;
+use kraftd_core::types::{Illness, NodeId, SecurityProtocol, quote};
+
 use super::table::Check;
-use crate::advice::facts::meter::OFFSETS_TOPIC;
-use crate::advice::facts::settings::{HEARTBEAT, OFFSETS_REPLICAS, SESSION};
-use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::finding::{Finding, Severity};
-use crate::advice::remedies::Action;
-use crate::image::{Broker, Endpoint};
-use crate::types::format::count;
-use crate::types::report::Stage;
-use crate::types::{Illness, NodeId, SecurityProtocol, quote};
+use crate::facts::meter::OFFSETS_TOPIC;
+use crate::facts::settings::{HEARTBEAT, OFFSETS_REPLICAS, SESSION, replication_listener};
+use crate::facts::subject::{Subject, brokers_have};
+use crate::finding::{Finding, Severity};
+use crate::remedies::Action;
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let replication = listeners(subject).or_else(|| no_replication(subject));
@@ -69,7 +70,7 @@ impl<'a> Subject<'a> {
         let settings = self.facts.brokers.get(&id)?.settings.value()?;
         endpoint(
             self.image().broker(NodeId(id))?,
-            settings.replication_listener()?,
+            replication_listener(settings)?,
         )
     }
 }

@@ -1,15 +1,16 @@
 //! A fenced broker that still answers clients. Advice to start it would mislead.
 
+use kraftd_core::image::{BrokerPhase, Image};
+use kraftd_core::node::Replica;
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_core::types::{NodeId, NoteKind};
+
 use super::table::Check;
-use crate::advice::facts::cluster::ClusterFacts;
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::timeline::Since;
-use crate::advice::finding::{Finding, Severity};
-use crate::advice::remedies::Action;
-use crate::image::{BrokerPhase, Image};
-use crate::node::Replica;
-use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{NodeId, NoteKind};
+use crate::facts::cluster::ClusterFacts;
+use crate::facts::subject::Subject;
+use crate::facts::timeline::Since;
+use crate::finding::{Finding, Severity};
+use crate::remedies::Action;
 
 impl ClusterFacts {
     /// The controller keeps a sick broker fenced on purpose.

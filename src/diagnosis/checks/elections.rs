@@ -4,15 +4,16 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use kraftd_core::image::TopicRef;
+use kraftd_core::types::format::{age_ms, clock, count};
+use kraftd_core::types::proof::Proof;
+use kraftd_core::types::{PartitionId, Timestamp, Uuid};
+
 use super::table::Check;
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::Scope;
-use crate::advice::facts::timeline::Since;
-use crate::advice::finding::Finding;
-use crate::image::TopicRef;
-use crate::types::format::{age_ms, clock, count};
-use crate::types::proof::Proof;
-use crate::types::{PartitionId, Timestamp, Uuid};
+use crate::facts::subject::Subject;
+use crate::facts::survey::Scope;
+use crate::facts::timeline::Since;
+use crate::finding::Finding;
 
 /// For how long a past loss of messages is reported.
 pub(super) const LOSS_MS: u64 = 24 * 3_600_000;

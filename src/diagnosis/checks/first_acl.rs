@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::controller::security::authorize::Resource;
+use kraftd_core::types::NoteKind;
+use kraftd_core::types::format::examples;
+
 use super::table::Check;
-use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::finding::Finding;
-use crate::advice::protections::rights::is_unlisted;
-use crate::controller::security::authorize::Resource;
-use crate::types::NoteKind;
-use crate::types::format::examples;
+use crate::facts::subject::{Subject, brokers_have};
+use crate::finding::Finding;
+use crate::protections::rights::is_unlisted;
 
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::NoSuperUser);

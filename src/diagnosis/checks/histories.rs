@@ -1,11 +1,12 @@
 //! The finding of voters with two histories.
 
+use kraftd_core::types::format::{count, number};
+use kraftd_core::types::split::{Choice, Reach, Split};
+use kraftd_core::types::{NodeId, Offset};
+
 use super::table::Check;
-use crate::advice::finding::{Finding, Severity};
-use crate::advice::remedies::Action;
-use crate::types::format::{count, number};
-use crate::types::split::{Choice, Reach, Split};
-use crate::types::{NodeId, Offset};
+use crate::finding::{Finding, Severity};
+use crate::remedies::Action;
 
 /// What a voter reports of its history.
 #[derive(Clone, Copy, Debug)]

@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
+use kraftd_core::types::reason::{CHANGE_PROTOCOL, CallStep, Reason};
+
 use super::table::Check;
-use crate::advice::acceptance::Acceptance;
-use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::finding::{Finding, Severity};
-use crate::advice::remedies::Action;
-use crate::types::format::{EXAMPLES_MAX, examples, form};
-use crate::types::reason::{CHANGE_PROTOCOL, CallStep, Reason};
+use crate::acceptance::Acceptance;
+use crate::facts::subject::{Subject, brokers_have};
+use crate::finding::{Finding, Severity};
+use crate::remedies::Action;
 
 const TUNNEL: &str = "That is normal behind a tunnel or a port-forward. Otherwise the addresses \
     are wrong, and clients fail too: correct advertised.listeners, and restart the brokers.";

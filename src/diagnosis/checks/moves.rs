@@ -3,21 +3,22 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use kraftd_core::controller::configs::releases::has_kafka_3;
+use kraftd_core::image::{ConfigResource, FoundPartition, Partition, configs};
+use kraftd_core::types::NodeId;
+use kraftd_core::types::format::{EXAMPLES_MAX, count, form, number};
+
 use super::table::Check;
-use crate::advice::facts::condition::Condition;
-use crate::advice::facts::layout::{THROTTLE_RATES, THROTTLED};
-use crate::advice::facts::listed::Listed;
-use crate::advice::facts::progress;
-use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::facts::survey::{Lists, Survey};
-use crate::advice::facts::timeline::Since;
-use crate::advice::finding::Finding;
-use crate::advice::remedies::Action;
-use crate::advice::remedies::explain::earliest;
-use crate::controller::configs::releases::has_kafka_3;
-use crate::image::{ConfigResource, FoundPartition, Partition, configs};
-use crate::types::NodeId;
-use crate::types::format::{EXAMPLES_MAX, count, form, number};
+use crate::facts::condition::Condition;
+use crate::facts::layout::{THROTTLE_RATES, THROTTLED};
+use crate::facts::listed::Listed;
+use crate::facts::progress;
+use crate::facts::subject::{Subject, brokers_have};
+use crate::facts::survey::{Lists, Survey};
+use crate::facts::timeline::Since;
+use crate::finding::Finding;
+use crate::remedies::Action;
+use crate::remedies::explain::earliest;
 
 /// The rates between brokers.
 pub(super) const RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RATES[1]];

@@ -1,15 +1,16 @@
 //! What only a running node can find out about itself. Its own view passes that on to the others.
 
+use kraftd_core::image::Image;
+use kraftd_core::node::Status;
+use kraftd_core::types::format::{age_ms, clock, count, duration, list, number};
+use kraftd_core::types::report::OwnFinding;
+use kraftd_core::types::{BrokerNote, NodeId, NoteKind, Timestamp};
+
 use super::table::Check;
-use crate::advice::facts::node::OwnNode;
-use crate::advice::facts::timeline::Since;
-use crate::advice::finding::{Finding, Severity};
-use crate::advice::health::{self, Applied};
-use crate::image::Image;
-use crate::node::Status;
-use crate::types::format::{age_ms, clock, count, duration, list, number};
-use crate::types::report::OwnFinding;
-use crate::types::{BrokerNote, NodeId, NoteKind, Timestamp};
+use crate::facts::node::OwnNode;
+use crate::facts::timeline::Since;
+use crate::finding::{Finding, Severity};
+use crate::health::{self, Applied};
 
 /// `2 of 3 brokers, 30 partitions online`
 pub fn online(image: &Image) -> String {

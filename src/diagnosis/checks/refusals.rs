@@ -4,13 +4,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use kraftd_core::types::format::{clock, count, form, list};
+use kraftd_core::types::report::{Attempt, Refusal, Stage};
+use kraftd_core::types::{NodeId, Principal, Timestamp};
+
 use super::table::Check;
-use crate::advice::facts::quorum::QuorumView;
-use crate::advice::facts::timeline::Since;
-use crate::advice::finding::{Finding, Severity};
-use crate::types::format::{clock, count, form, list};
-use crate::types::report::{Attempt, Refusal, Stage};
-use crate::types::{NodeId, Principal, Timestamp};
+use crate::facts::quorum::QuorumView;
+use crate::facts::timeline::Since;
+use crate::finding::{Finding, Severity};
 
 /// A client that several controllers refuse for the same reason is one finding.
 pub fn findings(all: &[Refusal], quorum: &QuorumView, now: Timestamp) -> Vec<Finding> {

@@ -1,22 +1,23 @@
 //! Advice on the rules that only a kraftd controller has: demotion, limits, disks, crashes and
 //! comparisons.
 
-use super::table::Check;
-use crate::advice::facts::counts::Load;
-use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::finding::{Finding, Severity};
-use crate::advice::remedies::Action;
-use crate::controller::configs::own;
-use crate::controller::levels::metadata_version;
-use crate::controller::partitions::rules::Rules;
-use crate::controller::safeguards::{self, BrokerList, Policy};
-use crate::image::FoundPartition;
-use crate::keys::{
+use kraftd_core::controller::configs::own;
+use kraftd_core::controller::levels::metadata_version;
+use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::safeguards::{self, BrokerList, Policy};
+use kraftd_core::image::FoundPartition;
+use kraftd_core::keys::{
     self, BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
     CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION, TRUSTED_DISKS,
 };
-use crate::types::format::{examples, form, list, number};
-use crate::types::{BrokerNote, NoteKind, quote};
+use kraftd_core::types::format::{examples, form, list, number};
+use kraftd_core::types::{BrokerNote, NoteKind, quote};
+
+use super::table::Check;
+use crate::facts::counts::Load;
+use crate::facts::subject::{Subject, brokers_have};
+use crate::finding::{Finding, Severity};
+use crate::remedies::Action;
 
 /// From this share of a limit on, there is a warning.
 const NEAR_PERCENT: usize = 90;
@@ -65,7 +66,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         replicas,
         ignored,
         unwatched,
-        crate::advice::protections::finding,
+        crate::protections::finding,
         super::first_acl::finding,
     ]
     .map(|it| it(subject));

@@ -1,12 +1,13 @@
 //! A second process with the id of a running broker. A stop of the broker would hand the id to that
 //! process, which lacks its data.
 
+use kraftd_core::image::Image;
+use kraftd_core::types::{BrokerNote, NoteKind, quote};
+
 use super::table::{Check, Trait};
-use crate::advice::facts::quorum::QuorumView;
-use crate::advice::facts::subject::Subject;
-use crate::advice::finding::{Finding, Severity};
-use crate::image::Image;
-use crate::types::{BrokerNote, NoteKind, quote};
+use crate::facts::quorum::QuorumView;
+use crate::facts::subject::Subject;
+use crate::finding::{Finding, Severity};
 
 /// The roles can be reversed: the empty process has won the id after a crash of the broker.
 pub(crate) fn may_have_the_data(quorum: &QuorumView, noted: &BrokerNote) -> bool {

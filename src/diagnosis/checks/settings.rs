@@ -2,22 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::controller::configs::own;
+use kraftd_core::controller::configs::releases::{has_kafka_3, why_unreadable};
+use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::image::{ConfigResource, Image};
+use kraftd_core::keys::{self, BROKER, Mode};
+use kraftd_core::records::readings::Settings;
+use kraftd_core::types::format::{examples, list};
+use kraftd_core::types::quote;
+
 use super::table::Check;
-use crate::advice::facts::condition::Condition;
-use crate::advice::facts::needs::Need;
-use crate::advice::facts::settings::{ControllerSettings, OF_CONTROLLER, OF_NEW_TOPICS};
-use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::finding::Finding;
-use crate::advice::remedies::Action;
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::controller::configs::own;
-use crate::controller::configs::releases::{has_kafka_3, why_unreadable};
-use crate::controller::partitions::election::UNCLEAN;
-use crate::image::{ConfigResource, Image};
-use crate::keys::{self, BROKER, Mode};
-use crate::records::readings::Settings;
-use crate::types::format::{examples, list};
-use crate::types::quote;
+use crate::facts::condition::Condition;
+use crate::facts::needs::Need;
+use crate::facts::settings::{ControllerSettings, OF_CONTROLLER, OF_NEW_TOPICS};
+use crate::facts::subject::{Subject, brokers_have};
+use crate::finding::Finding;
+use crate::remedies::Action;
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let found = [invalid, not_dynamic, tool_blocked].map(|it| it(subject.image()));

@@ -2,21 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::controller::configs::own;
+use kraftd_core::controller::partitions::stop::blocks_writes;
+use kraftd_core::image::{Broker, FoundPartition, Partition};
+use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
+use kraftd_core::node::Replica;
+use kraftd_core::types::format::{count, examples, form};
+use kraftd_core::types::{Diagnosis, Illness, NodeId};
+
 use super::table::Check;
-use crate::advice::facts::condition::Condition;
-use crate::advice::facts::listed::Listed;
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::{Cause, Lists, Scope};
-use crate::advice::finding::{Effect, Finding, Severity};
-use crate::advice::remedies::{Action, Remedy};
-use crate::advice::stop::Cost;
-use crate::controller::configs::own;
-use crate::controller::partitions::stop::blocks_writes;
-use crate::image::{Broker, FoundPartition, Partition};
-use crate::keys::{SICK_ACTION, SICK_BROKERS};
-use crate::node::Replica;
-use crate::types::format::{count, examples, form};
-use crate::types::{Diagnosis, Illness, NodeId};
+use crate::facts::condition::Condition;
+use crate::facts::listed::Listed;
+use crate::facts::subject::Subject;
+use crate::facts::survey::{Cause, Lists, Scope};
+use crate::finding::{Effect, Finding, Severity};
+use crate::remedies::{Action, Remedy};
+use crate::stop::Cost;
 
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let all = subject.quorum().diagnoses();

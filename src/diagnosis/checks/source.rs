@@ -1,13 +1,14 @@
 //! What keeps a diagnosis from the present metadata: old files, missing records, missing rights.
 
+use kraftd_core::types::{Failure, FailureKind};
+
 use super::strays;
 use super::table::Check;
-use crate::advice::facts::broker_view::BrokerView;
-use crate::advice::facts::source::{SourceKind, files_end};
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::Scope;
-use crate::advice::finding::{Finding, Severity};
-use crate::types::{Failure, FailureKind};
+use crate::facts::broker_view::BrokerView;
+use crate::facts::source::{SourceKind, files_end};
+use crate::facts::subject::Subject;
+use crate::facts::survey::Scope;
+use crate::finding::{Finding, Severity};
 
 fn unknown(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Finding {
     Finding::new(check, Severity::Unknown, text, advice)

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::image::Image;
+use kraftd_core::types::format::{count, examples};
+use kraftd_core::types::stray::Stray;
+
 use super::table::Check;
-use crate::advice::finding::Finding;
-use crate::image::Image;
-use crate::types::format::{count, examples};
-use crate::types::stray::Stray;
+use crate::finding::Finding;
 
 const WAY_BACK: &str = "The broker serves no message of a stray folder, and never deletes one. \
                         See docs/guide/emergencies.md#stray-partitions";

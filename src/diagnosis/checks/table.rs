@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::advice::facts::needs::Need;
+use crate::facts::needs::Need;
 
 /// Fires for the problems without an alert of their own. `KraftOutage` replaces it for a Critical
 /// one.

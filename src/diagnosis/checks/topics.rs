@@ -4,19 +4,20 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::image::ConfigResource;
+use kraftd_core::keys::CRASH_DETECTION;
+use kraftd_core::types::format::{count, examples, form};
+
 use super::table::Check;
-use crate::advice::acceptance::Acceptance;
-use crate::advice::facts::condition::Condition;
-use crate::advice::facts::layout::{CLEANUP, INTERNAL, THROTTLED, Weakness};
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::{Scope, Survey};
-use crate::advice::finding::Finding;
-use crate::advice::remedies::Action;
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::controller::partitions::election::UNCLEAN;
-use crate::image::ConfigResource;
-use crate::keys::CRASH_DETECTION;
-use crate::types::format::{count, examples, form};
+use crate::acceptance::Acceptance;
+use crate::facts::condition::Condition;
+use crate::facts::layout::{CLEANUP, INTERNAL, THROTTLED, Weakness};
+use crate::facts::subject::Subject;
+use crate::facts::survey::{Scope, Survey};
+use crate::finding::Finding;
+use crate::remedies::Action;
 
 pub(crate) const STATE_MIN_ISR: &str = "Set a default for the cluster, or give kraftd the brokers' \
     value: a command or an observer with --min-isr or --bootstrap-server, a controller with \

@@ -2,32 +2,33 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::image::{BrokerPhase, Partition};
+use kraftd_core::node::Replica;
+use kraftd_core::types::NoteKind;
+use kraftd_core::types::format::{EXAMPLES_MAX, clock, count, form, list, number};
+use kraftd_core::types::protection::Protection;
+use kraftd_core::types::shell::word;
+use kraftd_core::types::silence::BROKER_SILENT_MS;
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_core::types::{NodeId, Timestamp};
+
 use super::causes::possible_causes;
 use super::sick;
 use super::table::Check;
 use super::{comparisons, cut_off, moves};
-use crate::advice::facts::condition::Condition;
-use crate::advice::facts::layout::THROTTLED;
-use crate::advice::facts::listed::Listed;
-use crate::advice::facts::progress;
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::{Cause, Lists, Scope, Survey};
-use crate::advice::facts::timeline::{BrokerEvent, Since};
-use crate::advice::finding::{Effect, Finding, Severity};
-use crate::advice::plan::check_drain;
-use crate::advice::remedies::candidates::is_compared;
-use crate::advice::remedies::explain::{earliest, shortage, would_erase};
-use crate::advice::remedies::premise::Premise;
-use crate::advice::remedies::{Action, Remedy};
-use crate::image::{BrokerPhase, Partition};
-use crate::node::Replica;
-use crate::types::NoteKind;
-use crate::types::format::{EXAMPLES_MAX, clock, count, form, list, number};
-use crate::types::protection::Protection;
-use crate::types::shell::word;
-use crate::types::silence::BROKER_SILENT_MS;
-use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{NodeId, Timestamp};
+use crate::facts::condition::Condition;
+use crate::facts::layout::THROTTLED;
+use crate::facts::listed::Listed;
+use crate::facts::progress;
+use crate::facts::subject::Subject;
+use crate::facts::survey::{Cause, Lists, Scope, Survey};
+use crate::facts::timeline::{BrokerEvent, Since};
+use crate::finding::{Effect, Finding, Severity};
+use crate::plan::check_drain;
+use crate::remedies::candidates::is_compared;
+use crate::remedies::explain::{earliest, shortage, would_erase};
+use crate::remedies::premise::Premise;
+use crate::remedies::{Action, Remedy};
 
 pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();

@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::table::Check;
-use crate::advice::facts::subject::Subject;
-use crate::advice::finding::Finding;
-use crate::advice::remedies::Action;
-use crate::image::FeatureRange;
-use crate::types::NodeId;
-use crate::types::features::{
+use kraftd_core::image::FeatureRange;
+use kraftd_core::types::NodeId;
+use kraftd_core::types::features::{
     ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
 };
-use crate::types::format::{examples, list};
+use kraftd_core::types::format::{examples, list};
+
+use super::table::Check;
+use crate::facts::subject::Subject;
+use crate::finding::Finding;
+use crate::remedies::Action;
 
 fn level_name(level: i16) -> String {
     let known = MetadataVersion::from_level(level);

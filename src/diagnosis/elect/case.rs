@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
+use kraftd_core::controller::partitions::election::Election;
+use kraftd_core::controller::partitions::replica::ReplicaPhase;
+use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::image::FoundPartition;
+use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
+use kraftd_core::types::proof::{Damage, damage, prove};
+use kraftd_core::types::{NodeId, Uuid};
+
 use super::reorder::Reorder;
-use crate::advice::facts::listed::PartitionName;
-use crate::advice::facts::subject::Subject;
-use crate::advice::remedies::candidates::{change, elected, guess, is_compared, is_new};
-use crate::controller::partitions::election::Election;
-use crate::controller::partitions::replica::ReplicaPhase;
-use crate::controller::partitions::rules::Rules;
-use crate::image::FoundPartition;
-use crate::types::log_end::{LogEnd, NoLogEnd};
-use crate::types::proof::{Damage, damage, prove};
-use crate::types::{NodeId, Uuid};
+use crate::facts::listed::PartitionName;
+use crate::facts::subject::Subject;
+use crate::remedies::candidates::{change, elected, guess, is_compared, is_new};
 
 /// What an active broker has answered for one replica, or why it has not answered at all.
 pub type Answer = Result<Result<LogEnd, NoLogEnd>, Arc<str>>;

@@ -1,6 +1,6 @@
 //! `kraftd elect`: the best replica of each offline partition, and the steps that elect it.
 //!
-//! The best replica equals each other one, or replaces it by a [proof](crate::types::proof).
+//! The best replica equals each other one, or replaces it by a [proof](kraftd_core::types::proof).
 //! Without such a replica, the operator chooses, or accepts a recommendation.
 //!
 //! ElectLeaders cannot name a replica: an unclean election takes the first one that runs. So the

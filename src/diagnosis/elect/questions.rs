@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::controller::safeguards::queried;
-use crate::image::FoundPartition;
-use crate::types::log_end::{LogEnd, QueriedPartition, Question};
-use crate::types::proof::damage;
+use kraftd_core::controller::safeguards::queried;
+use kraftd_core::image::FoundPartition;
+use kraftd_core::types::log_end::{LogEnd, QueriedPartition, Question};
+use kraftd_core::types::proof::damage;
 
 /// The first query to each replica.
 pub fn first_query(found: FoundPartition<'_>) -> QueriedPartition {

@@ -1,8 +1,9 @@
 //! A temporary order of replicas, and the way back.
 
-use crate::advice::facts::listed::PartitionName;
-use crate::image::Partition;
-use crate::types::Uuid;
+use kraftd_core::image::Partition;
+use kraftd_core::types::Uuid;
+
+use crate::facts::listed::PartitionName;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reorder {

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use kraftd_core::controller::partitions::replica::ReplicaPhase;
+use kraftd_core::image::BrokerPhase;
+use kraftd_core::keys::{DEMOTED, SICK_BROKERS, TRUSTED_DISKS};
+use kraftd_core::types::Json;
+use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, number};
+use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
+use kraftd_core::types::proof::Damage;
 use serde_json::{Value, json};
 
 use super::case::{Case, Obstacle, Outcome, Replica};
 use super::steps::Restored;
-use crate::controller::partitions::replica::ReplicaPhase;
-use crate::image::BrokerPhase;
-use crate::keys::{DEMOTED, SICK_BROKERS, TRUSTED_DISKS};
-use crate::types::Json;
-use crate::types::format::{EXAMPLES_MAX, count, examples, form, number};
-use crate::types::log_end::{LogEnd, NoLogEnd};
-use crate::types::proof::Damage;
 
 pub struct Report {
     pub cases: Vec<Case>,

@@ -1,12 +1,13 @@
 //! The order of the writes. Kafka's requests are unconditional, so each follows a fresh read.
 
+use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
+use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::types::{Failure, NodeId, PartitionId};
+
 use super::case::{Case, Outcome, wins};
 use super::reorder::Reorder;
-use crate::advice::facts::listed::PartitionName;
-use crate::advice::facts::quorum::QuorumView;
-use crate::controller::RECORDS_PER_OPERATION_MAX;
-use crate::image::{FoundPartition, Image};
-use crate::types::{Failure, NodeId, PartitionId};
+use crate::facts::listed::PartitionName;
+use crate::facts::quorum::QuorumView;
 
 /// The partitions of one request.
 const BATCH: usize = RECORDS_PER_OPERATION_MAX / 2;

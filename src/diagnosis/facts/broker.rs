@@ -3,11 +3,12 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use kraftd_core::records::readings::{Disk, Progress, Settings, Slowness, Stall};
+use kraftd_core::types::certificate::{EXPIRED, Handshake, Validity};
+use kraftd_core::types::reason::{CallStep, Reason};
+
 use super::fact::Fact;
 use super::settings::AUTHORIZER;
-use crate::records::readings::{Disk, Progress, Settings, Slowness, Stall};
-use crate::types::certificate::{EXPIRED, Handshake, Validity};
-use crate::types::reason::{CallStep, Reason};
 
 /// After a watch of this length, the rules for slow and stuck followers have their evidence.
 pub const WATCH_MS: u64 = 14_000;

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::image::Image;
+use kraftd_core::raft::DescribeQuorumResponse;
+use kraftd_core::types::format::count;
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{ErrorCode, HostPort};
+
 use super::fact::Fact;
 use super::voter::{Answer, VoterFacts};
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::image::Image;
-use crate::raft::DescribeQuorumResponse;
-use crate::types::format::count;
-use crate::types::reason::Reason;
-use crate::types::{ErrorCode, HostPort};
 
 #[derive(Clone, Debug, Default)]
 pub struct BrokerView {

@@ -4,22 +4,21 @@ use std::hash::Hash;
 
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
-
-use crate::image::Partition;
+use kraftd_core::image::Partition;
 
 /// With hundreds of brokers, nearly each partition has its own shape.
 pub(super) const SHAPES_MAX: usize = 20_000;
 
 /// Results for the partitions of one image. `Settings` is what the rule reads of their topic.
-pub(crate) struct ByShape<Settings, T>(IndexMap<([u32; 4], Settings), T, FixedState>);
+pub struct ByShape<Settings, T>(IndexMap<([u32; 4], Settings), T, FixedState>);
 
 impl<Settings: Hash + Eq, T> ByShape<Settings, T> {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self(IndexMap::default())
     }
 
     #[inline]
-    pub(crate) fn get(
+    pub fn get(
         &mut self,
         state: Partition<'_>,
         settings: Settings,

@@ -2,6 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::image::Image;
+use kraftd_core::records::readings::Disk;
+use kraftd_core::records::readings::Settings;
+use kraftd_core::types::report::Refusal;
+
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::fact::Fact;
 use super::members::Quorum;
@@ -11,11 +17,6 @@ use super::report;
 use super::settings::ControllerSettings;
 use super::source::Source;
 use super::voter::Answer;
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::image::Image;
-use crate::records::readings::Disk;
-use crate::records::readings::Settings;
-use crate::types::report::Refusal;
 
 #[derive(Clone, Debug, Default)]
 pub struct ClusterFacts {

@@ -1,7 +1,7 @@
 //! The states in which a partition needs attention.
 
-use crate::controller::configs::min_isr::MinIsr;
-use crate::image::Partition;
+use kraftd_core::controller::configs::min_isr::MinIsr;
+use kraftd_core::image::Partition;
 
 /// A state in which a partition needs attention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,17 +5,17 @@ use std::sync::{Arc, OnceLock};
 
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
+use kraftd_core::controller::configs::min_isr::{Defaults, MinIsr};
+use kraftd_core::image::diff::{TopicChange, TopicChangeKind};
+use kraftd_core::image::{Broker, Image, Partition, TopicRef, configs};
+use kraftd_core::types::Uuid;
+use kraftd_core::types::ids::DIR_MIGRATING;
 
 use super::by_shape::SHAPES_MAX;
 use super::condition::{ByCondition, Condition};
 use super::layout::{Layout, Weakness, Weaknesses};
 use super::listed::LISTED_MAX;
 use super::survey::{Scope, Survey};
-use crate::controller::configs::min_isr::{Defaults, MinIsr};
-use crate::image::diff::{TopicChange, TopicChangeKind};
-use crate::image::{Broker, Image, Partition, TopicRef, configs};
-use crate::types::Uuid;
-use crate::types::ids::DIR_MIGRATING;
 
 /// The counts of one image.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -315,12 +315,13 @@ fn count_state(partition: Partition<'_>, loads: &mut Loads, times: isize) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::controller::configs::min_isr::KEY as MIN_ISR;
-    use crate::records::{
+    use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+    use kraftd_core::records::{
         ConfigRecord, PartitionRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
     };
-    use crate::types::Offset;
+    use kraftd_core::types::Offset;
+
+    use super::*;
 
     const TOPIC_ID: Uuid = Uuid::from_u128(777);
 

@@ -1,8 +1,8 @@
 //! Keeps the digest of a node's committed topics, with the offsets for which it holds.
 
-use crate::image::{Image, TopicSet};
-use crate::node::Published;
-use crate::types::report::TopicDigest;
+use kraftd_core::image::{Image, TopicSet};
+use kraftd_core::node::Published;
+use kraftd_core::types::report::TopicDigest;
 
 #[derive(Default)]
 pub struct Digester {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::records::comparison::{Comparison, Doubt};
-use crate::types::{Timestamp, Uuid};
+use kraftd_core::records::comparison::{Comparison, Doubt};
+use kraftd_core::types::{Timestamp, Uuid};
 
 /// The comparisons in one topic that have ended in the same way.
 #[derive(Clone, Debug)]

@@ -1,6 +1,6 @@
 //! A fact that can be missing. An empty list could not tell "nothing is wrong" from "not asked".
 
-use crate::types::reason::Reason;
+use kraftd_core::types::reason::Reason;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fact<T> {

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
+use kraftd_core::controller::configs::min_isr::MinIsr;
+use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::stop::{allows_unclean, is_true};
+use kraftd_core::image::{Image, Partition, TopicRef};
 use smallvec::SmallVec;
-
-use crate::controller::configs::min_isr::MinIsr;
-use crate::controller::partitions::election::UNCLEAN;
-use crate::controller::partitions::stop::{allows_unclean, is_true};
-use crate::image::{Image, Partition, TopicRef};
 
 /// All consumer groups or transactions depend on these.
 pub(crate) const INTERNAL: [&str; 2] = ["__consumer_offsets", TRANSACTIONS];

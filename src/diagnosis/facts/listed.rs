@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use kraftd_core::image::{FoundPartition, Image, TopicRef};
+use kraftd_core::types::format::{EXAMPLES_MAX, examples};
+use kraftd_core::types::{Json, PartitionId};
 use smallvec::SmallVec;
-
-use crate::image::{FoundPartition, Image, TopicRef};
-use crate::types::format::{EXAMPLES_MAX, examples};
-use crate::types::{Json, PartitionId};
 
 /// The length of lists, unless all entries are requested.
 pub(crate) const LISTED_MAX: usize = 100;
@@ -34,7 +33,7 @@ impl fmt::Display for PartitionName {
 }
 
 /// Whether a topic belongs to Kafka or a tool. Lists have such topics after those of the users.
-pub(crate) fn is_internal(topic: &str) -> bool {
+pub fn is_internal(topic: &str) -> bool {
     topic.starts_with("__")
 }
 
@@ -55,7 +54,7 @@ pub struct Listed {
 impl Listed {
     /// Partitions may come in any order: a visit in the order of storage is several times faster
     /// than one by name.
-    pub(crate) fn add(&mut self, limit: usize, found: FoundPartition<'_>) {
+    pub fn add(&mut self, limit: usize, found: FoundPartition<'_>) {
         self.count += 1;
         self.is_cut = self.count > limit;
         let (name, index) = (found.topic.name(), found.index.0);
@@ -92,7 +91,7 @@ impl Listed {
     }
 
     /// The listed partitions that `image` has.
-    pub(crate) fn find_in<'a>(&self, image: &'a Image) -> impl Iterator<Item = FoundPartition<'a>> {
+    pub fn find_in<'a>(&self, image: &'a Image) -> impl Iterator<Item = FoundPartition<'a>> {
         self.indexes.iter().flat_map(|(key, indexes)| {
             let topic = image.topic_by_name(&key.name);
             indexes

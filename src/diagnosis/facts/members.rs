@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::node::Replica;
+use kraftd_core::raft::{DescribeQuorumResponse, OwnView, ReplicaState, RoleName, VoterView};
+use kraftd_core::types::HostPort;
+use kraftd_core::types::features::{METADATA_VERSION, MetadataVersion};
+use kraftd_core::types::report::Refusal;
+use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid, majority};
+
 use super::quorum::{Member, QuorumView};
 use super::voter::{Answer, VoterFacts, Way, address_of};
-use crate::node::Replica;
-use crate::raft::{DescribeQuorumResponse, OwnView, ReplicaState, RoleName, VoterView};
-use crate::types::HostPort;
-use crate::types::features::{METADATA_VERSION, MetadataVersion};
-use crate::types::report::Refusal;
-use crate::types::{Epoch, NodeId, Offset, Timestamp, Uuid, majority};
 
 pub struct Quorum<'a> {
     pub answers: &'a [Answer],

@@ -2,7 +2,7 @@
 
 pub mod broker;
 pub mod broker_view;
-pub(crate) mod by_shape;
+pub mod by_shape;
 pub(super) mod cluster;
 pub(super) mod condition;
 pub(super) mod counts;

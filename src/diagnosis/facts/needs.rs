@@ -2,6 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::controller::safeguards::Action;
+use kraftd_core::types::SecurityProtocol;
+use kraftd_core::types::format::count;
+use kraftd_core::types::reason::{Reason, Right};
+
 use super::broker::BrokerFacts;
 use super::broker_view::BrokerView;
 use super::meter::{BROKERS_MIN, OFFSETS_TOPIC};
@@ -9,10 +14,6 @@ use super::source::SourceKind;
 use super::subject::Subject;
 use super::survey::Scope;
 use super::voter::VoterFacts;
-use crate::controller::safeguards::Action;
-use crate::types::SecurityProtocol;
-use crate::types::format::count;
-use crate::types::reason::{Reason, Right};
 
 macro_rules! needs {
     ($($need:ident $title:literal)*) => {

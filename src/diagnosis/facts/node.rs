@@ -4,17 +4,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kraftd_core::image::Image;
+use kraftd_core::node::{Connection, Replica, Status};
+use kraftd_core::types::features::METADATA_VERSION;
+use kraftd_core::types::format::age_ms;
+use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
+use kraftd_core::types::report::{NodeReport, Refusal};
+use kraftd_core::types::silence::BROKER_SILENT_MS;
+use kraftd_core::types::{Epoch, HostPort, NodeId, Timestamp};
+
 use super::quorum::{Contact, QuorumView};
 use super::voter::{Answer, VoterFacts, Way};
-use crate::advice::health::{self, Applied};
-use crate::image::Image;
-use crate::node::{Connection, Replica, Status};
-use crate::types::features::METADATA_VERSION;
-use crate::types::format::age_ms;
-use crate::types::reason::{CallStep, FailedCall, Reason};
-use crate::types::report::{NodeReport, Refusal};
-use crate::types::silence::BROKER_SILENT_MS;
-use crate::types::{Epoch, HostPort, NodeId, Timestamp};
+use crate::health::{self, Applied};
 
 /// The node that makes the diagnosis.
 #[derive(Clone, Debug)]

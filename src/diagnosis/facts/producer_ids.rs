@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::types::Timestamp;
-use crate::types::format::age_ms;
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::format::age_ms;
 
 const BLOCK_SIZE: u64 = 1_000;
 const BLOCKS_MAX: usize = 8_192;

@@ -1,11 +1,12 @@
 //! The progress of followers in words, which `status`, `can-stop` and the page share.
 
+use kraftd_core::image::Image;
+use kraftd_core::records::readings::Progress;
+use kraftd_core::types::NodeId;
+use kraftd_core::types::format::{count, span};
+
 use super::cluster::ClusterFacts;
 use super::meter::STUCK_MS;
-use crate::image::Image;
-use crate::records::readings::Progress;
-use crate::types::NodeId;
-use crate::types::format::{count, span};
 
 impl ClusterFacts {
     /// Of the lagging replicas of a broker, or with `is_move` of its new ones.

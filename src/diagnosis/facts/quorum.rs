@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::controller::partitions::rules::Rules;
-use crate::controller::safeguards::{Action, FileValues, Policy};
-use crate::image::{Broker, Image};
-use crate::node::Replica;
-use crate::types::format::age_ms;
-use crate::types::protection::Standing;
-use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{
+use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::safeguards::{Action, FileValues, Policy};
+use kraftd_core::image::{Broker, Image};
+use kraftd_core::node::Replica;
+use kraftd_core::types::format::age_ms;
+use kraftd_core::types::protection::Standing;
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_core::types::{
     BrokerNote, Diagnosis, NodeId, Note, NoteKind, Offset, ReplicaKey, Timestamp, majority,
 };
 
@@ -108,7 +108,7 @@ pub struct QuorumView {
     /// What each kraftd controller has reported of itself.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
     /// Nodes that have not shown since a question that they run; see
-    /// [`crate::advice::stop::Proof`].
+    /// [`crate::stop::Proof`].
     pub unproven: BTreeSet<NodeId>,
     /// Whether the leader has just listed all observers that have fetched from it.
     pub is_whole: bool,

@@ -1,13 +1,14 @@
 //! The facts about brokers as a controller sends them to commands, followers and observers.
 
 use bytes::Bytes;
+use kraftd_core::records::readings::{Coverage, CutOff, Disk, Gap, Readings};
+use kraftd_core::types::certificate::Validity;
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{NodeId, Timestamp};
 
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::fact::Fact;
-use crate::records::readings::{Coverage, CutOff, Disk, Gap, Readings};
-use crate::types::certificate::Validity;
-use crate::types::reason::Reason;
-use crate::types::{NodeId, Timestamp};
+use super::meter::Urgency as _;
 
 /// Half of what a node's own view may have.
 const BYTES_MAX: usize = 64 * 1024;

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use kraftd_core::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
+use kraftd_core::image::replayer::{Admission, OnFault, Replayer, Visitor};
+use kraftd_core::image::{FoundPartition, Image, Partition, TopicRef, configs};
+use kraftd_core::records::Record;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Epoch, NodeId, Offset, PartitionId, Timestamp};
+
 use super::condition::Condition;
-use crate::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
-use crate::image::replayer::{Admission, OnFault, Replayer, Visitor};
-use crate::image::{FoundPartition, Image, Partition, TopicRef, configs};
-use crate::records::Record;
-use crate::records::batch::Batch;
-use crate::types::{Epoch, NodeId, Offset, PartitionId, Timestamp};
 
 const POINTS_MAX: usize = 4_096;
 /// Outages that have ended.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::controller::partitions::election::UNCLEAN;
-use crate::keys;
-use crate::records::readings::{Overridden, Setting, Settings};
-use crate::types::layers::{Layer, Layers, Place};
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::keys;
+use kraftd_core::records::readings::{Overridden, Setting, Settings};
+use kraftd_core::types::layers::{Layer, Layers, Place};
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
 pub const TRANSACTION_LIMIT: &str = "transaction.max.timeout.ms";
@@ -84,40 +84,33 @@ fn cut(value: &str) -> String {
     value.trim().chars().take(VALUE_CHARS_MAX).collect()
 }
 
-impl Settings {
-    /// Keeps the part of a broker's description that checks read.
-    pub fn of(described: &Layers) -> Self {
-        let own = [MIN_ISR, HEARTBEAT, OFFSETS_REPLICAS, TRANSACTION_LIMIT]
-            .into_iter()
-            .chain(REPLICATION);
-        let values = compared_keys().chain(own).filter_map(|key| {
-            let first = described.get(key)?.first();
-            Some(Setting {
-                key: key.to_owned(),
-                value: first.map(|layer| cut(&layer.value)).unwrap_or_default(),
-                is_in_file: first.is_some_and(|layer| layer.place == Place::File),
-                ..Setting::default()
-            })
-        });
-        let lines = described.values().filter_map(|layers| overridden(layers));
-        Self {
-            values: values.collect(),
-            overridden: lines.take(OVERRIDDEN_MAX).collect(),
-            ..Self::default()
-        }
+/// Keeps the part of a broker's description that checks read.
+pub fn of_broker(described: &Layers) -> Settings {
+    let own = [MIN_ISR, HEARTBEAT, OFFSETS_REPLICAS, TRANSACTION_LIMIT]
+        .into_iter()
+        .chain(REPLICATION);
+    let values = compared_keys().chain(own).filter_map(|key| {
+        let first = described.get(key)?.first();
+        Some(Setting {
+            key: key.to_owned(),
+            value: first.map(|layer| cut(&layer.value)).unwrap_or_default(),
+            is_in_file: first.is_some_and(|layer| layer.place == Place::File),
+            ..Setting::default()
+        })
+    });
+    let lines = described.values().filter_map(|layers| overridden(layers));
+    Settings {
+        values: values.collect(),
+        overridden: lines.take(OVERRIDDEN_MAX).collect(),
+        ..Settings::default()
     }
+}
 
-    pub fn replication_listener(&self) -> Option<&str> {
-        REPLICATION
-            .iter()
-            .filter_map(|key| self.get(key))
-            .find(|name| !name.is_empty())
-    }
-
-    /// The value in effect: empty if the key is not set, and `None` if the broker hides the key.
-    pub fn get(&self, key: &str) -> Option<&str> {
-        Some(&self.values.iter().find(|setting| setting.key == key)?.value)
-    }
+pub fn replication_listener(settings: &Settings) -> Option<&str> {
+    REPLICATION
+        .iter()
+        .filter_map(|key| settings.get(key))
+        .find(|name| !name.is_empty())
 }
 
 /// The key and the value with which a broker finds the controllers.

@@ -1,10 +1,11 @@
 //! Where the metadata of a diagnosis comes from.
 
+use kraftd_core::types::format::{clock, number};
+use kraftd_core::types::stray::Stray;
+use kraftd_core::types::{Failure, Timestamp};
+
 use super::broker_view::BrokerView;
-use crate::advice::health::Applied;
-use crate::types::format::{clock, number};
-use crate::types::stray::Stray;
-use crate::types::{Failure, Timestamp};
+use crate::health::Applied;
 
 #[derive(Clone, Debug, Default)]
 pub struct Source {

@@ -2,15 +2,16 @@
 
 use std::borrow::Cow;
 
+use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::types::format::{EXAMPLES_MAX, age_ms, examples};
+use kraftd_core::types::{NodeId, NoteKind, Timestamp};
+
 use super::cluster::ClusterFacts;
 use super::counts::Counts;
 use super::listed::{LISTED_MAX, Listed};
 use super::quorum::QuorumView;
 use super::survey::{Scope, Survey};
 use super::timeline::{BrokerEvent, Timeline};
-use crate::image::{FoundPartition, Image};
-use crate::types::format::{EXAMPLES_MAX, age_ms, examples};
-use crate::types::{NodeId, NoteKind, Timestamp};
 
 /// A broker that is fenced for this long was probably retired.
 const RETIRED_MS: u64 = 3_600_000;
@@ -52,7 +53,7 @@ impl<'a> Subject<'a> {
             _ if !self.facts.source.has_metadata() => None,
             Scope::Topic(name) if self.image().topic_by_name(name).is_none() => Some(format!(
                 "There is no topic '{}'; `kraftd history` shows whether it was deleted.",
-                crate::types::quote(name)
+                kraftd_core::types::quote(name)
             )),
             Scope::Broker(id) if !is_known(id) => Some(format!(
                 "Broker {id} is not registered and has no replicas."

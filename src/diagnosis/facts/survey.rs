@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::controller::configs::min_isr::{Defaults, MinIsr};
+use kraftd_core::controller::partitions::replica::ReplicaPhase;
+use kraftd_core::image::{FoundPartition, Image, Partition};
 use smallvec::{SmallVec, smallvec};
 
 use super::by_shape::ByShape;
 use super::condition::Condition;
 use super::listed::Listed;
-use crate::controller::configs::min_isr::{Defaults, MinIsr};
-use crate::controller::partitions::replica::ReplicaPhase;
-use crate::image::{FoundPartition, Image, Partition};
 
 /// The part of the cluster that is checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -5,22 +5,22 @@ use std::hash::Hash;
 
 use foldhash::quality::FixedState;
 use indexmap::IndexMap;
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
+use kraftd_core::image::configs;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::comparison::Comparison;
+use kraftd_core::records::rescue::Rescue;
+use kraftd_core::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
+use kraftd_core::types::format::clock;
+use kraftd_core::types::ids::is_reserved;
+use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use smallvec::SmallVec;
 
 use super::endings::Endings;
 use super::isr_order::IsrOrder;
 use super::layout::INTERNAL;
 use super::producer_ids::Blocks;
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
-use crate::image::configs;
-use crate::records::batch::Batch;
-use crate::records::comparison::Comparison;
-use crate::records::rescue::Rescue;
-use crate::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
-use crate::types::format::clock;
-use crate::types::ids::is_reserved;
-use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// The longest start of a broker.
 const START_MS: u64 = 3_600_000;

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::raft::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, VoterView};
+use kraftd_core::types::reason::{FailedCall, Reason, Right};
+use kraftd_core::types::{ErrorCode, HostPort, NodeId};
+
 use super::settings::ControllerSettings;
-use crate::raft::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, VoterView};
-use crate::types::reason::{FailedCall, Reason, Right};
-use crate::types::{ErrorCode, HostPort, NodeId};
 
 /// The result for one address.
 #[derive(Clone, Debug)]

@@ -11,19 +11,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use foldhash::fast::FixedState;
 use indexmap::IndexSet;
+use kraftd_core::controller::configs::min_isr::Defaults;
+use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::image::{Broker, FoundPartition, Image};
+use kraftd_core::keys::{BROKER_PARTITIONS_MAX, DISK_WARN};
+use kraftd_core::types::format::{bytes, count};
+use kraftd_core::types::{Failure, NodeId};
 use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};
 pub use self::space::Space;
 use super::facts::listed::{LISTED_MAX, Listed, PartitionName};
 use super::facts::subject::brokers_have;
-use crate::advice::facts::quorum::QuorumView;
-use crate::controller::configs::min_isr::Defaults;
-use crate::controller::safeguards::Policy;
-use crate::image::{Broker, FoundPartition, Image};
-use crate::keys::{BROKER_PARTITIONS_MAX, DISK_WARN};
-use crate::types::format::{bytes, count};
-use crate::types::{Failure, NodeId};
+use crate::facts::quorum::QuorumView;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Goal<'a> {

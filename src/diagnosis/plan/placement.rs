@@ -3,9 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use kraftd_core::types::SplitMix;
 use smallvec::SmallVec;
-
-use crate::types::SplitMix;
 
 /// So many changed partitions are skipped in the search for an unchanged one.
 const PASSED_MAX: usize = 32;

@@ -10,10 +10,10 @@
 use std::iter::successors;
 use std::mem::replace;
 
+use kraftd_core::types::SplitMix;
 use smallvec::SmallVec;
 
 use super::placement::Placement;
-use crate::types::SplitMix;
 
 /// The exchanges that one round tries, and all rounds. A large plan ends before the best result.
 const ROUND_TRIES: usize = 2_000_000;

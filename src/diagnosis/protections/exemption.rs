@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::controller::Settings;
-use crate::controller::safeguards::exempting_partitions;
-use crate::image::Image;
-use crate::types::format::{form, list};
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::safeguards::exempting_partitions;
+use kraftd_core::image::Image;
+use kraftd_core::types::format::{form, list};
 
 /// So many ids fit into a controller's report.
 const NAMED_MAX: usize = 100;

@@ -2,23 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::exemption::Exemption;
-use super::rights::{self, Doubts, Rights};
-use crate::advice::facts::subject;
-use crate::controller::levels::metadata_version;
-use crate::controller::partitions::election::UNCLEAN;
-use crate::controller::safeguards::{Action, Policy};
-use crate::controller::security::authorize::AuthorizerRules;
-use crate::image::Image;
-use crate::keys::{
+use kraftd_core::controller::levels::metadata_version;
+use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::safeguards::{Action, Policy};
+use kraftd_core::controller::security::authorize::AuthorizerRules;
+use kraftd_core::image::Image;
+use kraftd_core::keys::{
     BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTED_TOPICS,
     PROTECTIONS, SHUTDOWN_GUARD, SICK_ACTION, TRUSTED_DISKS,
 };
-use crate::types::format::{examples, form};
-use crate::types::ids::DIR_MIGRATING;
-use crate::types::log_end::QueryFailure;
-use crate::types::protection::{Force, Obstacle, Protection, Standing, Trial};
-use crate::types::quote;
+use kraftd_core::types::format::{examples, form};
+use kraftd_core::types::ids::DIR_MIGRATING;
+use kraftd_core::types::log_end::QueryFailure;
+use kraftd_core::types::protection::{Force, Obstacle, Protection, Standing, Trial};
+use kraftd_core::types::quote;
+
+use super::exemption::Exemption;
+use super::rights::{self, Doubts, Rights};
+use crate::facts::subject;
 
 /// The brokers with replicas whose disk the controller could not recognize. Reads all partitions.
 pub fn without_directory_ids(image: &Image) -> Vec<i32> {

@@ -7,15 +7,15 @@ pub mod rights;
 
 use std::collections::BTreeMap;
 
+use kraftd_core::types::NodeId;
+use kraftd_core::types::format::{form, list};
+use kraftd_core::types::protection::{Force, Protection, Standing};
 use serde_json::{Value, json};
 
 use super::checks::table::Check;
 use super::facts::quorum::QuorumView;
 use super::facts::subject::Subject;
 use super::finding::Finding;
-use crate::types::NodeId;
-use crate::types::format::{form, list};
-use crate::types::protection::{Force, Protection, Standing};
 
 const SWITCH: &str = "Switch it to kraftd: see docs/guide/switch.md";
 

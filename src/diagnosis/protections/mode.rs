@@ -2,11 +2,12 @@
 
 use std::fmt;
 
-use crate::advice::facts::subject::Subject;
-use crate::keys::{PROTECTIONS, TRUSTED_DISKS};
-use crate::types::format::list;
-use crate::types::protection::{Force, Protection};
-use crate::types::quote;
+use kraftd_core::keys::{PROTECTIONS, TRUSTED_DISKS};
+use kraftd_core::types::format::list;
+use kraftd_core::types::protection::{Force, Protection};
+use kraftd_core::types::quote;
+
+use crate::facts::subject::Subject;
 
 pub struct JavaMode {
     /// The keys that override the mode, with their values.

@@ -8,16 +8,17 @@ use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use crate::advice::access::describe;
-use crate::controller::safeguards::queried;
-use crate::controller::security::authorize::{
+use kraftd_core::controller::safeguards::queried;
+use kraftd_core::controller::security::authorize::{
     ALLOW, AuthorizerRules, Operation, Reason, Resource, WILDCARD, decide,
 };
-use crate::image::{Acl, Acls, Broker, Image, ScanPosition};
-use crate::types::log_end::Question;
-use crate::types::protection::{Sample, Terms, Trial};
-use crate::types::shell::word;
-use crate::types::{Offset, Principal};
+use kraftd_core::image::{Acl, Acls, Broker, Image, ScanPosition};
+use kraftd_core::types::log_end::Question;
+use kraftd_core::types::protection::{Sample, Terms, Trial};
+use kraftd_core::types::shell::word;
+use kraftd_core::types::{Offset, Principal};
+
+use crate::access::describe;
 
 /// A trial reads so many topics, from among the first partitions that the broker leads.
 const TOPICS_TRIED: usize = 8;

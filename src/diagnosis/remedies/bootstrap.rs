@@ -1,12 +1,12 @@
 //! The address and the login in a printed command.
 
-use crate::controller::safeguards::Policy;
-use crate::image::Image;
-use crate::node::Replica;
-use crate::records::Endpoint;
-use crate::types::SecurityProtocol;
-use crate::types::features::METADATA_VERSION;
-use crate::types::shell::CommandLine;
+use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::image::Image;
+use kraftd_core::node::Replica;
+use kraftd_core::records::Endpoint;
+use kraftd_core::types::SecurityProtocol;
+use kraftd_core::types::features::METADATA_VERSION;
+use kraftd_core::types::shell::CommandLine;
 
 /// metadata.version 4.2-IV0.
 const KAFKA_4_2: i16 = 28;

@@ -1,14 +1,15 @@
 //! Which replica of a partition without a leader the controller elects, and which one seems best.
 
-use crate::advice::facts::isr_order::IsrOrder;
-use crate::advice::facts::subject::Subject;
-use crate::controller::partitions::election::Election;
-use crate::controller::partitions::partition_change::Change;
-use crate::controller::partitions::rules::Rules;
-use crate::controller::partitions::stop::allows_unclean;
-use crate::image::{FoundPartition, Image};
-use crate::records::Record;
-use crate::types::{Note, NoteKind};
+use kraftd_core::controller::partitions::election::Election;
+use kraftd_core::controller::partitions::partition_change::Change;
+use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::partitions::stop::allows_unclean;
+use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::records::Record;
+use kraftd_core::types::{Note, NoteKind};
+
+use crate::facts::isr_order::IsrOrder;
+use crate::facts::subject::Subject;
 
 /// No minimum is reached, so the eligible replicas stay as they are.
 pub(crate) fn change<'a>(rules: Rules<'a>, found: FoundPartition<'a>) -> Change<'a> {

@@ -2,18 +2,18 @@
 
 use std::fmt::Write as _;
 
+use kraftd_core::controller::configs::own::APART;
+use kraftd_core::controller::configs::releases::has_kafka_3;
+use kraftd_core::controller::security::authorize::{
+    operation_name, pattern_name, permission_name, resource_name,
+};
+use kraftd_core::image::{Acl, ConfigResource, QuotaEntity, configs};
+use kraftd_core::types::shell::{CommandLine, replace_voter_commands};
+use kraftd_core::types::{NodeId, OneLine, PartitionId};
 use serde_json::{Value, json};
 
 use super::{Action, Bootstrap, Remedy};
-use crate::advice::facts::listed::PartitionName;
-use crate::controller::configs::own::APART;
-use crate::controller::configs::releases::has_kafka_3;
-use crate::controller::security::authorize::{
-    operation_name, pattern_name, permission_name, resource_name,
-};
-use crate::image::{Acl, ConfigResource, QuotaEntity, configs};
-use crate::types::shell::{CommandLine, replace_voter_commands};
-use crate::types::{NodeId, OneLine, PartitionId};
+use crate::facts::listed::PartitionName;
 
 type Result<T> = std::result::Result<T, &'static str>;
 

@@ -2,20 +2,21 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::controller::partitions::election::Election;
+use kraftd_core::controller::partitions::replica::ReplicaPhase;
+use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::partitions::stop::allows_unclean;
+use kraftd_core::image::{BrokerPhase, FoundPartition, Partition};
+use kraftd_core::types::{NodeId, NoteKind};
+
 use super::candidates::{change, elected, guess, is_compared, is_new, numbers};
-use crate::advice::facts::condition::Condition;
-use crate::advice::facts::counts::Load;
-use crate::advice::facts::listed::{Listed, PartitionName};
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::Scope;
-use crate::advice::facts::timeline::{BrokerEvent, Since};
-use crate::advice::remedies::{Action, MayLose, Remedy};
-use crate::controller::partitions::election::Election;
-use crate::controller::partitions::replica::ReplicaPhase;
-use crate::controller::partitions::rules::Rules;
-use crate::controller::partitions::stop::allows_unclean;
-use crate::image::{BrokerPhase, FoundPartition, Partition};
-use crate::types::{NodeId, NoteKind};
+use crate::facts::condition::Condition;
+use crate::facts::counts::Load;
+use crate::facts::listed::{Listed, PartitionName};
+use crate::facts::subject::Subject;
+use crate::facts::survey::Scope;
+use crate::facts::timeline::{BrokerEvent, Since};
+use crate::remedies::{Action, MayLose, Remedy};
 
 /// An event of a broker this close to a change of its partition counts as the cause.
 const NEIGHBOUR_MS: u64 = 2_000;

@@ -7,14 +7,14 @@ pub mod explain;
 pub mod premise;
 mod shared;
 
-use crate::advice::facts::listed::PartitionName;
-use crate::image::{Acl, ConfigResource, QuotaEntity};
-use crate::types::split::Choice;
-use crate::types::{NodeId, ReplicaKey};
+use kraftd_core::image::{Acl, ConfigResource, QuotaEntity};
+use kraftd_core::types::split::Choice;
+use kraftd_core::types::{NodeId, ReplicaKey};
 
 pub use self::bootstrap::{Bootstrap, Connection, Login};
 pub use self::commands::{commands, is_plain};
 pub use self::shared::Shared;
+use crate::facts::listed::PartitionName;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remedy {

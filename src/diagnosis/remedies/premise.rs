@@ -1,10 +1,11 @@
 //! What must be true for an action to help. kraftd advises no action against its own observations.
 
+use kraftd_core::types::format::age_ms;
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_core::types::{NodeId, NoteKind};
+
 use super::Action;
-use crate::advice::facts::subject::Subject;
-use crate::types::format::age_ms;
-use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{NodeId, NoteKind};
+use crate::facts::subject::Subject;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Premise {

@@ -1,8 +1,9 @@
 //! One command in place of the same remedy for each partition of a topic.
 
+use kraftd_core::types::format::{count, examples};
+
 use super::{Action, Bootstrap, MayLose, Remedy};
-use crate::advice::facts::listed::PartitionName;
-use crate::types::format::{count, examples};
+use crate::facts::listed::PartitionName;
 
 /// The partitions of one run of a tool, well below the records that one request may write.
 const BATCH: usize = 1_000;

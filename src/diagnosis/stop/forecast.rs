@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use foldhash::quality::FixedState;
 use indexmap::IndexSet;
+use kraftd_core::controller::configs::min_isr::Defaults;
+use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::partitions::stop::{Effect, Outcome, State, Stop, allows_unclean};
+use kraftd_core::image::{FoundPartition, TopicRef};
+use kraftd_core::types::Diagnosis;
 
-use crate::advice::facts::by_shape::ByShape;
-use crate::advice::facts::listed::Listed;
-use crate::controller::configs::min_isr::Defaults;
-use crate::controller::partitions::rules::Rules;
-use crate::controller::partitions::stop::{Effect, Outcome, State, Stop, allows_unclean};
-use crate::image::{FoundPartition, TopicRef};
-use crate::types::Diagnosis;
+use crate::facts::by_shape::ByShape;
+use crate::facts::listed::Listed;
 
 /// The outcomes in their order, with their keys in JSON.
 pub(super) const OUTCOMES: [(Outcome, &str); 5] = [

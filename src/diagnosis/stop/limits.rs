@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::NodeId;
+
 use super::question::{Evidence, Reply};
 use super::text::Objection;
-use crate::types::NodeId;
 
 /// The forecast must have seen all replicas of the nodes, and the settings of their topics.
 pub(super) fn objection(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option<Objection> {

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use crate::advice::facts::quorum::QuorumView;
-use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{NodeId, NoteKind};
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_core::types::{NodeId, NoteKind};
+
+use crate::facts::quorum::QuorumView;
 
 /// A running replica fetches every 500 ms. A restarted JVM needs about this long for its first
 /// fetch.
@@ -81,7 +82,7 @@ impl Proof {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::advice::facts::quorum::Member;
+    use crate::facts::quorum::Member;
 
     /// The first replica leads; each has an offset and the age of its fetch.
     fn report(leader: i32, replicas: &[(i64, u64)]) -> QuorumView {

@@ -1,9 +1,10 @@
 //! The input of `can-stop`, and the first word of its answer.
 
-use crate::advice::facts::cluster::ClusterFacts;
-use crate::advice::facts::quorum::QuorumView;
-use crate::image::Image;
-use crate::types::Offset;
+use kraftd_core::image::Image;
+use kraftd_core::types::Offset;
+
+use crate::facts::cluster::ClusterFacts;
+use crate::facts::quorum::QuorumView;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reply {

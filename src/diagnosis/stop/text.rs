@@ -2,25 +2,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::controller::partitions::stop::Outcome;
+use kraftd_core::image::BrokerPhase;
+use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{Illness, NodeId, NoteKind, Timestamp, majority};
+
 use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
-use crate::advice::checks::outages::forecasts;
-use crate::advice::checks::second_process;
-use crate::advice::checks::topics::STATE_MIN_ISR;
-use crate::advice::facts::condition::Condition;
-use crate::advice::facts::counts::Counts;
-use crate::advice::facts::layout::Weakness;
-use crate::advice::facts::listed::Listed;
-use crate::advice::facts::progress;
-use crate::advice::facts::quorum::QuorumView;
-use crate::advice::facts::subject::{Subject, brokers_have};
-use crate::advice::facts::survey::Scope;
-use crate::advice::facts::timeline::Timeline;
-use crate::controller::partitions::stop::Outcome;
-use crate::image::BrokerPhase;
-use crate::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
-use crate::types::reason::Reason;
-use crate::types::{Illness, NodeId, NoteKind, Timestamp, majority};
+use crate::checks::outages::forecasts;
+use crate::checks::second_process;
+use crate::checks::topics::STATE_MIN_ISR;
+use crate::facts::condition::Condition;
+use crate::facts::counts::Counts;
+use crate::facts::layout::Weakness;
+use crate::facts::listed::Listed;
+use crate::facts::progress;
+use crate::facts::quorum::QuorumView;
+use crate::facts::subject::{Subject, brokers_have};
+use crate::facts::survey::Scope;
+use crate::facts::timeline::Timeline;
 
 const ALLOW: &str = "To accept that, pass --allow-unavoidable.";
 

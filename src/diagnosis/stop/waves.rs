@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::advice::facts::quorum::QuorumView;
-use crate::image::Image;
-use crate::types::NodeId;
+use kraftd_core::image::Image;
+use kraftd_core::types::NodeId;
+
+use crate::facts::quorum::QuorumView;
 
 /// A wave has at most `max` nodes, one replica of each partition and one voter. The wave of the
 /// quorum's leader is the last. Fenced brokers are left out unless they are voters.

@@ -1,7 +1,8 @@
 //! Findings that do not change the verdict.
 
+use kraftd_core::types::{BrokerNote, NoteKind};
+
 use super::*;
-use crate::types::{BrokerNote, NoteKind};
 
 const NOTHING: [&str; 0] = [];
 
@@ -66,7 +67,7 @@ fn names_are_quoted_and_internal_topics_come_first() {
 
 #[test]
 fn unclean_election_names_the_early_fencing_only_where_it_is_on() {
-    let key = crate::keys::CRASH_DETECTION;
+    let key = kraftd_core::keys::CRASH_DETECTION;
     let names_key = |cluster: &Cluster| cluster.finding("unclean-election").advice.contains(key);
     let mut cluster = Cluster::new("--");
     cluster.topic("t", &[&[1, 2]]);

@@ -1,9 +1,10 @@
 //! What kraftd has observed outranks what it infers.
 
+use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
+
 use super::*;
-use crate::advice::facts::broker::{BrokerFacts, Replication};
-use crate::advice::remedies::Action;
-use crate::types::reason::{CallStep, FailedCall, Reason};
+use crate::facts::broker::{BrokerFacts, Replication};
+use crate::remedies::Action;
 
 fn three_brokers() -> Cluster {
     let mut cluster = Cluster::new("---");
@@ -132,11 +133,11 @@ fn flood_stays_the_possible_cause_of_a_death() {
 fn topic_that_came_and_went_ends_the_range_of_a_digest() {
     let (mut cluster, mut digester) = (three_brokers(), facts::digest::Digester::default());
     let mut digest = |cluster: &Cluster| {
-        let published = crate::node::Published {
+        let published = kraftd_core::node::Published {
             image: cluster.image.clone(),
             end: cluster.end,
             is_current: true,
-            ..crate::node::Published::nothing()
+            ..kraftd_core::node::Published::nothing()
         };
         digester.follow(&published).unwrap()
     };

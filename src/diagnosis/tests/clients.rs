@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::certificate::{Handshake, Validity};
+use kraftd_core::types::layers::{Layer, Place};
+use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
+use kraftd_core::types::{ErrorCode, Instant};
+
 use super::*;
-use crate::advice::facts::meter::Meter;
-use crate::advice::facts::meter::job::{Ends, Outcome, Pace, Stability, Task};
-use crate::advice::facts::settings::TRANSACTION_LIMIT;
-use crate::types::certificate::{Handshake, Validity};
-use crate::types::layers::{Layer, Place};
-use crate::types::reason::{CallStep, FailedCall, Reason};
-use crate::types::{ErrorCode, Instant};
+use crate::facts::meter::Meter;
+use crate::facts::meter::job::{Ends, Outcome, Pace, Stability, Task};
+use crate::facts::settings::TRANSACTION_LIMIT;
 
 /// The answers of the broker in a given second.
 struct Model {

@@ -1,10 +1,11 @@
 //! How comparisons have ended, and for whom they wait.
 
+use kraftd_core::records::comparison::Standing::{self, *};
+use kraftd_core::records::comparison::{Compared, Comparison};
+use kraftd_core::types::{BrokerNote, NodeId, Note, NoteKind, PartitionId};
+
 use super::Cluster;
-use crate::advice::Scope;
-use crate::records::comparison::Standing::{self, *};
-use crate::records::comparison::{Comparison, tests::sample};
-use crate::types::{BrokerNote, NodeId, Note, NoteKind, PartitionId};
+use crate::Scope;
 
 fn cluster() -> Cluster {
     let mut cluster = Cluster::new("---");
@@ -14,10 +15,16 @@ fn cluster() -> Cluster {
 
 impl Cluster {
     fn compare(&mut self, partition: i32, standings: [Standing; 3]) {
+        let replicas = (1..).zip(standings).map(|(broker, standing)| Compared {
+            broker,
+            end: (!matches!(standing, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),
+            standing,
+        });
         let ended = Comparison {
             topic_id: self.image.topic_by_name("t").unwrap().id(),
             partition,
-            ..sample(&standings)
+            leader: 1,
+            replicas: replicas.collect(),
         };
         self.add(ended.record(None));
         self.change("t", |change| {

@@ -1,13 +1,14 @@
 //! `kraftd elect` against a controller that compares nothing, and the advice that leads to it.
 
+use kraftd_core::controller::partitions::election::Election;
+use kraftd_core::image::FoundPartition;
+use kraftd_core::types::log_end::{Details, LogEnd, NoLogEnd};
+use kraftd_core::types::{BrokerNote, Failure, Note, NoteKind, PartitionId};
+
 use super::*;
-use crate::advice::elect::*;
-use crate::advice::remedies::candidates::change;
-use crate::advice::remedies::{Action, MayLose};
-use crate::controller::partitions::election::Election;
-use crate::image::FoundPartition;
-use crate::types::log_end::{Details, LogEnd, NoLogEnd};
-use crate::types::{BrokerNote, Failure, Note, NoteKind, PartitionId};
+use crate::elect::*;
+use crate::remedies::candidates::change;
+use crate::remedies::{Action, MayLose};
 
 const ALL_FLAGS: Options = Options {
     allows_unanswered: true,
@@ -366,7 +367,7 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
         })
     };
     let demote: Event = |it| it.demote_in_file(3);
-    let list: Event = |it| it.set(configs::BROKER, "", crate::keys::SICK_BROKERS, "3");
+    let list: Event = |it| it.set(configs::BROKER, "", kraftd_core::keys::SICK_BROKERS, "3");
     let rows: [(Event, _, _, _); 12] = [
         (|it| it.change_broker(3, 1, 0), [0; 4], Empty(2), Some(2)),
         (|_| (), [0, 5, -1, 0], Unanswered(3), Some(2)),

@@ -1,8 +1,9 @@
 //! The listener and the file in printed commands. `compat/secure/advice.rs` runs such commands.
 
+use kraftd_core::types::SecurityProtocol::{self, Plaintext, SaslSsl, Ssl};
+
 use super::*;
-use crate::advice::remedies::{Action, Bootstrap, Connection, Login, Remedy};
-use crate::types::SecurityProtocol::{self, Plaintext, SaslSsl, Ssl};
+use crate::remedies::{Action, Bootstrap, Connection, Login, Remedy};
 
 /// The port of each listener is the id of its protocol.
 fn command(listeners: &[SecurityProtocol], login: Option<(SecurityProtocol, bool)>) -> String {

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::directory::Directory;
+use kraftd_core::types::reason::{Reason, Right};
+use kraftd_core::types::{Instant, SplitMix};
+
 use super::*;
-use crate::advice::facts::meter::Meter;
-use crate::advice::facts::meter::job::{Ends, Job, Outcome, Pace, TICK_MS, Task};
-use crate::types::directory::Directory;
-use crate::types::reason::{Reason, Right};
-use crate::types::{Instant, SplitMix};
+use crate::facts::meter::Meter;
+use crate::facts::meter::job::{Ends, Job, Outcome, Pace, TICK_MS, Task};
 
 const GB: i64 = 1_000_000_000;
 

@@ -1,10 +1,11 @@
 //! The table of checks names all facts that a rule reads. Each verdict of the other tests is
 //! repeated without each kind of fact.
 
+use kraftd_core::types::ErrorCode;
+
 use super::*;
-use crate::advice::facts::broker_view::BrokerView;
-use crate::advice::facts::source::SourceKind;
-use crate::types::ErrorCode;
+use crate::facts::broker_view::BrokerView;
+use crate::facts::source::SourceKind;
 
 type Removal = fn(&mut ClusterFacts, &mut Timeline);
 

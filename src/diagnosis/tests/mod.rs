@@ -18,14 +18,15 @@ mod stop;
 mod strays;
 mod trouble;
 
+use kraftd_core::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
+use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::image::{Image, configs};
+use kraftd_core::records::*;
+use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
+use kraftd_core::types::{NodeId, Offset, Timestamp, Uuid};
+
 use super::facts::quorum::Member;
 use super::*;
-use crate::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
-use crate::controller::partitions::election::UNCLEAN;
-use crate::image::{Image, configs};
-use crate::records::*;
-use crate::types::features::{ELR_VERSION, METADATA_VERSION};
-use crate::types::{NodeId, Offset, Timestamp, Uuid};
 
 const DIRECTORY: Uuid = Uuid::from_u128(500);
 

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use kraftd_core::image::FoundPartition;
+use kraftd_core::types::SplitMix;
+use kraftd_core::types::directory::Directory;
+
 use super::*;
-use crate::advice::plan::{Goal, Move, Plan, Request, Space};
-use crate::image::FoundPartition;
-use crate::types::SplitMix;
-use crate::types::directory::Directory;
+use crate::plan::{Goal, Move, Plan, Request, Space};
 
 static NO_QUORUM: LazyLock<QuorumView> = LazyLock::new(QuorumView::default);
 
@@ -417,7 +418,7 @@ fn new_factor_copies_least_and_keeps_replicas_in_sync() {
 
 #[test]
 fn plan_warns_of_racks_demotions_and_the_limit() {
-    use crate::keys::{BROKER_PARTITIONS_MAX, DEMOTED, PROTECTED_TOPICS};
+    use kraftd_core::keys::{BROKER_PARTITIONS_MAX, DEMOTED, PROTECTED_TOPICS};
     let mut cluster = Cluster::new("aabc");
     cluster.topic("t", &[&[1, 2, 3], &[1, 2, 4]]);
     cluster.isr("t", &[1, 2]);

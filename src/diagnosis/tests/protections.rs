@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use super::*;
-use crate::advice::protections::Table;
-use crate::advice::protections::exemption::Exemption;
-use crate::advice::protections::judge::Means;
-use crate::controller::Settings;
-use crate::controller::safeguards::Policy;
-use crate::keys::{
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::keys::{
     BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTIONS, SICK_ACTION, TRUSTED_DISKS,
 };
-use crate::types::BrokerNote;
-use crate::types::log_end::QueryFailure;
-use crate::types::protection::{Force, Obstacle, Standing, Trial};
+use kraftd_core::types::BrokerNote;
+use kraftd_core::types::log_end::QueryFailure;
+use kraftd_core::types::protection::{Force, Obstacle, Standing, Trial};
+
+use super::*;
+use crate::protections::Table;
+use crate::protections::exemption::Exemption;
+use crate::protections::judge::Means;
 
 fn passed() -> Trial {
     Trial {

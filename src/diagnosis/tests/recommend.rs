@@ -1,8 +1,9 @@
 //! What `kraftd elect` says and recommends where no log has a proof.
 
+use kraftd_core::types::log_end::{Details, EpochEnd, LogEnd};
+
 use super::*;
-use crate::advice::elect::{Case, Obstacle, Options, Outcome, Report, Restored};
-use crate::types::log_end::{Details, EpochEnd, LogEnd};
+use crate::elect::{Case, Obstacle, Options, Outcome, Report, Restored};
 
 /// A log whose records have these epochs, with the answers to all questions.
 fn log(epochs: &[i32]) -> LogEnd {

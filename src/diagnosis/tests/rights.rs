@@ -3,15 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::controller::security::authorize::AuthorizerRules;
+use kraftd_core::image::Acl;
+use kraftd_core::keys::BROKER_CLIENT_CONFIG;
+use kraftd_core::types::protection::{Force, Obstacle, Protection, Trial};
+use kraftd_core::types::{BrokerNote, NoteKind};
+
 use super::*;
-use crate::advice::protections::judge::Means;
-use crate::advice::protections::rights::{doubts, sample};
-use crate::controller::safeguards::Policy;
-use crate::controller::security::authorize::AuthorizerRules;
-use crate::image::Acl;
-use crate::keys::BROKER_CLIENT_CONFIG;
-use crate::types::protection::{Force, Obstacle, Protection, Trial};
-use crate::types::{BrokerNote, NoteKind};
+use crate::protections::judge::Means;
+use crate::protections::rights::{doubts, sample};
 
 /// Each entry is `USER+NAME` to allow everything, or `USER-NAME` to deny it. A name with a dot at
 /// its end is a prefix.

@@ -1,8 +1,9 @@
 //! `compat/brokers/failures/disks/second_process.rs` follows this advice with real brokers.
 
+use kraftd_core::types::{BrokerNote, NoteKind};
+
 use super::stop::{cluster, question};
 use super::*;
-use crate::types::{BrokerNote, NoteKind};
 
 fn claim(cluster: &mut Cluster, address: &str) {
     cluster.facts.quorum.notes = vec![BrokerNote::plain(

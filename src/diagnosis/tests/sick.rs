@@ -1,12 +1,13 @@
 //! Sick brokers in `status` and `can-stop`, and the watch beside Java's controllers.
 
+use kraftd_core::controller::safeguards::{OutsideWatch, Reaction};
+use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
+use kraftd_core::types::Illness::{self, Hung, Lagging, Outdated, Unknown, Unreachable};
+use kraftd_core::types::log_end::{LogAnswer, LogEnd, QueriedPartition, QueryFailure, Wanted};
+use kraftd_core::types::{Diagnosis, Instant};
+
 use super::stop::{cluster, question};
 use super::*;
-use crate::controller::safeguards::{OutsideWatch, Reaction};
-use crate::keys::{SICK_ACTION, SICK_BROKERS};
-use crate::types::Illness::{self, Hung, Lagging, Outdated, Unknown, Unreachable};
-use crate::types::log_end::{LogAnswer, LogEnd, QueriedPartition, QueryFailure, Wanted};
-use crate::types::{Diagnosis, Instant};
 
 /// Brokers 1, 2 and 3 lead the topics a, b and c.
 fn three() -> Cluster {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::advice::stop::{Evidence, Nodes, Question, survival, waves};
+use crate::stop::{Evidence, Nodes, Question, survival, waves};
 
 /// Brokers that fetch, the voters 11 to 13, and a minimum ISR of 2.
 pub(super) fn cluster(racks: &str) -> Cluster {

@@ -1,8 +1,9 @@
 //! `make runbooks T=strays` lets a real broker make such folders.
 
+use kraftd_core::types::PartitionId;
+use kraftd_core::types::stray::Stray;
+
 use super::*;
-use crate::types::PartitionId;
-use crate::types::stray::Stray;
 
 #[test]
 fn stray_folder_is_judged_by_its_topic_id_and_its_broker() {

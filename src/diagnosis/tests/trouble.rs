@@ -202,7 +202,7 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
 
     // Clients fail there too, which the user has not accepted.
     cluster.topic("t", &[&[2, 1]]);
-    let reason = crate::types::reason::Reason::NoListener("OUTSIDE".into());
+    let reason = kraftd_core::types::reason::Reason::NoListener("OUTSIDE".into());
     cluster.facts.brokers.entry(2).or_default().entrance = Fact::Missing(reason);
     for (rules, first) in [
         ("", Check::BrokerSilent),
@@ -223,7 +223,9 @@ fn brokers_are_unknown_until_they_fetch_from_a_new_leader() {
     cluster.facts.quorum.is_whole = true;
     assert_eq!(cluster.checks(), [""; 0]);
     cluster.wait(1);
-    cluster.timeline.elect(crate::types::Epoch(2), cluster.now);
+    cluster
+        .timeline
+        .elect(kraftd_core::types::Epoch(2), cluster.now);
     assert_eq!(cluster.finding("broker-unconfirmed").brokers, [2]);
 }
 
@@ -242,7 +244,7 @@ fn time_of_an_acl_survives_a_gap() {
 
 #[test]
 fn crash_loop_and_notes_of_the_leader_are_findings() {
-    use crate::types::{BrokerNote, NoteKind};
+    use kraftd_core::types::{BrokerNote, NoteKind};
     let mut cluster = Cluster::new("---");
     cluster.topic("t", &[&[1, 2, 3]]);
     for _ in 0..3 {
@@ -429,9 +431,29 @@ fn shared_command_touches_only_the_partitions_that_it_names() {
     assert!(mixed.contains("[1]") && mixed.contains("[3]"), "{mixed}");
 }
 
+/// The leaders that a new active controller elects by itself, if its file demotes these brokers.
+fn elected_by_the_controller(cluster: &Cluster, demoted: &str) -> Vec<i32> {
+    use kraftd_core::controller::{Settings, SoftState, View, periodic};
+    let settings = Settings::read([(kraftd_core::keys::DEMOTED.into(), demoted.into())].into());
+    let view = View {
+        image: &cluster.image,
+        committed: &cluster.image,
+        settings: &settings,
+        now: kraftd_core::types::Now::default(),
+        next_offset: Offset(1_000),
+        kraft_version: 0,
+        voters: &[],
+    };
+    let mut soft = SoftState::new(&settings, view.image, view.now, 1);
+    let records = periodic::run(&view, &mut soft).into_iter();
+    Vec::from_iter(records.filter_map(|written| match written.record {
+        Record::PartitionChange(change) => Some(change.leader),
+        _ => None,
+    }))
+}
+
 #[test]
 fn predicted_leader_follows_a_demotion_in_the_leaders_file() {
-    use crate::controller::tests::{World, partition};
     let mut cluster = Cluster::new("---");
     cluster.topic("t", &[&[1, 2, 3]]);
     cluster.take_offline("t", &[1], 1);
@@ -440,23 +462,7 @@ fn predicted_leader_follows_a_demotion_in_the_leaders_file() {
     cluster.demote_in_file(2);
     assert!(cluster.explained("t")[0].contains("will elect broker 3 by itself"));
 
-    let mut world = World::with_brokers(&[1, 2, 3]);
-    world.change(1, |change| change.fenced = 1);
-    world.topic(
-        "t",
-        Uuid::from_u128(0x70),
-        vec![partition(&[1, 2, 3], &[1], -1)],
-    );
-    world.config(configs::TOPIC, "t", UNCLEAN, "true");
-    world
-        .settings
-        .static_configs
-        .insert(crate::keys::DEMOTED.into(), "2".into());
-    world.reset_soft();
-    for record in world.rule(crate::controller::periodic::run) {
-        world.replay(&record);
-    }
-    assert_eq!(world.led_by(3), 1);
+    assert_eq!(elected_by_the_controller(&cluster, "2"), [3]);
 
     (
         cluster.facts.quorum.leader,
@@ -509,7 +515,7 @@ fn list_has_the_first_partitions_in_any_order_of_visits() {
         cluster.topic(name, &[&[1], &[2]]);
     }
     let sorted = ["a-0", "a-1", "b-0", "b-1", "__own-0", "__own-1"];
-    let mut rng = crate::types::SplitMix::new(1);
+    let mut rng = kraftd_core::types::SplitMix::new(1);
     for limit in (0..8).cycle().take(400) {
         let mut rest = Vec::from_iter(cluster.subject(Scope::Cluster).image().partitions());
         let mut listed = Listed::default();

@@ -3,23 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kraftd_core::image::Image;
+use kraftd_core::types::certificate::Handshake;
+use kraftd_core::types::directory::Directory;
+use kraftd_core::types::format::{examples, form};
+use kraftd_core::types::layers::Layers;
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{Failure, FailureKind, NodeId, Uuid};
+use kraftd_diagnosis::facts::broker::{self, BrokerFacts};
+use kraftd_diagnosis::facts::settings;
+use kraftd_diagnosis::plan::Space;
+use kraftd_shell::config::HostPort;
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::brokers::log_ends::{Recipient, read_settings, try_connection};
+use kraftd_shell::server::peer::{Connection, PeerError, explain_broker};
 use tokio::task::JoinSet;
-
-use crate::advice::facts::broker::{self, BrokerFacts};
-use crate::advice::facts::settings;
-use crate::advice::plan::Space;
-use crate::config::HostPort;
-use crate::image::Image;
-use crate::records::readings::Settings;
-use crate::server::PeerSettings;
-use crate::server::brokers::log_ends::{Recipient, read_settings, try_connection};
-use crate::server::peer::{Connection, PeerError, explain_broker};
-use crate::types::certificate::Handshake;
-use crate::types::directory::Directory;
-use crate::types::format::{examples, form};
-use crate::types::layers::Layers;
-use crate::types::reason::Reason;
-use crate::types::{Failure, FailureKind, NodeId, Uuid};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 /// A broker opens its port a moment after it has become active.
@@ -180,7 +178,10 @@ fn value<'a>(settings: &'a Layers, key: &str) -> Option<&'a str> {
 impl Brokers {
     pub(crate) fn facts(&self) -> broker::Brokers {
         let all = self.settings.iter().map(|(id, result)| {
-            let settings = result.as_ref().map(Settings::of).map_err(Reason::clone);
+            let settings = result
+                .as_ref()
+                .map(settings::of_broker)
+                .map_err(Reason::clone);
             (id.0, BrokerFacts::with_settings(settings.into()))
         });
         all.collect()

@@ -1,9 +1,6 @@
-//! What the commands compute. `cli` has their arguments and prints the results.
+//! Queries to brokers and voters, for what the metadata log does not say.
 
 pub(crate) mod brokers;
 pub(crate) mod client_view;
-pub(crate) mod elect;
-pub(crate) mod metadata;
 pub(crate) mod quorum;
-pub(crate) mod recovery;
-pub(crate) mod verified;
+pub(crate) mod replica_logs;

@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kraftd_core::image::{Broker, FoundPartition, Image};
+use kraftd_core::records::Endpoint;
+use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
+use kraftd_core::types::{NodeId, PartitionId, SecurityProtocol, Uuid};
+use kraftd_diagnosis::elect::{Answer, first_query, next_queries};
+use kraftd_shell::config::HostPort;
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::brokers::log_ends::{self, Recipient};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::advice::elect::{Answer, first_query, next_queries};
-use crate::config::HostPort;
-use crate::image::{Broker, FoundPartition, Image};
-use crate::records::Endpoint;
-use crate::server::PeerSettings;
-use crate::server::brokers::log_ends::{self, Recipient};
-use crate::tools::brokers::PARALLEL;
-use crate::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
-use crate::types::{NodeId, PartitionId, SecurityProtocol, Uuid};
+use crate::observer::clients::brokers::PARALLEL;
 
 /// Limit of partitions in one query.
 const PARTITIONS_MAX: usize = 2_000;

@@ -8,6 +8,15 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
+use kraftd_core::controller::security::authorize::{
+    self, Audit, AuthorizerRules, Operation, Requester, Resource,
+};
+use kraftd_core::node::Published;
+use kraftd_core::types::{Principal, quote};
+use kraftd_shell::auth::is_scram_password;
+use kraftd_shell::server::Warnings;
+use kraftd_shell::server::metrics::METRICS;
+use kraftd_shell::server::security::Security;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -15,15 +24,6 @@ use super::guesses::Guesses;
 use super::response::Error;
 use super::settings::{LISTENER, Level, Settings};
 use super::workers::Workers;
-use crate::auth::is_scram_password;
-use crate::controller::security::authorize::{
-    self, Audit, AuthorizerRules, Operation, Requester, Resource,
-};
-use crate::node::Published;
-use crate::server::Warnings;
-use crate::server::metrics::METRICS;
-use crate::server::security::Security;
-use crate::types::{Principal, quote};
 
 /// How long a connection may repeat a password without another check, which takes milliseconds.
 const LOGIN_TIME: Duration = Duration::from_secs(30);
@@ -246,8 +246,9 @@ fn parse_basic(header: &HeaderValue) -> Option<(String, String)> {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_shell::auth::{Credentials, NoCredentials};
+
     use super::*;
-    use crate::auth::{Credentials, NoCredentials};
 
     const FILE: &str = "process.roles=controller\nnode.id=1\ncontroller.listener.names=C\n\
         listeners=C://localhost:1\ncontroller.quorum.voters=1@localhost:1\n\
@@ -262,9 +263,11 @@ mod tests {
         std::fs::write(&file, FILE).unwrap();
         let mut more = vec![format!("kraftd.http.listener={listener}")];
         more.extend(anonymous.map(|it| format!("kraftd.http.anonymous={it}")));
-        let config = crate::config::load(file.path(), &more).unwrap().config;
+        let config = kraftd_shell::config::load(file.path(), &more)
+            .unwrap()
+            .config;
         let credentials: Arc<dyn Credentials> = Arc::new(NoCredentials);
-        let (security, _) = crate::server::security::load(&config, &credentials).unwrap();
+        let (security, _) = kraftd_shell::server::security::load(&config, &credentials).unwrap();
         Some(Access::new(Settings::load(&config).ok()?.0?, security))
     }
 

@@ -3,6 +3,11 @@
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use kraftd_core::node::{Replica, Status};
+use kraftd_core::types::ids::base64url;
+use kraftd_diagnosis::diagnose;
+use kraftd_diagnosis::remedies::Connection;
+use kraftd_diagnosis::{Scope, Subject, health};
 use serde_json::{Value, json};
 
 use super::document;
@@ -11,12 +16,7 @@ use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
 use super::workers::Workers;
-use crate::advice::diagnose;
-use crate::advice::remedies::Connection;
-use crate::advice::{self, Scope, Subject, health};
-use crate::node::{Replica, Status};
-use crate::observe::{Leaf, Provenance, iso_time};
-use crate::types::ids::base64url;
+use crate::observer::metadata::{Leaf, Provenance, iso_time};
 
 fn probe(body: &Value) -> Response {
     match body["reason"] {
@@ -78,7 +78,7 @@ pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Resul
         Arc::clone(&facts.metadata.counts),
     );
     document::respond(downloads, move |out| {
-        advice::json::document(&verdict, Some(&counts), Connection::UNKNOWN, &source)
+        kraftd_diagnosis::json::document(&verdict, Some(&counts), Connection::UNKNOWN, &source)
             .write_line(out)
     })
 }

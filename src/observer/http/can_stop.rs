@@ -3,6 +3,12 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
+use kraftd_core::types::format::age_ms;
+use kraftd_diagnosis::QuorumView;
+use kraftd_diagnosis::facts::node::quorum_view;
+use kraftd_diagnosis::facts::voter::Way;
+use kraftd_diagnosis::stop::{Answer, Nodes, Proof, Question, Reply};
+use kraftd_shell::server::brokers::closed_brokers;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::document;
@@ -10,13 +16,7 @@ use super::facts::Facts;
 use super::query::Query;
 use super::response::{Error, Response};
 use super::workers::Workers;
-use crate::advice::QuorumView;
-use crate::advice::facts::node::quorum_view;
-use crate::advice::facts::voter::Way;
-use crate::advice::stop::{Answer, Nodes, Proof, Question, Reply};
-use crate::observe::live::Live;
-use crate::server::brokers::closed_brokers;
-use crate::types::format::age_ms;
+use crate::observer::metadata::live::Live;
 
 const POLL: Duration = Duration::from_millis(25);
 /// A follower gets a report every second, and a proof needs up to four.

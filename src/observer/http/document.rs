@@ -2,9 +2,10 @@
 
 use std::io::{self, BufWriter, Cursor, Write};
 
+use kraftd_core::types::Offset;
+
 use super::response::{self, Error, JSON, Response};
 use super::workers::Workers;
-use crate::types::Offset;
 
 /// A larger document is written while the client reads it.
 const WHOLE_BYTES_MAX: usize = 1024 * 1024;

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use hyper::header::ACCEPT;
 use hyper::{HeaderMap, StatusCode};
+use kraftd_core::types::Offset;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::response::{self, Chunks, Error, Response};
-use crate::observe::live::Live;
-use crate::observe::past::{At, Target};
-use crate::types::Offset;
+use crate::observer::metadata::live::Live;
+use crate::observer::metadata::past::{At, Target};
 
 const CONTENT_TYPE: &str = "text/event-stream";
 /// The longest silence, so that proxies keep the connection and a closed one is noticed.
@@ -115,11 +115,11 @@ pub(super) fn refreshes(live: Arc<Live>) -> Response {
 mod tests {
     use arc_swap::ArcSwap;
     use http_body_util::BodyExt as _;
+    use kraftd_core::node::Published;
 
     use super::*;
-    use crate::node::Published;
-    use crate::observe::feed::Event;
-    use crate::observe::{Provenance, change::Change};
+    use crate::observer::metadata::feed::Event;
+    use crate::observer::metadata::{Provenance, change::Change};
 
     #[tokio::test]
     async fn gap_is_reported_and_an_id_ends_its_offset() {
@@ -139,7 +139,7 @@ mod tests {
         assert!(!live.recent().has_subscribers());
         let mut body = changes(
             Arc::clone(&live),
-            crate::observe::past::parse_after("2").ok(),
+            crate::observer::metadata::past::parse_after("2").ok(),
         )
         .into_body();
         for chunk in [

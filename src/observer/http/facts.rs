@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::node::Status;
+use kraftd_core::types::FailureKind;
+use kraftd_core::types::format::age_ms;
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_core::types::{Failure, NodeId, Timestamp};
+use kraftd_diagnosis::acceptance::Acceptance;
+use kraftd_diagnosis::access::{Answer, Evidence, Question};
+use kraftd_diagnosis::checks::agreement::with_authorizer;
+use kraftd_diagnosis::health::{self};
+use kraftd_diagnosis::{ClusterFacts, Scope, Subject, stop};
+use kraftd_shell::net::Expiry;
+
 use super::reader::Metadata;
-use crate::advice::acceptance::Acceptance;
-use crate::advice::access::{Answer, Evidence, Question};
-use crate::advice::checks::agreement::with_authorizer;
-use crate::advice::health::{self};
-use crate::advice::{ClusterFacts, Scope, Subject, stop};
-use crate::controller::Settings;
-use crate::net::Expiry;
-use crate::node::Status;
-use crate::types::FailureKind;
-use crate::types::format::age_ms;
-use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{Failure, NodeId, Timestamp};
 
 pub(super) struct Facts {
     pub(super) now: Timestamp,

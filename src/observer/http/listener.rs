@@ -11,6 +11,9 @@ use std::time::Duration;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use kraftd_shell::config;
+use kraftd_shell::net::Stream;
+use kraftd_shell::server::OpenFiles;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -19,9 +22,6 @@ use super::access::Client;
 use super::response::STREAM_TIME_MAX;
 use super::routes::Service;
 use super::settings::Address;
-use crate::config;
-use crate::net::Stream;
-use crate::server::OpenFiles;
 
 /// The size of a request line with its headers.
 const HEAD_BYTES_MAX: usize = 32 * 1024;

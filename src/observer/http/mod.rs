@@ -30,16 +30,15 @@ mod workers;
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
+use kraftd_shell::server::security::Security;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::AbortHandle;
 
 use self::access::Access;
-use self::reader::Reader;
-use self::routes::Service;
-use crate::server::security::Security;
-
 pub use self::probe::Probe;
+use self::reader::Reader;
 pub use self::reader::Sources;
+use self::routes::Service;
 pub use self::settings::{LISTENER, Settings};
 pub use self::substitute::{Shown, Substitute};
 

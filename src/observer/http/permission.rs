@@ -1,12 +1,12 @@
 //! `/api/v1/access`: the answer of `kraftd access`.
 
 use hyper::StatusCode;
+use kraftd_core::controller::Settings;
+use kraftd_diagnosis::access::{self, Intent, Question, Resource};
 
 use super::facts::Facts;
 use super::query::Query;
 use super::response::{self, Error, Response};
-use crate::advice::access::{self, Intent, Question, Resource};
-use crate::controller::Settings;
 
 /// The flags of the command; the first six name the resource.
 pub(super) const PARAMETERS: [&str; 13] = [

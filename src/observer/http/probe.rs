@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kraftd_shell::auth::oauth::{HttpUrl, Trust};
+use kraftd_shell::config::HostPort;
+use kraftd_shell::net::http::{Call, Client, load_tls};
 use serde_json::Value;
 
 use super::settings::Address;
-use crate::auth::oauth::{HttpUrl, Trust};
-use crate::config::HostPort;
-use crate::net::http::{Call, Client, load_tls};
 
 /// For the connection, and again for the response.
 const TIMEOUT: Duration = Duration::from_secs(3);

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::types::quote;
+
 use super::response::Error;
-use crate::types::quote;
 
 /// The length of one value. The page repeats values in its links.
 const VALUE_BYTES_MAX: usize = 512;

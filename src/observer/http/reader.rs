@@ -4,24 +4,24 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use kraftd_core::controller;
+use kraftd_core::controller::configs::min_isr::Defaults;
+use kraftd_core::image::{Image, gap};
+use kraftd_core::types::Offset;
+use kraftd_diagnosis::facts::series::Series;
+use kraftd_diagnosis::{Counts, Timeline};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::response::Error;
 use super::workers::Workers;
-use crate::advice::facts::series::Series;
-use crate::advice::{Counts, Timeline};
-use crate::controller;
-use crate::controller::configs::min_isr::Defaults;
-use crate::image::{Image, gap};
-use crate::observe::changes::Changes;
-use crate::observe::live::Live;
-use crate::observe::origin::Origin;
-use crate::observe::past::{At, Target};
-use crate::observe::series::SeriesFollower;
-use crate::observe::timeline::Follower;
-use crate::observe::{Provenance, View};
-use crate::types::Offset;
+use crate::observer::metadata::changes::Changes;
+use crate::observer::metadata::live::Live;
+use crate::observer::metadata::origin::Origin;
+use crate::observer::metadata::past::{At, Target};
+use crate::observer::metadata::series::SeriesFollower;
+use crate::observer::metadata::timeline::Follower;
+use crate::observer::metadata::{Provenance, View};
 
 /// How often the counts are updated without a request.
 const PERIOD: Duration = Duration::from_secs(10);

@@ -8,11 +8,10 @@ use http_body_util::channel::{Channel, Sender};
 use http_body_util::{Either, Full};
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
+use kraftd_core::types::{Failure, FailureKind};
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
-
-use crate::types::{Failure, FailureKind};
 
 pub(super) const JSON: &str = "application/json";
 /// How long a response may take. Clients of events then reconnect, which checks their login again.

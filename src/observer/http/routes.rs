@@ -8,6 +8,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use arc_swap::ArcSwapOption;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
+use kraftd_core::controller::security::authorize::AuthorizerRules;
+use kraftd_core::raft::RoleName;
+use kraftd_core::types::{Offset, quote};
+use kraftd_diagnosis::QuorumView;
+use kraftd_diagnosis::stop::Reply;
 use percent_encoding::percent_decode_str;
 
 use super::access::{Access, Client, check_site};
@@ -18,13 +23,8 @@ use super::response::{self, Error, Response};
 use super::settings::{LISTENER, Level};
 use super::workers::Workers;
 use super::{api, can_stop, document, events, metrics, page, permission};
-use crate::advice::QuorumView;
-use crate::advice::stop::Reply;
-use crate::controller::security::authorize::AuthorizerRules;
-use crate::observe::json;
-use crate::observe::past::{parse_after, parse_at};
-use crate::raft::RoleName;
-use crate::types::{Offset, quote};
+use crate::observer::metadata::json;
+use crate::observer::metadata::past::{parse_after, parse_at};
 
 /// The search for similar names takes time for each byte of a selector.
 const SELECTOR_BYTES_MAX: usize = 1024;

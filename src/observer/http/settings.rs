@@ -4,12 +4,11 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 use hyper::http::uri::Authority;
-
-use crate::advice::acceptance::{self, Acceptance};
-use crate::config::{Config, Finding, Scope, Severity};
-use crate::controller::security::authorize::AuthorizerRules;
-use crate::net::Tls;
-use crate::types::{SecurityProtocol, quote};
+use kraftd_core::controller::security::authorize::AuthorizerRules;
+use kraftd_core::types::{SecurityProtocol, quote};
+use kraftd_diagnosis::acceptance::{self, Acceptance};
+use kraftd_shell::config::{Config, Finding, Scope, Severity};
+use kraftd_shell::net::Tls;
 
 /// The name under which HTTPS has its own `ssl.*` keys: `listener.name.http.ssl.*`.
 pub const LISTENER: &str = "HTTP";

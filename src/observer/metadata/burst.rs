@@ -5,10 +5,9 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use foldhash::HashSet;
-
-use crate::records::batch::{Batch, RawRecord};
-use crate::records::{Record, VersionedRecord};
-use crate::types::Offset;
+use kraftd_core::records::batch::{Batch, RawRecord};
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::Offset;
 
 /// The events of these records can show any partition.
 const SHOW_PARTITIONS: [&str; 5] = [

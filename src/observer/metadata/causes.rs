@@ -7,17 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use kraftd_core::image::PartitionValue;
+use kraftd_core::image::diff::{BrokerField, PartitionField};
+use kraftd_core::records::audit::Audit;
+use kraftd_core::records::comparison::Doubt;
+use kraftd_core::types::features::METADATA_VERSION;
+use kraftd_core::types::format::{count, examples, list};
+use kraftd_core::types::{Offset, OneLine, Timestamp, quote};
+
 use super::change::{Change, ConfigKind, PartitionChange, Style, broker_fields};
 use super::feed::Event;
 use super::history::Filter;
 use super::throttles::{Throttles, named};
-use crate::image::PartitionValue;
-use crate::image::diff::{BrokerField, PartitionField};
-use crate::records::audit::Audit;
-use crate::records::comparison::Doubt;
-use crate::types::features::METADATA_VERSION;
-use crate::types::format::{count, examples, list};
-use crate::types::{Offset, OneLine, Timestamp, quote};
 
 /// Changes of partitions without a cause are one line if they happen within this time.
 const GROUP_MS: u64 = 2_000;

@@ -6,6 +6,11 @@
 
 use std::io::{self, Write};
 
+use kraftd_core::image::diff::{
+    self, ConfigKey, Diff, PartitionField, TopicChange, TopicChangeKind,
+};
+use kraftd_core::image::{Acl, Broker, ConfigResource, Controller, Image, configs};
+use kraftd_core::types::counted;
 use serde_json::Value;
 
 use super::Provenance;
@@ -13,9 +18,6 @@ use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair, Partitio
 use super::leaf::{Leaf, differing, provenance_json};
 use super::names::one_line;
 use super::secrets::{REDACTED, is_secret_config};
-use crate::image::diff::{self, ConfigKey, Diff, PartitionField, TopicChange, TopicChangeKind};
-use crate::image::{Acl, Broker, ConfigResource, Controller, Image, configs};
-use crate::types::counted;
 
 /// Two images to compare.
 #[derive(Clone, Copy, Debug)]

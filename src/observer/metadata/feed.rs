@@ -7,21 +7,21 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
+use kraftd_core::image::{Image, QuotaEntity, configs, quota_record};
+use kraftd_core::raft::ControlRecord;
+use kraftd_core::records::audit::Audit;
+use kraftd_core::records::batch::{Batch, RawRecord};
+use kraftd_core::records::comparison::Comparison;
+use kraftd_core::records::rescue::Rescue;
+use kraftd_core::records::{ConfigRecord, Record};
+use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use serde_json::{Value, json};
 
 use super::burst::Burst;
 use super::change::Change;
 use super::changes::Changes;
 use super::{Provenance, iso_time};
-use crate::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
-use crate::image::{Image, QuotaEntity, configs, quota_record};
-use crate::raft::ControlRecord;
-use crate::records::audit::Audit;
-use crate::records::batch::{Batch, RawRecord};
-use crate::records::comparison::Comparison;
-use crate::records::rescue::Rescue;
-use crate::records::{ConfigRecord, Record};
-use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// One committed change.
 #[derive(Clone, Debug)]
@@ -284,7 +284,9 @@ impl Collector<'_> {
     /// The events in order, each with its request. `image` has the whole batch.
     fn finish(mut self, image: &Image) -> Vec<Event> {
         if self.batch.is_control() {
-            for (offset, record) in crate::disk::control::fetched(self.batch).unwrap_or_default() {
+            for (offset, record) in
+                kraftd_core::disk::control::fetched(self.batch).unwrap_or_default()
+            {
                 self.events.push(control(self.at(offset), record));
             }
         }
@@ -462,12 +464,13 @@ fn control(at: Provenance, record: ControlRecord) -> Event {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::records::batch::BatchBuilder;
-    use crate::records::{
+    use kraftd_core::records::batch::BatchBuilder;
+    use kraftd_core::records::{
         AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord,
         PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
     };
+
+    use super::*;
 
     const ID: Uuid = Uuid::from_u128(77);
 
@@ -591,7 +594,7 @@ mod tests {
 
     #[test]
     fn new_topic_with_its_own_minimum_isr_is_one_event() {
-        let clear = crate::records::ClearElrRecord {
+        let clear = kraftd_core::records::ClearElrRecord {
             topic_name: "t".into(),
             ..Default::default()
         };

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::node::Published;
-use crate::records::batch::Batch;
-use crate::storage::StorageFault;
-use crate::storage::reader::Cursor;
-use crate::types::Offset;
+use kraftd_core::node::Published;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::Offset;
+use kraftd_shell::storage::StorageFault;
+use kraftd_shell::storage::reader::Cursor;
 
 /// The result of [`LogFollower::read`].
 #[derive(Debug)]
@@ -82,10 +82,11 @@ impl LogFollower {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::records::batch::BatchBuilder;
+    use kraftd_core::types::{Epoch, Timestamp};
+    use kraftd_shell::storage::reader::log_path;
+
     use super::*;
-    use crate::records::batch::BatchBuilder;
-    use crate::storage::reader::log_path;
-    use crate::types::{Epoch, Timestamp};
 
     #[test]
     fn deleted_and_replaced_records_are_missing() {

@@ -3,15 +3,16 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use kraftd_core::image::Image;
+use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::{Failure, FailureKind, Offset};
+use kraftd_shell::storage::reader::{Replay, Target, read_ahead};
+
 use super::change::Change;
 use super::feed::{Event, Feed, is_needed};
 use super::past::{self, At, Past, Start};
-use crate::image::Image;
-use crate::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
-use crate::records::batch::Batch;
-use crate::records::{Record, VersionedRecord};
-use crate::storage::reader::{Replay, Target, read_ahead};
-use crate::types::{Failure, FailureKind, Offset};
 
 /// The kinds of events that can be selected.
 pub const KINDS: [&str; 13] = [

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::image::{
+    Acl, Broker, Controller, DelegationToken, Endpoint, FeatureRange, Partition, PartitionValue,
+    ScramCredential,
+};
+use kraftd_core::types::{Uuid, ids};
 use serde_json::{Map, Value, json};
 
 use super::names;
 use super::secrets::{REDACTED, is_secret_config};
 use super::{Provenance, iso_time};
-use crate::image::{
-    Acl, Broker, Controller, DelegationToken, Endpoint, FeatureRange, Partition, PartitionValue,
-    ScramCredential,
-};
-use crate::types::{Uuid, ids};
 
 /// A leaf of the tree.
 #[derive(Clone, Copy, Debug)]

@@ -7,26 +7,26 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
+use kraftd_core::controller::configs::own;
+use kraftd_core::controller::rehearsal::Counts;
+use kraftd_core::image::Image;
+use kraftd_core::keys::PROTECTIONS;
+use kraftd_core::node::{Published, Status};
+use kraftd_core::types::protection::{Force, Protection, Standing};
+use kraftd_core::types::report::NodeReport;
+use kraftd_core::types::{Diagnosis, NodeId, Offset, Timestamp};
+use kraftd_diagnosis::ClusterFacts;
+use kraftd_diagnosis::Fact;
+use kraftd_diagnosis::checks::quorum::doubt_voters;
+use kraftd_diagnosis::facts::broker::Brokers;
+use kraftd_diagnosis::facts::node::{Heard, OwnNode, answers};
+use kraftd_diagnosis::facts::source::Source;
+use kraftd_diagnosis::health::Applied;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::recent::Recent;
 use super::refreshed::Refreshed;
-use crate::advice::ClusterFacts;
-use crate::advice::Fact;
-use crate::advice::checks::quorum::doubt_voters;
-use crate::advice::facts::broker::Brokers;
-use crate::advice::facts::node::{Heard, OwnNode, answers};
-use crate::advice::facts::source::Source;
-use crate::advice::health::Applied;
-use crate::controller::configs::own;
-use crate::controller::rehearsal::Counts;
-use crate::image::Image;
-use crate::keys::PROTECTIONS;
-use crate::node::{Published, Status};
-use crate::types::protection::{Force, Protection, Standing};
-use crate::types::report::NodeReport;
-use crate::types::{Diagnosis, NodeId, Offset, Timestamp};
 
 /// The meter reports each second. If its thread is blocked, its facts become missing.
 const MEASURED_FOR: Duration = Duration::from_secs(30);

@@ -34,13 +34,12 @@ pub mod timeline;
 pub mod tree;
 pub mod undo;
 
+use kraftd_core::node::Published;
+pub use kraftd_core::types::time::iso_time;
+use kraftd_core::types::{Epoch, Offset, Timestamp};
+use kraftd_diagnosis::health::Applied;
 pub use leaf::Leaf;
 pub use tree::{Directory, Node, Unknown, View};
-
-use crate::advice::health::Applied;
-use crate::node::Published;
-pub use crate::types::time::iso_time;
-use crate::types::{Epoch, Offset, Timestamp};
 
 /// The position of an image in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

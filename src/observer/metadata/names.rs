@@ -1,7 +1,7 @@
 //! Kafka's names of numeric codes and entities, and their parsers.
 
-use crate::image::{QuotaEntity, configs};
-use crate::types::OneLine;
+use kraftd_core::image::{QuotaEntity, configs};
+use kraftd_core::types::OneLine;
 
 /// The type of a configuration resource, as in `TOPIC:foo`; an unknown type as `TYPE_` and its
 /// number.

@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::{Failure, Offset};
+use kraftd_diagnosis::Timeline;
+use kraftd_shell::storage::backup::archive;
 use tempfile::TempDir;
 
 use super::past::{self, At, Past, Target};
 use super::timeline;
-use crate::advice::Timeline;
-use crate::storage::backup::archive;
-use crate::types::{Failure, Offset};
 
 pub enum Origin {
     Files(PathBuf),

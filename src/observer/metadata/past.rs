@@ -4,21 +4,22 @@ use std::path::Path;
 
 use jiff::civil;
 use jiff::tz::TimeZone;
+use kraftd_core::image::Image;
+use kraftd_core::image::replayer::{OnFault, Replayer};
+use kraftd_core::types::format::{UNITS, clock, number};
+use kraftd_core::types::{Failure, FailureKind, Offset, Timestamp};
+use kraftd_diagnosis::Timeline;
+use kraftd_shell::storage::formats::commit_file::{self, COMMIT_FILE};
+use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
+use kraftd_shell::storage::listing::{Location, checkpoint_name};
+pub use kraftd_shell::storage::reader::Target;
+use kraftd_shell::storage::reader::{
+    DamageKind, Replay, Role, Source, SourceKind, Step, read_ahead,
+};
+use kraftd_shell::storage::recovery::recorded_loss::RecordedLoss;
 
 use super::{Provenance, iso_time};
-use crate::advice::Timeline;
-use crate::image::Image;
-use crate::image::replayer::{OnFault, Replayer};
-use crate::storage::formats::commit_file::{self, COMMIT_FILE};
-use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use crate::storage::listing::{Location, checkpoint_name};
-use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind, Step, read_ahead};
-use crate::storage::recovery::recorded_loss::RecordedLoss;
-use crate::types::format::{UNITS, clock, number};
-use crate::types::{Failure, FailureKind, Offset, Timestamp};
-
-pub use crate::storage::reader::Target;
 
 /// Where to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -485,9 +486,9 @@ mod tests {
             let mark = commit_file::CommitMark {
                 sequence: 1,
                 cluster_id: "x".to_owned(),
-                commit: crate::types::OffsetAndEpoch {
+                commit: kraftd_core::types::OffsetAndEpoch {
                     offset: Offset(offset),
-                    epoch: crate::types::Epoch(9),
+                    epoch: kraftd_core::types::Epoch(9),
                 },
             };
             commit_file::CommitFile::open(&dir.path().join(COMMIT_FILE), mark).unwrap();

@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use kraftd_core::types::Offset;
 use tokio::sync::watch;
 
 use super::change::Change;
 use super::feed::Event;
 use super::past::Start;
-use crate::types::Offset;
 
 /// Limits of each ring.
 pub const EVENTS_MAX: usize = 2_000;
@@ -172,10 +172,11 @@ impl Recent {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::types::{PartitionId, Uuid};
+
     use super::*;
-    use crate::observe::Provenance;
-    use crate::observe::change::{Pair, PartitionChange};
-    use crate::types::{PartitionId, Uuid};
+    use crate::observer::metadata::Provenance;
+    use crate::observer::metadata::change::{Pair, PartitionChange};
 
     fn event_at(offset: i64, change: Change) -> Event {
         let offset = Offset(offset);

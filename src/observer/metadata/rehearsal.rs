@@ -2,19 +2,19 @@
 
 use std::path::Path;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::rehearsal::{Counts, Difference, Rehearsal, Report};
+use kraftd_core::image::Image;
+use kraftd_core::image::replayer::BadRecord;
+use kraftd_core::records::VersionedRecord;
+use kraftd_core::types::format::{age_ms, count, duration, examples, list, number};
+use kraftd_core::types::time::iso_time;
+use kraftd_core::types::{Failure, FailureKind, Offset, OneLine};
+use kraftd_shell::storage::listing::{self, Location};
 use serde_json::{Value, json};
 
 use super::history;
 use super::past::{self, Past, Target};
-use crate::controller::Settings;
-use crate::controller::rehearsal::{Counts, Difference, Rehearsal, Report};
-use crate::image::Image;
-use crate::image::replayer::BadRecord;
-use crate::records::VersionedRecord;
-use crate::storage::listing::{self, Location};
-use crate::types::format::{age_ms, count, duration, examples, list, number};
-use crate::types::time::iso_time;
-use crate::types::{Failure, FailureKind, Offset, OneLine};
 
 /// The rules log what they decide, as if it happened.
 pub fn silently<T>(work: impl FnOnce() -> T) -> T {

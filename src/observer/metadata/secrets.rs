@@ -5,15 +5,16 @@
 //! tokens are masked. The keys of groups and of client metrics subscriptions are known here, too
 //! (Java's metadata shell masks them all, although DescribeConfigs shows them).
 
-pub use crate::keys::is_secret as is_secret_config;
+pub use kraftd_core::keys::is_secret as is_secret_config;
 
 /// The replacement for a secret.
 pub const REDACTED: &str = "[redacted]";
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::image::configs;
+
     use super::*;
-    use crate::image::configs;
 
     #[test]
     fn passwords_and_values_of_unknown_keys_are_secret() {

@@ -5,16 +5,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::image::Image;
+use kraftd_core::node::Published;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Offset, Timestamp};
+use kraftd_diagnosis::facts::series::{Recorder, Series};
+use kraftd_shell::storage::listing;
 use tokio::time::Instant;
 
 use super::follower::{LogFollower, Read};
 use super::past::{self, At, Target};
-use crate::advice::facts::series::{Recorder, Series};
-use crate::image::Image;
-use crate::node::Published;
-use crate::records::batch::Batch;
-use crate::storage::listing;
-use crate::types::{Offset, Timestamp};
 
 /// Reads the log on demand, so commits cost nothing.
 pub struct SeriesFollower {

@@ -1,18 +1,18 @@
 //! The tree as text for people: a directory as a table, a leaf as its fields.
 
-pub use super::names::one_line;
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
+use kraftd_core::image::BrokerPhase;
+use kraftd_core::image::{Acl, Broker, Endpoint, Partition};
+use kraftd_core::types::{Offset, counted, ids};
 use serde_json::Value;
 
 use super::leaf::{Leaf, recovery_state};
 use super::names;
+pub use super::names::one_line;
 use super::tree::{Directory, Named, Node, View};
 use super::{Provenance, iso_time};
-use crate::image::BrokerPhase;
-use crate::image::{Acl, Broker, Endpoint, Partition};
-use crate::types::{Offset, counted, ids};
 
 /// The rows that are aligned with one another and buffered before they are written.
 const BLOCK_ROWS: usize = 1000;

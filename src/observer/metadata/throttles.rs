@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::format::{examples, form};
+use kraftd_core::types::quote;
+use kraftd_diagnosis::{THROTTLE_RATES, THROTTLED};
+
 use super::change::{Change, ConfigKind};
-use crate::advice::{THROTTLE_RATES, THROTTLED};
-use crate::types::format::{examples, form};
-use crate::types::quote;
 
 #[derive(Debug)]
 pub(super) struct Throttles {

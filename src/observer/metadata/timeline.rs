@@ -3,12 +3,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use kraftd_core::node::Published;
+use kraftd_core::types::{Failure, Offset};
+use kraftd_diagnosis::Timeline;
+use kraftd_shell::storage::listing;
+use kraftd_shell::storage::reader::{Item, Source};
+
 use super::follower::{LogFollower, Read};
-use crate::advice::Timeline;
-use crate::node::Published;
-use crate::storage::listing;
-use crate::storage::reader::{Item, Source};
-use crate::types::{Failure, Offset};
 
 /// Reads of about 1 MiB in one call of [`Follower::catch_up`].
 const READS_MAX: usize = 8;

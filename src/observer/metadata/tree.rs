@@ -15,12 +15,13 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use kraftd_core::image::{ConfigMap, Image, QuotaValues, TopicRef, ZkMigration};
+use kraftd_core::types::features::METADATA_VERSION;
+use kraftd_core::types::{NodeId, PartitionId, counted, ids};
+
 use super::Provenance;
 use super::leaf::Leaf;
 use super::names::{self, SCRAM_MECHANISMS, one_line};
-use crate::image::{ConfigMap, Image, QuotaValues, TopicRef, ZkMigration};
-use crate::types::features::METADATA_VERSION;
-use crate::types::{NodeId, PartitionId, counted, ids};
 
 /// An image to show.
 #[derive(Clone, Copy, Debug)]
@@ -262,7 +263,7 @@ impl<'a> View<'a> {
             Directory::Configs => {
                 let (kind, name) = names::parse_config_resource(name)?;
                 let name = name.to_owned();
-                let map = image.config(&crate::image::ConfigResource { kind, name })?;
+                let map = image.config(&kraftd_core::image::ConfigResource { kind, name })?;
                 return Some(Node::Directory(Directory::Config(kind, map)));
             }
             Directory::TopicsByName => {

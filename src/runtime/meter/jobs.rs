@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::image::{Broker, Image};
+use kraftd_core::types::NodeId;
+use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
+use kraftd_core::types::reason::Reason;
+use kraftd_diagnosis::facts::meter::job::{Ends, Job, LATE_MS, Outcome, Probe, Stability, Task};
+use kraftd_shell::server::brokers::{Edge, Pool};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-
-use crate::advice::facts::meter::job::{Ends, Job, LATE_MS, Outcome, Probe, Stability, Task};
-use crate::image::{Broker, Image};
-use crate::server::brokers::{Edge, Pool};
-use crate::types::NodeId;
-use crate::types::log_end::{LogEnd, NoLogEnd};
-use crate::types::reason::Reason;
 
 /// A visit reads the followers of so many delayed partitions.
 const DELAYED_MAX: usize = 4;

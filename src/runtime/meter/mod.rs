@@ -6,24 +6,24 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::safeguards::{Action, FileValues as _, Policy};
+use kraftd_core::image::Image;
+use kraftd_core::types;
+use kraftd_diagnosis::facts::broker::Brokers;
+use kraftd_diagnosis::facts::meter::Meter;
+use kraftd_diagnosis::facts::meter::job::{Job, Outcome, Pace, TICK_MS};
+use kraftd_diagnosis::facts::node::quorum_view;
+use kraftd_diagnosis::facts::{report, settings};
+use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::brokers::Pool;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::jobs::Runner;
 use super::protections::{keep_trying, rights_of};
-use crate::advice::facts::broker::Brokers;
-use crate::advice::facts::meter::Meter;
-use crate::advice::facts::meter::job::{Job, Outcome, Pace, TICK_MS};
-use crate::advice::facts::node::quorum_view;
-use crate::advice::facts::{report, settings};
-use crate::config::keys::BROKER_CLIENT_LISTENER;
-use crate::controller::Settings;
-use crate::controller::safeguards::{Action, FileValues as _, Policy};
-use crate::image::Image;
-use crate::observe::live::Live;
-use crate::server::PeerSettings;
-use crate::server::brokers::Pool;
-use crate::types;
+use crate::observer::metadata::live::Live;
 
 const TICK: Duration = Duration::from_millis(TICK_MS);
 /// A node publishes its readings after so many ticks.

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
+use kraftd_core::raft::CallFault;
+use kraftd_core::types::ErrorCode;
+use kraftd_core::types::{Failure, FailureKind};
+use kraftd_shell::config::HostPort;
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::peer::{Cluster, Connection, PeerError, visit};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::fallback::Standby;
 use super::home::Home;
 use super::{Observer, PAUSE};
-use crate::config::HostPort;
-use crate::raft::CallFault;
 use crate::runtime::monitor::Monitor;
-use crate::server::PeerSettings;
-use crate::server::peer::{Cluster, Connection, PeerError, visit};
-use crate::types::ErrorCode;
-use crate::types::{Failure, FailureKind};
 
 /// The longest pauses between two attempts: the controllers log each failed login.
 const PAUSE_MAX: Duration = Duration::from_secs(8);

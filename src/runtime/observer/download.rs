@@ -8,23 +8,22 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
-
-use crate::config::HostPort;
-use crate::node::PeerAnswer;
-use crate::raft::{
+use kraftd_core::node::PeerAnswer;
+use kraftd_core::raft::{
     FetchRequest, FetchResponse, FetchSnapshotRequest, QuorumState, RaftError, Request, Response,
 };
-use crate::records::batch::Batch;
-use crate::server::PeerSettings;
-use crate::server::peer::Connection;
-use crate::storage::copy::{CopiedSegment, CopiedSnapshot};
-use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
-use crate::storage::snapshot::{self, SnapshotFile, SnapshotWriter};
-use crate::types::{
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{
     Epoch, ErrorCode, Failure, FailureKind, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
 };
+use kraftd_shell::config::HostPort;
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::peer::Connection;
+use kraftd_shell::storage::copy::{CopiedSegment, CopiedSnapshot};
+use kraftd_shell::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
+use kraftd_shell::storage::snapshot::{self, SnapshotFile, SnapshotWriter};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 const RESPONSE_BYTES: i32 = 1 << 20;
 const SEGMENT_BYTES: u64 = 64 << 20;

@@ -6,28 +6,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use kraftd_core::controller::Settings;
+use kraftd_core::node::{BrokersState, Published, Replica, Status};
+use kraftd_core::raft::RoleName;
+use kraftd_core::types::format::{age_ms, duration};
+use kraftd_core::types::{Failure, FailureKind, HostPort, Offset, Timestamp};
+use kraftd_diagnosis::facts::source::{Source, SourceKind};
+use kraftd_diagnosis::health::missing_servers;
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::storage::backup::archive::temporary_dir;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::journal::Journal;
 use super::{Observer, sickness};
-use crate::advice::facts::source::{Source, SourceKind};
-use crate::advice::health::missing_servers;
-use crate::controller::Settings;
-use crate::http::{Sources, Substitute};
-use crate::node::{BrokersState, Published, Replica, Status};
-use crate::observe::live::Live;
-use crate::raft::RoleName;
+use crate::observer::clients::client_view::{ClientView, Depth};
+use crate::observer::http::{Sources, Substitute};
+use crate::observer::metadata::live::Live;
 use crate::runtime::clock::Clock;
 use crate::runtime::meter::Duty;
 use crate::runtime::monitor::Monitor;
 use crate::runtime::parts;
 use crate::runtime::{feed, systemd};
-use crate::server::PeerSettings;
-use crate::storage::backup::archive::temporary_dir;
-use crate::tools::client_view::{ClientView, Depth};
-use crate::types::format::{age_ms, duration};
-use crate::types::{Failure, FailureKind, HostPort, Offset, Timestamp};
 
 const PERIOD: Duration = Duration::from_secs(1);
 /// After this time, the next broker gets the queries.

@@ -7,14 +7,14 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use kraftd_core::types::{Offset, Timestamp};
 use tokio::sync::{oneshot, watch};
 
-use crate::observe::feed::Event;
-use crate::observe::history::{self, Span};
-use crate::observe::live::Live;
-use crate::observe::past::{self, At, Target};
+use crate::observer::metadata::feed::Event;
+use crate::observer::metadata::history::{self, Span};
+use crate::observer::metadata::live::Live;
+use crate::observer::metadata::past::{self, At, Target};
 use crate::runtime::feed::{Begin, Reader};
-use crate::types::{Offset, Timestamp};
 
 /// The file with the first offset whose events are not printed yet.
 const POSITION_FILE: &str = "kraftd-follow";

@@ -5,14 +5,14 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::config::HostPort;
-use crate::storage::MetaProperties;
-use crate::storage::directory::{PARTITION_DIR, random_id};
-use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use crate::storage::fs::lock::DirLock;
-use crate::storage::reader::Source;
-use crate::types::{Failure, NodeId, Uuid};
+use kraftd_core::types::{Failure, NodeId, Uuid};
+use kraftd_shell::config::HostPort;
+use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::directory::{PARTITION_DIR, random_id};
+use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
+use kraftd_shell::storage::fs::lock::DirLock;
+use kraftd_shell::storage::reader::Source;
 
 /// It lists the known controllers, a host and a port in each line.
 const MARKER_FILE: &str = "kraftd-observer";

@@ -5,15 +5,14 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use kraftd_core::node::Published;
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
+use kraftd_core::types::format::age_ms;
+use kraftd_core::types::{Epoch, Failure, Offset, OffsetAndEpoch, Timestamp};
+use kraftd_shell::storage::copy::CopiedSegment;
+use kraftd_shell::storage::snapshot::SnapshotWriter;
 use tempfile::TempDir;
-
-use crate::node::Published;
-use crate::records::batch::BatchBuilder;
-use crate::records::{NoOpRecord, Record, VersionedRecord};
-use crate::storage::copy::CopiedSegment;
-use crate::storage::snapshot::SnapshotWriter;
-use crate::types::format::age_ms;
-use crate::types::{Epoch, Failure, Offset, OffsetAndEpoch, Timestamp};
 
 /// The first state is a snapshot: a log from offset 0 would claim the whole history.
 const START: OffsetAndEpoch = OffsetAndEpoch {

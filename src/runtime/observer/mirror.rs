@@ -3,19 +3,20 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
-use crate::node::{Published, RetentionRules};
-use crate::raft::QuorumState;
-use crate::records::batch::Batch;
+use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
+use kraftd_core::node::{Published, RetentionRules};
+use kraftd_core::raft::QuorumState;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::format::age_ms;
+use kraftd_core::types::{Failure, FailureKind, Instant, Now, Offset, OffsetAndEpoch, Timestamp};
+use kraftd_shell::storage::copy::{self, Comparison, Content, LogCopy};
+use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_shell::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
+use kraftd_shell::storage::listing::Location;
+use kraftd_shell::storage::reader::Tail;
+use kraftd_shell::storage::{MetaProperties, StorageFault};
+
 use crate::runtime::snapshot;
-use crate::storage::copy::{self, Comparison, Content, LogCopy};
-use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
-use crate::storage::listing::Location;
-use crate::storage::reader::Tail;
-use crate::storage::{MetaProperties, StorageFault};
-use crate::types::format::age_ms;
-use crate::types::{Failure, FailureKind, Instant, Now, Offset, OffsetAndEpoch, Timestamp};
 
 /// The time between two looks at the snapshots and at the identity of the source.
 const SURVEY_MS: u64 = 2_000;

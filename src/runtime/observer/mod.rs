@@ -21,11 +21,20 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::image::Image;
+use kraftd_core::node::{Event, Node};
+use kraftd_core::types::{Failure, FailureKind, NodeId, Offset};
+use kraftd_shell::server::{PeerSettings, Peers};
+use kraftd_shell::storage::FaultKind;
+use kraftd_shell::storage::directory::{Opened, PARTITION_DIR};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use self::download::{Leader, Purpose};
+pub use self::follow::Follow;
 use self::home::Home;
+pub use self::sickness::Entrance;
 use self::stall::Stall;
 use super::client::Client;
 use super::core::{Core, End};
@@ -34,17 +43,7 @@ use super::monitor::Monitor;
 use super::parts::{self, FirstImage};
 use super::shell::{self, Shell};
 use super::{credentials, peers, progress, snapshot, stderr};
-use crate::controller::Settings;
-use crate::image::Image;
-use crate::node::{Event, Node};
-use crate::observe::live::Live;
-use crate::server::{PeerSettings, Peers};
-use crate::storage::FaultKind;
-use crate::storage::directory::{Opened, PARTITION_DIR};
-use crate::types::{Failure, FailureKind, NodeId, Offset};
-
-pub use self::follow::Follow;
-pub use self::sickness::Entrance;
+use crate::observer::metadata::live::Live;
 
 /// The first pause between two attempts to find the cluster, and the time between two checks of the
 /// directory.
@@ -433,7 +432,7 @@ fn cause_of(end: Option<End>, home: &Home<'_>) -> Result<Cause, Failure> {
 fn log_start(id: NodeId, opened: &Opened) {
     tracing::info!(
         "kraftd {} observes cluster.id={} as node.id={id}; metadata log from {} to {}",
-        crate::types::VERSION,
+        crate::version::VERSION,
         opened.cluster_id,
         opened.recovered.log_start,
         opened.recovered.log_end,

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::rehearsal::Rehearsal;
+use kraftd_core::node::Published;
+use kraftd_core::types::Failure;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::controller::Settings;
-use crate::controller::rehearsal::Rehearsal;
-use crate::node::Published;
-use crate::observe::follower::{LogFollower, Read};
-use crate::observe::live::Live;
-use crate::observe::rehearsal::{self, silently};
-use crate::types::Failure;
+use crate::observer::metadata::follower::{LogFollower, Read};
+use crate::observer::metadata::live::Live;
+use crate::observer::metadata::rehearsal::{self, silently};
 
 const PAUSE: Duration = Duration::from_secs(1);
 

@@ -4,23 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::controller::safeguards::{Action, Watch};
+use kraftd_core::records::Endpoint;
+use kraftd_core::types::Failure;
+use kraftd_core::types::NodeId;
+use kraftd_core::types::reason::Reason;
+use kraftd_diagnosis::Fact;
+use kraftd_diagnosis::facts::node::quorum_view;
+use kraftd_shell::config::HostPort;
+use kraftd_shell::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::brokers::Rounds;
 use tokio::time::{Instant, sleep};
 
-use crate::advice::Fact;
-use crate::advice::facts::node::quorum_view;
-use crate::config::HostPort;
-use crate::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
-use crate::controller::safeguards::{Action, Watch};
-use crate::observe::live::Live;
-use crate::records::Endpoint;
+use crate::observer::metadata::live::Live;
 use crate::runtime::client::Client;
 use crate::runtime::logins::broker_client;
 use crate::runtime::meter::Duty;
-use crate::server::PeerSettings;
-use crate::server::brokers::Rounds;
-use crate::types::Failure;
-use crate::types::NodeId;
-use crate::types::reason::Reason;
 
 const PAUSE: Duration = Duration::from_secs(1);
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);

@@ -9,26 +9,26 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
+use kraftd_core::node::{Published, SourceState, Status};
+use kraftd_core::raft::RoleName;
+use kraftd_core::types::{Failure, Instant, Now, Offset};
+use kraftd_shell::net::kubernetes;
+use kraftd_shell::storage::copy;
+use kraftd_shell::storage::directory::PARTITION_DIR;
+use kraftd_shell::storage::fs::lock::DirLock;
+use kraftd_shell::storage::listing::Location;
+use kraftd_shell::storage::reader::Source;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::home::{self, Home};
 use super::mirror::{Mirror, Original, Progress};
 use super::{Observer, PAUSE, PRINT_TIMEOUT};
-use crate::net::kubernetes;
-use crate::node::{Published, SourceState, Status};
-use crate::observe::live::Live;
-use crate::raft::RoleName;
+use crate::observer::metadata::live::Live;
 use crate::runtime::clock::Clock;
 use crate::runtime::monitor::Monitor;
 use crate::runtime::parts;
 use crate::runtime::shell::Shell;
-use crate::storage::copy;
-use crate::storage::directory::PARTITION_DIR;
-use crate::storage::fs::lock::DirLock;
-use crate::storage::listing::Location;
-use crate::storage::reader::Source;
-use crate::types::{Failure, Instant, Now, Offset};
 
 /// The pause at the end of the log.
 const POLL: Duration = Duration::from_millis(100);
@@ -175,7 +175,7 @@ impl Observer {
         let node_id = known.and_then(|it| it.node_id);
         let node_id = node_id.unwrap_or_else(home::new_node_id);
         let settings = Arc::new(parts::settings(config, &cluster_id));
-        let (version, shown) = (crate::types::VERSION, path.display());
+        let (version, shown) = (crate::version::VERSION, path.display());
         tracing::info!("kraftd {version} observes cluster.id={cluster_id} in {shown}");
         let started = shell.clock.now().wall;
         let status = Status {

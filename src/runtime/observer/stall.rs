@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::node::Status;
-use crate::raft::{DownloadProgress, PeerName, RoleName};
-use crate::server::PeerStatus;
-use crate::types::Offset;
+use kraftd_core::node::Status;
+use kraftd_core::raft::{DownloadProgress, PeerName, RoleName};
+use kraftd_core::types::Offset;
+use kraftd_shell::server::PeerStatus;
 
 /// How long an observer may get nothing, unless `default.api.timeout.ms` is set.
 const LIMIT: Duration = Duration::from_secs(10);

@@ -3,14 +3,15 @@
 use std::fmt;
 use std::sync::Arc;
 
+use kraftd_core::types::scram::ScramMechanism;
+use kraftd_core::types::{Timestamp, quote};
+
 #[cfg(feature = "gssapi")]
 use super::gssapi;
 use super::jaas::Entry;
 use super::mechanisms::{self, Mechanism};
 use super::{ClientExchange, oauth, plain, scram};
 use crate::config::{Finding, Scope, Severity};
-use crate::types::scram::ScramMechanism;
-use crate::types::{Timestamp, quote};
 
 const MECHANISM: &str = "sasl.mechanism.controller.protocol";
 const HANDLER: &str = "sasl.client.callback.handler.class";

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::types::quote;
+
 pub use crate::config::jaas::{Entry, parse};
 use crate::config::jaas::{KEY, PROPERTY};
 use crate::config::{Finding, Scope, Severity};
-use crate::types::quote;
 
 pub(super) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 pub(super) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";

@@ -3,14 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::jaas::{self, Entry, hidden};
-use super::{Credentials, ServerExchange, oauth, plain, scram};
-use crate::config::{Finding, Scope, Severity};
-use crate::types::quote;
-use crate::types::scram::ScramMechanism;
+use kraftd_core::types::quote;
+use kraftd_core::types::scram::ScramMechanism;
 
 #[cfg(feature = "gssapi")]
 use super::gssapi;
+use super::jaas::{self, Entry, hidden};
+use super::{Credentials, ServerExchange, oauth, plain, scram};
+use crate::config::{Finding, Scope, Severity};
 
 const ENABLED: &str = "sasl.enabled.mechanisms";
 

@@ -16,11 +16,10 @@ pub(crate) mod tests;
 
 use std::fmt;
 
-use crate::image::ScramCredential;
-use crate::types::scram::ScramMechanism;
-use crate::types::{Principal, Timestamp};
-
 pub use client::ClientLogin;
+use kraftd_core::image::ScramCredential;
+use kraftd_core::types::scram::ScramMechanism;
+use kraftd_core::types::{Principal, Timestamp};
 pub use mechanisms::Mechanisms;
 pub use scram::is_scram_password;
 

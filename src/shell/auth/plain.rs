@@ -5,11 +5,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use hmac::{Hmac, KeyInit, Mac};
+use kraftd_core::types::{Principal, Timestamp, quote};
 use sha2::Sha256;
 
 use super::jaas::Entry;
 use super::{ClientExchange, Login, LoginError, ServerExchange, ServerStep, random};
-use crate::types::{Principal, Timestamp, quote};
 
 const USER_PREFIX: &str = "user_";
 

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::keys::LISTENER_PREFIX;
+use kraftd_core::types::quote;
+
 use super::finding::Severity;
 use super::model::{Authorizer, Role, SecurityProtocol};
 use super::review::Review;
 use super::values::Values;
-use crate::keys::LISTENER_PREFIX;
-use crate::types::quote;
 
 pub(super) const CLASS: &str = "authorizer.class.name";
 pub(super) const SUPER_USERS: &str = "super.users";

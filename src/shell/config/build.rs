@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use kraftd_core::keys::{self as keys, LISTENER_PREFIX, Value};
+use kraftd_core::types::NodeId;
+
 use super::listeners::ParsedEndpoint;
 use super::model::{Config, Endpoint, Listener, MetadataLog, Quorum, Secret, Snapshots, Sockets};
 use super::review::Facts;
 use super::values::Values;
 use super::voters::WILDCARD;
 use super::{authorizer, exposure, limits};
-use crate::keys::{self as keys, LISTENER_PREFIX, Value};
-use crate::types::NodeId;
 
 pub(crate) fn config(values: &Values, facts: Facts) -> Config {
     let names = values.list("controller.listener.names").unwrap_or_default();

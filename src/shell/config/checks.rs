@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER};
+use kraftd_core::types::{NodeId, counted, quote};
+
 use super::finding::{Finding, Severity};
 use super::listeners::{self, ParsedEndpoint};
 use super::model::{Role, SecurityProtocol};
@@ -10,8 +13,6 @@ use super::policies;
 use super::review::{CONTROLLER_NAMES, Facts, LISTENERS, Purpose, Review};
 use super::values::Values;
 use super::voters::{self, WILDCARD};
-use crate::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER};
-use crate::types::{NodeId, counted, quote};
 
 const ADVERTISED: &str = "advertised.listeners";
 const VOTERS: &str = "controller.quorum.voters";

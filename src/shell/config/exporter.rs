@@ -3,13 +3,14 @@
 
 use std::path::Path;
 
+use kraftd_core::types::quote;
+
 use super::finding::{Finding, Severity};
 use super::jvm::Options;
 use super::model::Exporter;
 use super::properties;
 use super::unknown::REPORTER_LISTENER as LISTENER;
 use super::values::Values;
-use crate::types::quote;
 
 const AGENT: &str = "-javaagent";
 const HTTP: &str = "kraftd.http.listener";

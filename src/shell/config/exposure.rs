@@ -1,11 +1,12 @@
 //! Checks of who can reach a listener, and of the listeners that open early.
 
+use kraftd_core::types::quote;
+
 use super::authorizer::{CLASS, STANDARD, SUPER_USERS};
 use super::finding::Severity;
 use super::listeners::ParsedEndpoint;
 use super::model::{Config, Role, SecurityProtocol};
 use super::review::{LISTENERS, Review};
-use crate::types::quote;
 
 pub(super) const EARLY_START: &str = "early.start.listeners";
 

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::path::Path;
 
-use crate::keys::{self as keys, Kind};
-use crate::types::quote;
+use kraftd_core::keys::{self as keys, Kind};
+use kraftd_core::types::quote;
 
 /// What a [`Finding`] means for the start of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

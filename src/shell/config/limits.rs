@@ -1,12 +1,13 @@
 //! Checks of numbers, sockets and directories.
 
+use kraftd_core::keys::{self as keys, BLOCKS_ALL, Harm, Key, Value};
+use kraftd_core::types::quote;
+
 use super::finding::Severity::{self, Error, Unsupported, Warning};
 use super::listeners::csv_map;
 use super::model::Role;
 use super::review::Review;
 use super::voters::is_host;
-use crate::keys::{self as keys, BLOCKS_ALL, Harm, Key, Value};
-use crate::types::quote;
 
 const PER_IP: &str = "max.connections.per.ip";
 const OVERRIDES: &str = "max.connections.per.ip.overrides";

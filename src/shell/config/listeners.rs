@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::LazyLock;
 
+use kraftd_core::types::quote;
 use regex::Regex;
 
 use super::model::SecurityProtocol;
 use super::values::Values;
-use crate::types::quote;
 
 static LISTENER: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"^(.*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)$")
@@ -59,7 +59,7 @@ pub(crate) fn csv_map(text: &str) -> Result<Vec<(String, String)>, String> {
 
 /// The address to listen on, of all addresses of a name: the first IPv4 address, as the JVM
 /// prefers, or else the first.
-pub(crate) fn preferred(resolved: Vec<SocketAddr>) -> Option<SocketAddr> {
+pub fn preferred(resolved: Vec<SocketAddr>) -> Option<SocketAddr> {
     let v4 = resolved.iter().find(|address| address.is_ipv4());
     v4.or_else(|| resolved.first()).copied()
 }

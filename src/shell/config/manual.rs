@@ -4,9 +4,9 @@
 use std::fmt::Write as _;
 use std::fs;
 
-use crate::keys::{self as keys, Key, Mode, Reach, Reader, Rule};
+use kraftd_core::keys::{self as keys, Key, Mode, Reach, Reader, Rule};
 
-const FILE: &str = "docs/configuration.md";
+const FILE: &str = "../../docs/configuration.md";
 const BEGIN: &str = "<!-- keys: begin -->";
 const END: &str = "<!-- keys: end -->";
 

@@ -23,7 +23,7 @@ mod lines;
 mod listeners;
 mod model;
 pub mod moved;
-pub(crate) mod own_host;
+pub mod own_host;
 mod pairs;
 mod policies;
 mod prefixes;
@@ -36,32 +36,28 @@ mod scope;
 mod slips;
 mod unknown;
 mod values;
-pub(crate) mod voters;
+pub mod voters;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use properties::Charset;
-use providers::Environment;
-
 pub use finding::{Finding, Severity};
+pub use kraftd_core::keys;
+pub(crate) use limits::{blocks_all, overrides as per_ip_overrides};
 pub use lines::{Line, read_lines, without_keys};
+pub use listeners::preferred;
 pub use model::{
     Authorizer, Config, Endpoint, Exporter, HostPort, Listener, MetadataLog, Quorum, Role, Secret,
     SecurityProtocol, Snapshots, Sockets,
 };
-
+use properties::Charset;
+pub(crate) use properties::read_text;
 pub use properties::unescape;
 pub use provided::Provided;
+use providers::Environment;
 pub use review::Purpose;
 pub use scope::Scope;
-
-pub(crate) use limits::{blocks_all, overrides as per_ip_overrides};
-pub(crate) use listeners::preferred;
-pub(crate) use properties::read_text;
-pub(crate) use slips::DIRECTORY_KEYS;
-
-pub use crate::keys;
+pub use slips::DIRECTORY_KEYS;
 
 /// A configuration without a refusing finding.
 #[derive(Debug)]

@@ -5,11 +5,12 @@ use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use kraftd_core::keys::policy::{AlterConfigRules, CreateTopicRules};
+pub use kraftd_core::types::HostPort;
+use kraftd_core::types::NodeId;
+pub use kraftd_core::types::SecurityProtocol;
+
 use super::provided::Provided;
-use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
-pub use crate::types::HostPort;
-use crate::types::NodeId;
-pub use crate::types::SecurityProtocol;
 
 /// A valid configuration. The comment of each field names its key.
 #[derive(Clone, Debug, PartialEq)]

@@ -67,7 +67,7 @@ impl Resolver for System {
 }
 
 /// The canonical name of this machine. The first call waits for the resolver.
-pub(crate) fn canonical() -> &'static str {
+pub fn canonical() -> &'static str {
     static NAME: LazyLock<String> = LazyLock::new(|| resolve(&System));
     &NAME
 }
@@ -92,7 +92,7 @@ fn resolve(resolver: &impl Resolver) -> String {
 /// Whether the host that the voters record has for this node is better than [`canonical`], and
 /// still means this machine: the directory may come from another one. `servers` are the bootstrap
 /// servers.
-pub(crate) fn should_keep(recorded: &str, servers: &[HostPort]) -> bool {
+pub fn should_keep(recorded: &str, servers: &[HostPort]) -> bool {
     is_better(&System, recorded, canonical(), servers)
 }
 

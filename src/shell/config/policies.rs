@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::keys::pattern::whole;
+use kraftd_core::keys::policy::{AlterConfigRules, CreateTopicRules, Range};
+use kraftd_core::keys::{self as keys, RANGE_PREFIX, range_key};
+use kraftd_core::types::quote;
+
 use super::finding::{Finding, Severity};
 use super::values::Values;
-use crate::keys::pattern::whole;
-use crate::keys::policy::{AlterConfigRules, CreateTopicRules, Range};
-use crate::keys::{self as keys, RANGE_PREFIX, range_key};
-use crate::types::quote;
 
 const PARTITIONS_MAX: &str = "kraftd.create.topic.policy.max.partitions";
 const REPLICATION_MIN: &str = "kraftd.create.topic.policy.replication.factor.min";

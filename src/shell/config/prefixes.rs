@@ -1,6 +1,9 @@
 //! Checks of keys of TLS and SASL, and of all keys with the prefix of a listener: whether the value
 //! is valid, and whether it has an effect there.
 
+use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader, Value};
+use kraftd_core::types::quote;
+
 use super::finding::Severity::{self, Error, Unsupported, Warning};
 use super::finding::{RENAME, SHARED, UNREAD};
 use super::limits::too_small;
@@ -8,8 +11,6 @@ use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
 use super::review::{Purpose, Review};
 use super::values::{correction, is_default, usage};
-use crate::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader, Value};
-use crate::types::quote;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const CONTROLLERS_MECHANISM: &str = "sasl.mechanism.controller.protocol";

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use kraftd_core::keys::{self as keys, Reader};
+use kraftd_core::types::OneLine;
+
 use super::finding::{Finding, shown_value};
 use super::pairs::{Entry, Pairs};
 use super::providers::kubernetes::Kind;
 use super::providers::{Environment, PROVIDERS, resolve};
-use crate::keys::{self as keys, Reader};
-use crate::types::OneLine;
 
 /// A message shows no part of a value that has this many characters.
 const PART: usize = 12;
@@ -114,8 +115,9 @@ fn mask(message: &str, entry: &Entry) -> String {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::types::quote;
+
     use super::*;
-    use crate::types::quote;
 
     #[test]
     fn no_part_of_a_value_stays_in_a_message() {

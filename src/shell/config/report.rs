@@ -1,8 +1,9 @@
 //! Collects findings about the TLS or SASL settings of one listener.
 
+use kraftd_core::types::quote;
+
 use crate::config::keys::{self, Kind};
 use crate::config::{Finding, Scope, Severity};
-use crate::types::quote;
 
 /// The findings so far, and the settings that they concern.
 pub(crate) struct Report<'a> {

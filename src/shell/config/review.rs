@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::keys::policy::{AlterConfigRules, CreateTopicRules};
+use kraftd_core::types::NodeId;
+
 use super::finding::{Finding, Severity};
 use super::listeners::{ParsedEndpoint, ProtocolMap};
 use super::model::{HostPort, Role};
 use super::values::Values;
-use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
-use crate::types::NodeId;
 
 pub(crate) const LISTENERS: &str = "listeners";
 pub(crate) const CONTROLLER_NAMES: &str = "controller.listener.names";

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::keys::{self as keys, Value};
+
 use super::jaas::{self, Section};
 use super::model::{Config, Secret};
-use crate::keys::{self as keys, Value};
 
 /// Looks up keys for one listener. `listener.name.NAME.MECHANISM.KEY` wins over
 /// `listener.name.NAME.KEY`, and that over `KEY`. An empty value is a value.

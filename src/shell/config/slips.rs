@@ -3,15 +3,15 @@
 
 use std::sync::LazyLock;
 
+use kraftd_core::keys::{self as keys, Key, Kind};
+use kraftd_core::types::quote;
 use regex::Regex;
 
 use super::finding::Finding;
 use super::review::Review;
-use crate::keys::{self as keys, Key, Kind};
-use crate::types::quote;
 
 /// The keys that name log directories.
-pub(crate) const DIRECTORY_KEYS: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"];
+pub const DIRECTORY_KEYS: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"];
 
 const QUOTES: [char; 8] = ['"', '\'', '`', '‘', '’', '“', '”', '„'];
 

@@ -1,8 +1,9 @@
 //! Names that no key of Kafka 4.4 or kraftd has.
 
+use kraftd_core::keys;
+
 use super::finding::Severity::{self, Unsupported, Warning};
 use super::finding::{RENAME, SHARED, UNREAD};
-use crate::keys;
 
 /// The key of Strimzi's metrics reporter that kraftd reads, also with `.enable`.
 pub(super) const REPORTER_LISTENER: &str = "prometheus.metrics.reporter.listener";

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
+use kraftd_core::types::quote;
+
 use super::finding::{Finding, SHARED, Severity, shown_value};
 use super::pairs::Pairs;
 use super::provided::Provided;
 use super::unknown;
-use crate::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
-use crate::types::quote;
 
 /// The keys without a default that a file must set, and how.
 const REQUIRED: [(&str, &str); 3] = [

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use kraftd_core::types::{NodeId, quote};
 use regex::Regex;
 
 use super::model::HostPort;
-use crate::types::{NodeId, quote};
 
 /// The address to listen on all interfaces. No peer can connect to it.
 pub(crate) const WILDCARD: &str = "0.0.0.0";
@@ -18,7 +18,7 @@ static HOST_PORT: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Parses `id@host:port` entries. As in Java, the last entry of an id counts.
-pub(crate) fn parse(entries: &[String]) -> Result<BTreeMap<NodeId, HostPort>, String> {
+pub fn parse(entries: &[String]) -> Result<BTreeMap<NodeId, HostPort>, String> {
     entries.iter().map(|entry| voter(entry)).collect()
 }
 
@@ -34,7 +34,7 @@ fn voter(entry: &str) -> Result<(NodeId, HostPort), String> {
 }
 
 /// Parses `host:port` entries.
-pub(crate) fn parse_servers(entries: &[String]) -> Result<Vec<HostPort>, String> {
+pub fn parse_servers(entries: &[String]) -> Result<Vec<HostPort>, String> {
     let server = |entry: &String| {
         let malformed = || {
             let entry = quote(entry);

@@ -19,13 +19,13 @@ thread_local! {
 }
 
 /// The network threads of a node.
-pub(crate) struct Runtimes {
-    pub(crate) quorum: Runtime,
+pub struct Runtimes {
+    pub quorum: Runtime,
     aside: Runtime,
 }
 
 impl Runtimes {
-    pub(crate) fn start() -> io::Result<Self> {
+    pub fn start() -> io::Result<Self> {
         let build = |builder: &mut Builder| builder.worker_threads(2).enable_all().build();
         let aside = build(Builder::new_multi_thread().thread_name(THREAD_NAME))?;
         let handle = aside.handle().clone();
@@ -35,7 +35,7 @@ impl Runtimes {
     }
 
     /// Does not wait for lookups of host names.
-    pub(crate) fn stop(self) {
+    pub fn stop(self) {
         self.quorum.shutdown_background();
         self.aside.shutdown_background();
     }

@@ -2,14 +2,14 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::types::Timestamp;
+use kraftd_core::types::Timestamp;
 
 /// The current time.
 #[expect(
     clippy::disallowed_methods,
     reason = "this is at the edge: exchanges of logins take the time as an argument"
 )]
-pub(crate) fn wall_clock() -> Timestamp {
+pub fn wall_clock() -> Timestamp {
     let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
     let ms = elapsed.unwrap_or_default().as_millis();
     Timestamp(i64::try_from(ms).unwrap_or(i64::MAX))

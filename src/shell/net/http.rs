@@ -28,17 +28,17 @@ const HEADERS_MAX: usize = 1000;
 const AGENT: &str = concat!("kraftd/", env!("CARGO_PKG_VERSION"));
 
 /// TLS and timeouts of requests.
-pub(crate) struct Client {
+pub struct Client {
     /// For `https`.
-    pub(crate) tls: Option<Tls>,
-    pub(crate) connect_timeout: Duration,
+    pub tls: Option<Tls>,
+    pub connect_timeout: Duration,
     /// For a complete response.
-    pub(crate) read_timeout: Duration,
+    pub read_timeout: Duration,
 }
 
 /// A request. The default is a GET without proxy and redirects.
 #[derive(Clone)]
-pub(crate) struct Call {
+pub struct Call {
     /// A form to POST; `None` is a GET.
     pub(crate) form: Option<Bytes>,
     pub(crate) authorization: Option<HeaderValue>,
@@ -72,9 +72,9 @@ impl Call {
 }
 
 /// The final response, after all redirects.
-pub(crate) struct Answer {
-    pub(crate) status: StatusCode,
-    pub(crate) body: Bytes,
+pub struct Answer {
+    pub status: StatusCode,
+    pub body: Bytes,
     /// The URL that responded and its proxy, for messages.
     pub(crate) source: String,
 }
@@ -83,7 +83,7 @@ pub(crate) struct Answer {
 ///
 /// # Errors
 /// A message with the option to correct.
-pub(crate) fn load_tls(url: &HttpUrl, trust: &Trust) -> Result<Option<Tls>, String> {
+pub fn load_tls(url: &HttpUrl, trust: &Trust) -> Result<Option<Tls>, String> {
     let tls = url.is_tls.then(|| Tls::client(&Scope::of(trust.0.clone())));
     tls.transpose()
 }
@@ -106,7 +106,7 @@ impl Client {
 
     /// # Errors
     /// A message without secrets if there is no complete response.
-    pub(crate) async fn send(&self, url: &HttpUrl, mut call: Call) -> Result<Answer, String> {
+    pub async fn send(&self, url: &HttpUrl, mut call: Call) -> Result<Answer, String> {
         let mut url = url.clone();
         for _ in 0..=REDIRECTS_MAX {
             let proxy = call.proxies.select(url.is_tls, &url.host);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::HeaderValue;
+use kraftd_core::types::quote;
 use serde_json::Value;
 
 use super::http::{Answer, Call, Client};
@@ -14,7 +15,6 @@ use super::tls::Tls;
 use crate::auth::oauth::HttpUrl;
 use crate::config::providers::kubernetes::{Data, Kind, Object, is_name};
 use crate::config::{Scope, read_text};
-use crate::types::quote;
 
 /// Where Kubernetes mounts the files of the service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -55,7 +55,7 @@ pub fn get(object: &Object) -> Result<Data, String> {
 }
 
 /// Whether this process runs under Kubernetes, which sets the variable in every container.
-pub(crate) fn is_pod() -> bool {
+pub fn is_pod() -> bool {
     variable(HOST).is_some()
 }
 

@@ -1,13 +1,13 @@
 //! Streams between this node and others: plain TCP or TLS, in both directions.
 
-pub(crate) mod aside;
+pub mod aside;
 mod clock;
-pub(crate) mod http;
+pub mod http;
 pub mod kubernetes;
 pub mod oauth;
 mod stream;
 mod tls;
 
-pub(crate) use self::clock::wall_clock;
+pub use self::clock::wall_clock;
 pub use self::stream::Stream;
 pub use self::tls::{Expiry, SelfTest, Tls, Urgency, fuzz};

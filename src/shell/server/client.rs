@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::types::report::{Attempt, Stage};
+use kraftd_core::types::{Principal, SecurityProtocol, quote};
 use tokio::time::Instant;
 
 use super::links::Link;
 use super::login::LoginState;
 use super::refusals::refusals;
-use crate::types::report::{Attempt, Stage};
-use crate::types::{Principal, SecurityProtocol, quote};
 
 /// The client id of kraftd's own tools and probes.
 pub(super) const TOOLS_ID: &str = "kraftd";

@@ -24,7 +24,7 @@ pub(crate) enum Closing {
 
 /// The warnings about closed connections of all listeners.
 #[derive(Debug)]
-pub(crate) struct Warnings {
+pub struct Warnings {
     total: AtomicU64,
     limit: Mutex<Limit>,
 }
@@ -38,7 +38,7 @@ struct Limit {
 }
 
 impl Warnings {
-    pub(crate) fn new(now: Instant) -> Self {
+    pub fn new(now: Instant) -> Self {
         Self {
             total: AtomicU64::new(0),
             limit: Mutex::new(Limit {
@@ -55,7 +55,7 @@ impl Warnings {
     }
 
     /// Counts a warning, and logs it unless too many were logged.
-    pub(crate) fn warn(&self, peer: SocketAddr, listener: &str, reason: &str) {
+    pub fn warn(&self, peer: SocketAddr, listener: &str, reason: &str) {
         self.total.fetch_add(1, Ordering::Relaxed);
         let mut limit = self.limit.lock().unwrap_or_else(PoisonError::into_inner);
         let suppressed = limit.take(Instant::now());

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use kraftd_core::node::{Answer, Published, Request};
+use kraftd_core::types::NodeId;
 use tokio::sync::oneshot;
-
-pub use crate::node::{Answer, Published, Request};
-use crate::types::NodeId;
 
 /// The core's queue is full: returns the request.
 #[derive(Debug)]
@@ -29,7 +28,7 @@ pub trait Core: Send + Sync + 'static {
         Duration::MAX
     }
 
-    /// See [`crate::controller::safeguards::Sign::Disconnected`].
+    /// See [`kraftd_core::controller::safeguards::Sign::Disconnected`].
     /// It follows the requests of those connections.
     fn disconnected(&self, _broker: NodeId) {}
 }

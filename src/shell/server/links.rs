@@ -4,9 +4,10 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use kraftd_core::types::NodeId;
+use kraftd_core::{controller, raft};
+
 use super::core::{Core, Request};
-use crate::types::NodeId;
-use crate::{controller, raft};
 
 /// For heartbeats and for fetches: the open connections, and whether the broker closed the last
 /// one.

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kraftd_core::types::report::Stage;
+use kraftd_core::types::{Principal, SecurityProtocol};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
@@ -20,8 +22,6 @@ use super::metrics::{METRICS, Stats};
 use super::security::ListenerSecurity;
 use crate::config;
 use crate::net::{Stream, Tls};
-use crate::types::report::Stage;
-use crate::types::{Principal, SecurityProtocol};
 
 /// The pause after the system refused a connection, mostly for lack of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);

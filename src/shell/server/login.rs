@@ -14,12 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kraftd_core::types::{OneLine, Principal, Timestamp, quote};
 use tokio::time::Instant;
 
 use super::closing::Closing;
 use crate::auth::{Login, LoginError, Mechanisms, ServerExchange, ServerStep};
 use crate::net::{aside, wall_clock};
-use crate::types::{OneLine, Principal, Timestamp, quote};
 use crate::wire::api_table;
 use crate::wire::frame::API_VERSIONS_KEY;
 

@@ -5,57 +5,57 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::types::ErrorCode;
+use kraftd_core::types::ErrorCode;
 
 /// The counters of this process.
-pub(crate) static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::default);
+pub static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::default);
 
 /// The upper bounds of the buckets of request durations, in seconds.
-pub(crate) const BUCKETS: [f64; 12] = [
+pub const BUCKETS: [f64; 12] = [
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0,
 ];
 
 #[derive(Debug, Default)]
-pub(crate) struct Metrics {
-    pub(crate) connections: Arc<Stats>,
+pub struct Metrics {
+    pub connections: Arc<Stats>,
     /// Failed SASL logins, TLS handshakes and HTTP logins.
-    pub(crate) failed_logins: AtomicU64,
+    pub failed_logins: AtomicU64,
     /// Requests to other controllers.
-    pub(crate) peer_requests: Traffic,
+    pub peer_requests: Traffic,
     /// Responses of other controllers.
-    pub(crate) peer_responses: Traffic,
+    pub peer_responses: Traffic,
     apis: Mutex<BTreeMap<&'static str, ApiMetrics>>,
 }
 
 /// Counters of all listeners.
 #[derive(Debug, Default)]
-pub(crate) struct Stats {
+pub struct Stats {
     /// Open connections.
-    pub(crate) open: AtomicU64,
+    pub open: AtomicU64,
     /// Connections accepted since the start.
-    pub(crate) accepted: AtomicU64,
+    pub accepted: AtomicU64,
     /// Connections rejected by a limit since the start.
-    pub(crate) rejected: AtomicU64,
+    pub rejected: AtomicU64,
     /// Connections whose task panicked since the start: each is a bug.
-    pub(crate) panicked: AtomicU64,
+    pub panicked: AtomicU64,
 }
 
 /// Frames in one direction.
 #[derive(Debug, Default)]
-pub(crate) struct Traffic {
-    pub(crate) frames: AtomicU64,
-    pub(crate) bytes: AtomicU64,
+pub struct Traffic {
+    pub frames: AtomicU64,
+    pub bytes: AtomicU64,
 }
 
 /// The answered requests of one API.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ApiMetrics {
-    pub(crate) by_version: BTreeMap<i16, u64>,
+pub struct ApiMetrics {
+    pub by_version: BTreeMap<i16, u64>,
     /// For each of [`BUCKETS`], the requests that took at most that long.
-    pub(crate) buckets: [u64; BUCKETS.len()],
-    pub(crate) duration: Duration,
+    pub buckets: [u64; BUCKETS.len()],
+    pub duration: Duration,
     /// Requests that were rejected as a whole, by the name of the error.
-    pub(crate) rejected: BTreeMap<&'static str, u64>,
+    pub rejected: BTreeMap<&'static str, u64>,
 }
 
 impl Traffic {
@@ -67,7 +67,7 @@ impl Traffic {
 
 impl Metrics {
     /// The metrics of each API that had a request.
-    pub(crate) fn apis(&self) -> BTreeMap<&'static str, ApiMetrics> {
+    pub fn apis(&self) -> BTreeMap<&'static str, ApiMetrics> {
         self.lock().clone()
     }
 
@@ -90,7 +90,7 @@ impl Metrics {
         *rejected.entry(code.name()).or_default() += 1;
     }
 
-    pub(crate) fn count_failed_login(&self) {
+    pub fn count_failed_login(&self) {
         self.failed_logins.fetch_add(1, Ordering::Relaxed);
     }
 }

@@ -18,9 +18,9 @@ mod limits;
 mod links;
 mod listener;
 mod login;
-pub(crate) mod metrics;
+pub mod metrics;
 pub mod peer;
-pub(crate) mod refusals;
+pub mod refusals;
 pub mod security;
 #[cfg(test)]
 mod tests;
@@ -31,25 +31,24 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::types::quote;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+pub use self::closing::Warnings;
 use self::connection::ConnectionLimits;
 use self::core::Core;
 use self::dispatch::Dispatch;
+pub use self::dispatch::log_levels::LogLevels;
 use self::limits::Limits;
 use self::limits::budget::Budget;
 use self::limits::dynamic_limits::DynamicLimits;
+pub use self::limits::open_files::OpenFiles;
 use self::listener::{BoundListener, Shared};
+pub use self::peer::{PeerSettings, PeerStatus, Peers};
 use self::security::Security;
 use crate::config;
-use crate::controller::Settings;
-use crate::types::quote;
-
-pub(crate) use self::closing::Warnings;
-pub use self::dispatch::log_levels::LogLevels;
-pub use self::limits::open_files::OpenFiles;
-pub use self::peer::{PeerSettings, PeerStatus, Peers};
 
 /// The longest time from the first byte of a frame to the last.
 const FRAME_TIME_MAX: Duration = Duration::from_secs(60);

@@ -5,10 +5,9 @@ use std::cmp::Reverse;
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kraftd_core::types::report::{Attempt, Refusal, Stage};
+use kraftd_core::types::{NodeId, OneLine, Timestamp};
 use tokio::time::Instant;
-
-use crate::types::report::{Attempt, Refusal, Stage};
-use crate::types::{NodeId, OneLine, Timestamp};
 
 /// For each stage.
 const SERIES_MAX: usize = 64;
@@ -22,13 +21,13 @@ const PAUSE: Duration = Duration::from_secs(10);
 /// An operator often looks only after the client has given up.
 const KEPT: Duration = Duration::from_secs(600);
 
-pub(crate) fn refusals() -> MutexGuard<'static, Refusals> {
+pub fn refusals() -> MutexGuard<'static, Refusals> {
     static ALL: LazyLock<Mutex<Refusals>> = LazyLock::new(Mutex::default);
     ALL.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[derive(Default)]
-pub(crate) struct Refusals([Share; Stage::ALL.len()]);
+pub struct Refusals([Share; Stage::ALL.len()]);
 
 #[derive(Default)]
 struct Share {
@@ -128,7 +127,7 @@ impl Refusals {
     }
 
     /// `wall` is the time of day at `now`.
-    pub(crate) fn report(&mut self, own: NodeId, now: Instant, wall: Timestamp) -> Vec<Refusal> {
+    pub fn report(&mut self, own: NodeId, now: Instant, wall: Timestamp) -> Vec<Refusal> {
         let time = |at| Timestamp(wall.0 - now.duration_since(at).as_millis() as i64);
         let refusal = |it: &Series, is_rest| Refusal {
             controller: own,

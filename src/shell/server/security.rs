@@ -15,7 +15,7 @@ use crate::net::{SelfTest, Tls, oauth};
 pub struct Security {
     listeners: BTreeMap<String, ListenerSecurity>,
     /// For connections to other controllers.
-    pub(crate) outgoing: Outgoing,
+    pub outgoing: Outgoing,
 }
 
 /// TLS and SASL of one listener.
@@ -29,9 +29,9 @@ pub(crate) struct ListenerSecurity {
 
 /// TLS and SASL of connections that this node opens.
 #[derive(Clone, Default)]
-pub(crate) struct Outgoing {
-    pub(crate) tls: Option<Tls>,
-    pub(crate) login: Option<Arc<ClientLogin>>,
+pub struct Outgoing {
+    pub tls: Option<Tls>,
+    pub login: Option<Arc<ClientLogin>>,
 }
 
 impl std::fmt::Debug for Security {
@@ -167,25 +167,25 @@ impl ListenerSecurity {
 
 impl Security {
     /// The listeners with TLS. Outgoing connections share that of the first controller listener.
-    pub(crate) fn tls(&self) -> impl Iterator<Item = (&str, &Tls)> {
+    pub fn tls(&self) -> impl Iterator<Item = (&str, &Tls)> {
         let listeners = self.listeners.iter();
         listeners.filter_map(|(name, it)| Some((name.as_str(), it.tls.as_ref()?)))
     }
 
     /// The validators of OAUTHBEARER tokens, one for each listener that accepts them.
-    pub(crate) fn validators(&self) -> impl Iterator<Item = Arc<Validator>> {
+    pub fn validators(&self) -> impl Iterator<Item = Arc<Validator>> {
         let sasl = self.listeners.values().filter_map(|it| it.sasl.as_ref());
         sasl.filter_map(|sasl| sasl.mechanisms.oauth().map(Arc::clone))
     }
 
     /// Whether a listener has a PLAIN user with this password.
-    pub(crate) fn accepts_plain(&self, user: &str, password: &str) -> bool {
+    pub fn accepts_plain(&self, user: &str, password: &str) -> bool {
         let mut sasl = self.listeners.values().filter_map(|it| it.sasl.as_ref());
         sasl.any(|sasl| sasl.mechanisms.accepts_plain(user, password))
     }
 
     /// The OAUTHBEARER tokens with which this node logs in.
-    pub(crate) fn tokens(&self) -> Option<Arc<TokenSource>> {
+    pub fn tokens(&self) -> Option<Arc<TokenSource>> {
         self.outgoing.login.as_ref()?.oauth().map(Arc::clone)
     }
 

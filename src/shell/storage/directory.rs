@@ -6,6 +6,9 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::disk::{Completion, Recovered};
+use kraftd_core::types::ids::{base64url, is_reserved};
+use kraftd_core::types::{NodeId, Uuid};
 use tracing::{info, warn};
 
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
@@ -16,9 +19,6 @@ use super::recovery::{OpenOptions, Plan, RepairOptions, presence};
 use super::snapshot::bootstrap::{self, Bootstrap};
 use super::store::Store;
 use super::threads::Disk;
-use crate::disk::{Completion, Recovered};
-use crate::types::ids::{base64url, is_reserved};
-use crate::types::{NodeId, Uuid};
 
 /// The settings for the directories.
 #[derive(Clone, Debug)]

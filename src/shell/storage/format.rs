@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use kraftd_core::records::{ControlRecord, VersionedRecord};
+use kraftd_core::types::{OffsetAndEpoch, Timestamp};
+
 use super::fault::{FaultKind, Result, StorageFault};
 use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::fs::{self, atomic};
 use super::listing::PARTITION_DIR;
 use super::snapshot::SnapshotWriter;
-use crate::records::{ControlRecord, VersionedRecord};
-use crate::types::{OffsetAndEpoch, Timestamp};
 
 /// The content of the snapshot 0-0.
 #[derive(Clone, Copy, Debug)]

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
+
 use super::fault::{IoContext as _, Result};
 use super::formats::commit_file::COMMIT_FILE;
 use super::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
@@ -13,7 +15,6 @@ use super::formats::quorum_state::QUORUM_STATE_FILE;
 use super::formats::vote_file::{GUARD_FILE, VOTE_FILE};
 use super::formats::voters_file::VOTERS_FILE;
 use super::fs;
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The directory of the metadata partition inside the metadata log directory.
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
@@ -34,20 +35,20 @@ const SMALL_FILES: [&str; 8] = [
 pub(crate) const SET_ASIDE: &str = "damaged-";
 
 /// The name of a directory with a log that `apply` has replaced, before its number.
-pub(crate) const REPLACED: &str = "replaced-";
+pub const REPLACED: &str = "replaced-";
 
 /// The directories that a path on the command line refers to.
 #[derive(Clone, Debug)]
-pub(crate) struct Location {
+pub struct Location {
     /// The log directory, with `meta.properties` and `.lock`; `None` for a partition's directory
     /// that was copied without it.
-    pub(crate) root: Option<PathBuf>,
-    pub(crate) partition: PathBuf,
+    pub root: Option<PathBuf>,
+    pub partition: PathBuf,
 }
 
 impl Location {
     /// `path` is a log directory or a partition's directory.
-    pub(crate) fn of(path: &Path) -> Self {
+    pub fn of(path: &Path) -> Self {
         let has_meta = |dir: &Path| fs::exists(&dir.join(META_PROPERTIES_FILE));
         let inner = path.join(PARTITION_DIR);
         if path.file_name().is_some_and(|name| name == PARTITION_DIR) {
@@ -75,11 +76,11 @@ impl Location {
 
 /// The files of a partition's directory by their names.
 #[derive(Debug, Default)]
-pub(crate) struct Listing {
+pub struct Listing {
     /// Segments by base offset.
-    pub(crate) logs: BTreeSet<Offset>,
+    pub logs: BTreeSet<Offset>,
     /// Finished snapshots, the bootstrap snapshot included.
-    pub(crate) checkpoints: BTreeSet<OffsetAndEpoch>,
+    pub checkpoints: BTreeSet<OffsetAndEpoch>,
     /// Offsets at which Java or kraftd closed a segment, or a start found the end of the log: the
     /// names of the producer snapshots.
     pub(crate) closed_at: BTreeSet<Offset>,
@@ -103,7 +104,7 @@ pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
 }
 
 /// Sorts the names in `dir`, which may be missing.
-pub(crate) fn list(dir: &Path) -> Result<Listing> {
+pub fn list(dir: &Path) -> Result<Listing> {
     let mut listing = Listing::default();
     if !fs::exists(dir) {
         return Ok(listing);
@@ -155,7 +156,7 @@ pub(crate) fn checkpoint_id(name: &str) -> Option<OffsetAndEpoch> {
 }
 
 /// The name of a finished snapshot.
-pub(crate) fn checkpoint_name(id: OffsetAndEpoch) -> String {
+pub fn checkpoint_name(id: OffsetAndEpoch) -> String {
     format!("{:020}-{:010}.checkpoint", id.offset.0, id.epoch.0)
 }
 

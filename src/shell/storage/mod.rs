@@ -1,4 +1,4 @@
-//! The files of the metadata log: the commands of [`crate::disk`], recovery at a start, and checks.
+//! The files of the metadata log: the commands of [`kraftd_core::disk`], recovery at a start, and checks.
 
 pub mod backup;
 pub mod copy;
@@ -7,11 +7,11 @@ pub mod fault;
 pub mod format;
 pub mod formats;
 pub mod fs;
-pub(crate) mod listing;
+pub mod listing;
 mod log;
 mod misplaced;
 pub mod reader;
-pub(crate) mod recovery;
+pub mod recovery;
 pub mod snapshot;
 pub mod store;
 pub mod strays;
@@ -22,5 +22,5 @@ pub mod verify;
 
 pub use fault::{FaultKind, StorageFault};
 pub use formats::meta_properties::MetaProperties;
-pub(crate) use recovery::finding::RESTORE;
+pub use recovery::finding::RESTORE;
 pub use recovery::{OpenOptions, RepairOptions};

@@ -3,13 +3,14 @@
 
 use std::path::Path;
 
+use kraftd_core::types::PartitionId;
+use kraftd_core::types::stray::Stray;
+
 use super::fault::Result;
 use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use super::fs;
 use super::listing::{self, Location};
-use crate::types::PartitionId;
-use crate::types::stray::Stray;
 
 /// The stray folders of the log directory at `path`; none if `path` is something else.
 ///

@@ -3,6 +3,11 @@
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as m;
+use kraftd_core::controller;
+use kraftd_core::controller::configs::quotas::AlterClientQuotas;
+use kraftd_core::controller::security::authorize::Operation;
+use kraftd_core::records::rpc;
+use kraftd_core::types::ApiError;
 
 use super::call::{Call, Local, RequestMeta};
 use super::check::{CheckedBody, ELEMENTS_MAX, Shape, ShapeError, ShapeFault};
@@ -10,11 +15,6 @@ use super::frame::API_VERSIONS_KEY;
 use super::raft::{requests, voters};
 use super::rejections::{self, Decode as _};
 use super::{acls, hosts, shapes};
-use crate::controller;
-use crate::controller::configs::quotas::AlterClientQuotas;
-use crate::controller::security::authorize::Operation;
-use crate::records::rpc;
-use crate::types::ApiError;
 
 const ENVELOPE_KEY: i16 = 58;
 /// Items of a request that are decoded: twice the limit of every rule, so that the rule can reject
@@ -166,7 +166,7 @@ macro_rules! api {
                 let $request = <$type>::decode_body(body, $meta.version)?;
                 $call
             },
-            reject: rejections::reject::<$type>,
+            reject: rejections::reject::<$type, _>,
         }
     };
 }

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::Encodable;
-
-use crate::controller::security::authorize::Requester;
-use crate::controller::{self, Settings};
-use crate::node::Request;
-use crate::raft;
-use crate::records::rpc::ApiVersionsRequest;
+use kraftd_core::controller::security::authorize::Requester;
+use kraftd_core::controller::{self, Settings};
+use kraftd_core::node::Request;
+use kraftd_core::raft;
+use kraftd_core::records::rpc::ApiVersionsRequest;
 
 /// The metadata of a request, from its header and its connection.
 #[derive(Debug)]

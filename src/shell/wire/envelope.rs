@@ -8,11 +8,11 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use kafka_protocol::messages::{ApiKey, EnvelopeRequest};
+use kraftd_core::types::{ErrorCode, Principal};
 
 use super::api_table::{self, Api};
 use super::check::{CheckedBody, Cursor, Kind, Shape, ShapeFault, field};
 use super::frame::{HeaderStart, parse_header_rest};
-use crate::types::{ErrorCode, Principal};
 
 /// The only version of the principal's encoding.
 const PRINCIPAL_VERSION: i16 = 0;

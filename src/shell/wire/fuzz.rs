@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kraftd_core::controller::{Context, Settings};
+use kraftd_core::types::ErrorCode;
 
 use super::api_table::{self, Api};
 use super::call::{Call, Local, RequestMeta};
@@ -10,8 +12,6 @@ use super::check::CheckedBody;
 use super::envelope;
 use super::frame::{self, HeaderStart};
 use super::raft::{client_requests, client_responses};
-use crate::controller::{Context, Settings};
-use crate::types::ErrorCode;
 
 /// Whether a request, without its length, is decoded.
 pub fn request(mut bytes: Bytes, settings: &Settings) -> bool {

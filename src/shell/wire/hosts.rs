@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use kafka_protocol::messages::AlterClientQuotasRequest;
-
-use crate::controller::configs::quota_names::IP;
+use kraftd_core::controller::configs::quota_names::IP;
 
 /// What `InetAddress.getByName` does with a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,9 +6,8 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{self as m, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
-
-use crate::types::ErrorCode;
-use crate::types::log_end::{NoLogEnd, QueriedPartition};
+use kraftd_core::types::ErrorCode;
+use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition};
 
 /// For this replica id, followers answer too, and the high watermark is no limit.
 const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);

@@ -6,47 +6,44 @@ use std::collections::BTreeSet;
 use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
+use kraftd_core::controller::security::tokens;
+use kraftd_core::records::rpc::{self, Message};
+use kraftd_core::types::{ApiError, ErrorCode};
 
 use super::check::CheckedBody;
-use crate::controller::security::tokens;
-use crate::records::rpc::{self, Message};
-use crate::types::{ApiError, ErrorCode};
 
-/// A request that can be decoded.
-pub(crate) trait Decode: Sized {
+/// The codec of `kafka-protocol`.
+pub(crate) struct Library;
+/// The codec of `records::rpc`.
+pub(crate) struct Own;
+
+/// A request that can be decoded. Each request has one codec, which the compiler infers.
+pub(crate) trait Decode<Codec>: Sized {
     fn decode_body(body: CheckedBody, version: i16) -> anyhow::Result<Self>;
 }
 
-impl<M: Decodable> Decode for M {
+impl<M: Decodable> Decode<Library> for M {
     fn decode_body(body: CheckedBody, version: i16) -> anyhow::Result<Self> {
         Self::decode(&mut body.into_bytes(), version)
     }
 }
 
 /// Requests with versions that `kafka-protocol` does not know.
-macro_rules! own_codec {
-    ($($request:ident)*) => {
-        $(impl Decode for rpc::$request {
-            fn decode_body(body: CheckedBody, version: i16) -> anyhow::Result<Self> {
-                Ok(Message::decode(&body.into_bytes(), version)?)
-            }
-        })*
-    };
-}
-
-own_codec! {
-    AddRaftVoterRequest ApiVersionsRequest BrokerHeartbeatRequest UnregisterControllerRequest
+impl<M: Message> Decode<Own> for M {
+    fn decode_body(body: CheckedBody, version: i16) -> anyhow::Result<Self> {
+        Ok(Self::decode(&body.into_bytes(), version)?)
+    }
 }
 
 /// A request that can be rejected as a whole.
-pub(crate) trait Reject: Decode {
+pub(crate) trait Reject {
     type Response: Encodable;
     /// The response with `error` for the whole request or for each of its items.
     fn rejected(self, error: &ApiError, version: i16) -> Self::Response;
 }
 
 /// Decodes a request again and encodes its rejection.
-pub(crate) fn reject<R: Reject>(
+pub(crate) fn reject<R: Reject + Decode<Codec>, Codec>(
     body: CheckedBody,
     version: i16,
     response_version: i16,

@@ -2,13 +2,13 @@
 
 use bytes::BytesMut;
 use kafka_protocol::protocol::Encodable;
+use kraftd_core::controller::Reply;
+use kraftd_core::node::Answer;
+use kraftd_core::raft::Response;
+use kraftd_core::records::rpc::Message;
 
 use super::raft::responses as raft;
 use super::raft::voters;
-use crate::controller::Reply;
-use crate::node::Answer;
-use crate::raft::Response;
-use crate::records::rpc::Message;
 
 /// Appends the body of a response. Errors are bugs: the response does not fit the version.
 pub(crate) fn encode(answer: Answer, version: i16, out: &mut BytesMut) -> anyhow::Result<()> {

@@ -4,7 +4,7 @@ mod hidden_topics;
 
 use kafka_protocol::messages::CreateAclsRequest;
 use kafka_protocol::messages::create_acls_request::AclCreation;
-use kraftd::types::SplitMix;
+use kraftd_core::types::SplitMix;
 
 use super::cluster::Cluster;
 use crate::harness::{Kind, call, connect, free_port, is_full};

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use kraftd::advice::Check;
-use kraftd::advice::checks::table::GENERAL_ALERT;
-use kraftd::advice::facts::needs::Need;
+use kraftd_diagnosis::Check;
+use kraftd_diagnosis::checks::table::GENERAL_ALERT;
+use kraftd_diagnosis::facts::needs::Need;
 
 use crate::tidy::root;
 

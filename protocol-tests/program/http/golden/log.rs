@@ -1,10 +1,12 @@
 //! The log of each scene. Its ids and times are fixed.
 
 use bytes::Bytes;
-use kraftd::records::batch::BatchBuilder;
-use kraftd::records::*;
-use kraftd::types::features::{ELR_VERSION, METADATA_VERSION, MetadataVersion, supported_features};
-use kraftd::types::{Epoch, Offset, Timestamp, Uuid};
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::records::*;
+use kraftd_core::types::features::{
+    ELR_VERSION, METADATA_VERSION, MetadataVersion, supported_features,
+};
+use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// The day of all records.
 pub(super) const DAY: &str = "2026-05-28";

@@ -11,10 +11,12 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::disk::{Command, Completion};
-use kraftd::node::Event;
-use kraftd::raft::{CallFault, DescribeQuorumResponse, FetchRequest, RaftError, Request, Response};
-use kraftd::types::{Epoch, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Token};
+use kraftd_core::disk::{Command, Completion};
+use kraftd_core::node::Event;
+use kraftd_core::raft::{
+    CallFault, DescribeQuorumResponse, FetchRequest, RaftError, Request, Response,
+};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Token};
 
 use super::{Law, Node, Sent, is_other_cluster, names};
 

@@ -13,10 +13,10 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::disk::Command;
-use kraftd::raft::{CallFault, PeerName, RaftError, Request, Response, RoleName};
-use kraftd::records::control::{ControlRecord, LeaderChangeVoter};
-use kraftd::types::{Epoch, NodeId};
+use kraftd_core::disk::Command;
+use kraftd_core::raft::{CallFault, PeerName, RaftError, Request, Response, RoleName};
+use kraftd_core::records::control::{ControlRecord, LeaderChangeVoter};
+use kraftd_core::types::{Epoch, NodeId};
 
 use super::voter_sets::NewBatch;
 use super::{Law, Node, Sent, is_victory, names};

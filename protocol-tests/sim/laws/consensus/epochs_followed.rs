@@ -11,9 +11,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::disk::Command;
-use kraftd::raft::{CallFault, RaftError, Request, Response, RoleName};
-use kraftd::types::{Epoch, ErrorCode, NodeId, ReplicaKey, Ticket};
+use kraftd_core::disk::Command;
+use kraftd_core::raft::{CallFault, RaftError, Request, Response, RoleName};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, ReplicaKey, Ticket};
 
 use super::{Law, Node, Sent, hint_of, is_other_cluster, names};
 

@@ -12,10 +12,10 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::node::Event;
-use kraftd::raft::{FetchRequest, FetchResponse, RaftError, Request, Response};
-use kraftd::records::batch::Batch;
-use kraftd::types::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Ticket};
+use kraftd_core::node::Event;
+use kraftd_core::raft::{FetchRequest, FetchResponse, RaftError, Request, Response};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Ticket};
 
 use super::{Law, Node, is_other_cluster};
 

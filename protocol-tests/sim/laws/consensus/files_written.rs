@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use kraftd::disk::{Command, Completion};
-use kraftd::node::Event;
-use kraftd::records::batch::Batch;
-use kraftd::types::{Epoch, Offset, OffsetAndEpoch, Token};
+use kraftd_core::disk::{Command, Completion};
+use kraftd_core::node::Event;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Token};
 
 use super::{Law, Node};
 use crate::disk::partition;

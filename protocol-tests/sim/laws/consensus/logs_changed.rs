@@ -9,10 +9,10 @@
 //! * A snapshot replaces only a log that ends before it. The start of a log moves only forward, to
 //!   a snapshot whose records are committed and durable.
 
-use kraftd::disk::{Command, Completion};
-use kraftd::node::Event;
-use kraftd::raft::{CallFault, Request, Response};
-use kraftd::types::{Epoch, Offset, OffsetAndEpoch};
+use kraftd_core::disk::{Command, Completion};
+use kraftd_core::node::Event;
+use kraftd_core::raft::{CallFault, Request, Response};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 use super::voter_sets::NewBatch;
 use super::{Law, Node, Sent};

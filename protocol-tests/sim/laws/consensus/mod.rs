@@ -19,15 +19,15 @@ mod votes_granted;
 
 use std::collections::BTreeMap;
 
-use kraftd::disk::{Command, Completion};
-use kraftd::node::{self, Answer, Effect, Event, PeerAnswer};
-use kraftd::raft::{PeerRequest, Raft};
-use kraftd::types::{CallId, OffsetAndEpoch};
+use kraftd_core::disk::{Command, Completion};
+use kraftd_core::node::{self, Answer, Effect, Event, PeerAnswer};
+use kraftd_core::raft::{PeerRequest, Raft};
+use kraftd_core::types::{CallId, OffsetAndEpoch};
+use view::{Facts, Law, Node, Sent, hint_of, is_other_cluster, is_victory};
+use voter_sets::{History, names};
 
 use super::Counts;
 use crate::disk::Disk;
-use view::{Facts, Law, Node, Sent, hint_of, is_other_cluster, is_victory};
-use voter_sets::{History, names};
 
 /// A process as the world has it.
 pub(crate) struct Process<'a> {

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::raft::{FetchSnapshotRequest, FetchSnapshotResponse, Request, Response};
-use kraftd::storage::snapshot;
-use kraftd::types::{ErrorCode, OffsetAndEpoch, Ticket};
+use kraftd_core::raft::{FetchSnapshotRequest, FetchSnapshotResponse, Request, Response};
+use kraftd_core::types::{ErrorCode, OffsetAndEpoch, Ticket};
+use kraftd_shell::storage::snapshot;
 
 use super::fetches_served::leader_error;
 use super::{Law, Node, is_other_cluster};

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use kraftd::disk::Command;
-use kraftd::node::Event;
-use kraftd::raft::{CallFault, LeaderHint, PeerName, QuorumState, Raft, Request, Response};
-use kraftd::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Token};
+use kraftd_core::disk::Command;
+use kraftd_core::node::Event;
+use kraftd_core::raft::{CallFault, LeaderHint, PeerName, QuorumState, Raft, Request, Response};
+use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Token};
 
 use super::voter_sets::{NewBatch, VoterSet};
 use crate::cluster::CLUSTER;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use kraftd::records::batch::Batch;
-use kraftd::records::control::ControlRecord;
-use kraftd::types::{NodeId, Offset, OffsetAndEpoch, ReplicaKey};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::control::ControlRecord;
+use kraftd_core::types::{NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 #[derive(Debug, Default)]
 pub(crate) struct VoterSet {

@@ -14,9 +14,9 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::raft::{Request, Response};
-use kraftd::records::control::ControlRecord;
-use kraftd::types::{Epoch, ErrorCode, NodeId, Offset, ReplicaKey, Ticket};
+use kraftd_core::raft::{Request, Response};
+use kraftd_core::records::control::ControlRecord;
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, ReplicaKey, Ticket};
 
 use super::voter_sets::NewBatch;
 use super::{Law, Node, is_other_cluster, names};

@@ -12,10 +12,10 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::disk::{Command, Completion};
-use kraftd::node::Event;
-use kraftd::raft::{CallFault, PeerName, RaftError, Request, Response, RoleName, VoteRequest};
-use kraftd::types::{Epoch, ErrorCode, NodeId, Offset, Ticket};
+use kraftd_core::disk::{Command, Completion};
+use kraftd_core::node::Event;
+use kraftd_core::raft::{CallFault, PeerName, RaftError, Request, Response, RoleName, VoteRequest};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, Ticket};
 
 use super::{Law, Node, Sent, is_other_cluster, names};
 

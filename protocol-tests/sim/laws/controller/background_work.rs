@@ -14,9 +14,9 @@
 //! periodic election. A replica whose hold has ended does not. `logs_compared.rs` has the laws of
 //! the elections that wait for a comparison, and `sick_brokers_moved.rs` has further causes.
 
-use kraftd::controller::{Request, Settings};
-use kraftd::image::Image;
-use kraftd::records::{PartitionChangeRecord, Record};
+use kraftd_core::controller::{Request, Settings};
+use kraftd_core::image::Image;
+use kraftd_core::records::{PartitionChangeRecord, Record};
 
 use super::brokers_registered::{has_lost_records, is_record_of};
 use super::doubts::Doubts;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::image::Image;
+use kraftd_core::image::Image;
 
 use super::model;
 

@@ -10,11 +10,11 @@
 //! * Before a registration loses a directory, the replicas in it have left their ISRs.
 
 use kafka_protocol::messages::BrokerRegistrationRequest as Registration;
-use kraftd::controller::{Reply, Request};
-use kraftd::image::{FoundPartition, Image, Partition};
-use kraftd::records::{Record, RegisterBrokerRecord};
-use kraftd::types::features::{KRAFT_VERSION, METADATA_VERSION};
-use kraftd::types::{ErrorCode as Code, Uuid};
+use kraftd_core::controller::{Reply, Request};
+use kraftd_core::image::{FoundPartition, Image, Partition};
+use kraftd_core::records::{Record, RegisterBrokerRecord};
+use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
+use kraftd_core::types::{ErrorCode as Code, Uuid};
 
 use super::model::{self, Found, has_duplicate};
 use super::partitions_changed::Plan;

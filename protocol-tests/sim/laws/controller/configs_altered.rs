@@ -11,10 +11,10 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::messages::{self as km, incremental_alter_configs_request::AlterableConfig};
-use kraftd::controller::{Reply, Request};
-use kraftd::image::configs::TOPIC;
-use kraftd::image::{ConfigResource, Image};
-use kraftd::types::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION};
+use kraftd_core::controller::{Reply, Request};
+use kraftd_core::image::configs::TOPIC;
+use kraftd_core::image::{ConfigResource, Image};
+use kraftd_core::types::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION};
 
 use super::Decision;
 use super::model;

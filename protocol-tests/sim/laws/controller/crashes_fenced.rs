@@ -7,10 +7,10 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::controller::safeguards::Sign;
-use kraftd::keys::CRASH_DETECTION;
-use kraftd::records::Record;
-use kraftd::types::PortState;
+use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::keys::CRASH_DETECTION;
+use kraftd_core::records::Record;
+use kraftd_core::types::PortState;
 
 use super::model::{self, Found};
 use super::partitions_changed::Plan;

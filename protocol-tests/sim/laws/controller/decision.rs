@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::controller::{Reply, Request, Settings};
-use kraftd::image::Image;
-use kraftd::records::{Record, VersionedRecord};
-use kraftd::types::{ApiError, ErrorCode, Now, Ticket};
+use kraftd_core::controller::{Reply, Request, Settings};
+use kraftd_core::image::Image;
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::{ApiError, ErrorCode, Now, Ticket};
 
 use super::doubts::Doubts;
 use crate::laws::Counts;
@@ -85,7 +85,7 @@ pub(super) struct Evidence {
 /// What a controller has received during one broker epoch.
 #[derive(Default)]
 pub(super) struct Requests {
-    pub failed: Vec<kraftd::types::Uuid>,
+    pub failed: Vec<kraftd_core::types::Uuid>,
     /// The times of the refused registrations.
     pub refusals: Vec<u64>,
     /// So many of them precede the last heartbeat.
@@ -93,7 +93,7 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    pub(super) fn heartbeat(&mut self, failed: &[kraftd::types::Uuid]) {
+    pub(super) fn heartbeat(&mut self, failed: &[kraftd_core::types::Uuid]) {
         self.failed.extend(failed);
         self.outlived = self.refusals.len();
     }
@@ -122,9 +122,9 @@ pub(super) struct Soft {
     /// Brokers whose own request for fencing needs further steps.
     pub leaving: BTreeSet<i32>,
     /// The failed directories of each broker that its registration still has.
-    pub failed: BTreeMap<i32, Vec<kraftd::types::Uuid>>,
+    pub failed: BTreeMap<i32, Vec<kraftd_core::types::Uuid>>,
     /// The new directory that each broker has last reported for a partition.
-    pub reported: BTreeMap<(i32, super::model::Key), kraftd::types::Uuid>,
+    pub reported: BTreeMap<(i32, super::model::Key), kraftd_core::types::Uuid>,
     pub evidence: BTreeMap<i32, Evidence>,
     /// The epoch and the time of each fencing for a crash, until a heartbeat.
     pub crashed: BTreeMap<i32, (i64, u64)>,

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
-use kraftd::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
-use kraftd::types::{ErrorCode as Code, Uuid};
+use kraftd_core::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
+use kraftd_core::types::{ErrorCode as Code, Uuid};
 
 use super::model::{self, Found, Key, State};
 use super::partitions_changed::{Due, Election, Plan, Wish};

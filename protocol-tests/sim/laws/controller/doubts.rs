@@ -9,9 +9,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::controller::{Reply, Request, Settings};
-use kraftd::image::{ConfigResource, Image};
-use kraftd::types::Ticket;
+use kraftd_core::controller::{Reply, Request, Settings};
+use kraftd_core::image::{ConfigResource, Image};
+use kraftd_core::types::Ticket;
 
 use super::broker_runs::Runs;
 use super::model::{self, Found, Key, NO_LEADER};

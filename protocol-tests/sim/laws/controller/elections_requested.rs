@@ -6,8 +6,8 @@
 //! The reply to an unclean election waits for its comparisons. A preferred one does not.
 
 use kafka_protocol::messages::ElectLeadersRequest;
-use kraftd::controller::Reply;
-use kraftd::types::ErrorCode as Code;
+use kraftd_core::controller::Reply;
+use kraftd_core::types::ErrorCode as Code;
 
 use super::model::{Found, NO_LEADER};
 use super::partitions_changed::{Election, Plan};

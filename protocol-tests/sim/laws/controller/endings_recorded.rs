@@ -1,6 +1,6 @@
 //! Each comparison leaves a record, which is calm only if the election erases no longer log.
 
-use kraftd::records::comparison::{Comparison, Doubt};
+use kraftd_core::records::comparison::{Comparison, Doubt};
 
 use super::Decision;
 use super::doubts::Wait;

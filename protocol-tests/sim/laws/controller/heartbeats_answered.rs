@@ -14,10 +14,10 @@
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages::BrokerHeartbeatResponse;
-use kraftd::image::{Broker, Image};
-use kraftd::records::Record;
-use kraftd::records::rpc::BrokerHeartbeatRequest;
-use kraftd::types::Uuid;
+use kraftd_core::image::{Broker, Image};
+use kraftd_core::records::Record;
+use kraftd_core::records::rpc::BrokerHeartbeatRequest;
+use kraftd_core::types::Uuid;
 
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Plan, Wish};

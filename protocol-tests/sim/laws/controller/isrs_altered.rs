@@ -6,7 +6,7 @@
 
 use kafka_protocol::messages::alter_partition_request::PartitionData;
 use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
-use kraftd::types::ErrorCode as Code;
+use kraftd_core::types::ErrorCode as Code;
 
 use super::model::{self, Found, contains_all, has_duplicate};
 use super::partitions_changed::Plan;

@@ -19,11 +19,11 @@
 
 use std::cmp::Ordering;
 
-use kraftd::controller::{Request, Settings};
-use kraftd::image::Image;
-use kraftd::records::rescue::Rescue;
-use kraftd::types::log_end::{LogQuery, NoLogEnd, QueryFailure};
-use kraftd::types::{NodeId, Ticket, Uuid};
+use kraftd_core::controller::{Request, Settings};
+use kraftd_core::image::Image;
+use kraftd_core::records::rescue::Rescue;
+use kraftd_core::types::log_end::{LogQuery, NoLogEnd, QueryFailure};
+use kraftd_core::types::{NodeId, Ticket, Uuid};
 
 use super::broker_runs::UNREACHABLE_MS;
 use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms, waits_for_all};

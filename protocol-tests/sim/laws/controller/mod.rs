@@ -32,15 +32,15 @@ mod sick_brokers_moved;
 
 use std::collections::VecDeque;
 
-use kraftd::controller::safeguards::Sign;
-use kraftd::controller::{Reply, Request, Settings};
-use kraftd::types::log_end::LogQuery;
-use kraftd::types::{ApiError, Epoch, ErrorCode, NodeId, Now, Offset, Ticket};
+use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
+use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::controller::{Reply, Request, Settings};
+use kraftd_core::types::log_end::LogQuery;
+use kraftd_core::types::{ApiError, Epoch, ErrorCode, NodeId, Now, Offset, Ticket};
 
 use super::only_sick_listed::Alibis;
 use super::{Counts, images_equal};
 use crate::brokers::answers::Answered;
-use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
 
 pub(crate) enum Cause {
     Activation,

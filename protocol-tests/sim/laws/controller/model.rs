@@ -1,10 +1,10 @@
 //! Brokers and partitions as the laws see them. They read only stored values from an image.
 
-use kraftd::image::{Broker, ConfigResource, FoundPartition, Image, Partition, TopicRef};
-use kraftd::records::PartitionChangeRecord;
-use kraftd::types::features::{ELR_VERSION, METADATA_VERSION};
-use kraftd::types::ids::{DIR_LOST, DIR_MIGRATING, DIR_UNASSIGNED};
-use kraftd::types::{NodeId, PartitionId, Uuid};
+use kraftd_core::image::{Broker, ConfigResource, FoundPartition, Image, Partition, TopicRef};
+use kraftd_core::records::PartitionChangeRecord;
+use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
+use kraftd_core::types::ids::{DIR_LOST, DIR_MIGRATING, DIR_UNASSIGNED};
+use kraftd_core::types::{NodeId, PartitionId, Uuid};
 
 use crate::laws::only_sick_listed::listed;
 

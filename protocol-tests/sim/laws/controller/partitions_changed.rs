@@ -18,8 +18,8 @@
 //!
 //! A decision must write exactly the changes that follow, and no record without a change.
 
-use kraftd::records::{PartitionChangeRecord, Record};
-use kraftd::types::Uuid;
+use kraftd_core::records::{PartitionChangeRecord, Record};
+use kraftd_core::types::Uuid;
 
 use super::Decision;
 use super::doubts::{Choice, Waiting};

@@ -8,10 +8,10 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::controller::{Reply, Request};
-use kraftd::image::configs::{BROKER, TOPIC};
-use kraftd::records::Record;
-use kraftd::types::{ErrorCode, NodeId};
+use kraftd_core::controller::{Reply, Request};
+use kraftd_core::image::configs::{BROKER, TOPIC};
+use kraftd_core::records::Record;
+use kraftd_core::types::{ErrorCode, NodeId};
 
 use super::model::{self, MIN_ISR};
 use super::{Decision, Outcome, code_of};

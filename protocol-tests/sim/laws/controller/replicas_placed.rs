@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{self as km, BrokerId};
-use kraftd::image::{Broker, Image};
-use kraftd::types::ErrorCode as Code;
+use kraftd_core::image::{Broker, Image};
+use kraftd_core::types::ErrorCode as Code;
 
 use super::model::{self, Found, State, has_duplicate};
 use super::{Decision, Soft, Verdict, first};

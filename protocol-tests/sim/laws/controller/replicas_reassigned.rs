@@ -11,7 +11,7 @@
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
-use kraftd::types::ErrorCode as Code;
+use kraftd_core::types::ErrorCode as Code;
 
 use super::model::{self, Found, sorted, without};
 use super::partitions_changed::{Election, Plan, Wish};

@@ -2,8 +2,8 @@
 //! nothing. It sends heartbeats if it is unfenced and has missed none, or for a whole session if a
 //! heartbeat has followed the refusal of another process in the last 30 s.
 
-use kraftd::image::Broker;
-use kraftd::types::Uuid;
+use kraftd_core::image::Broker;
+use kraftd_core::types::Uuid;
 
 use super::decision::Requests;
 use super::{Decision, Soft, model};

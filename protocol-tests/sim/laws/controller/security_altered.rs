@@ -10,9 +10,9 @@
 //! Permissions are not checked.
 
 use kafka_protocol::messages::{self as km, delete_acls_request::DeleteAclsFilter};
-use kraftd::controller::{Reply, Request};
-use kraftd::image::Acl;
-use kraftd::records::Record;
+use kraftd_core::controller::{Reply, Request};
+use kraftd_core::image::Acl;
+use kraftd_core::records::Record;
 
 use super::Decision;
 use super::model;

@@ -8,8 +8,8 @@
 //! * An ISR loses at most one member. Unless that one is listed and hung, the ISR keeps its minimum
 //!   and a second candidate.
 
-use kraftd::keys::SICK_BROKERS;
-use kraftd::records::ConfigRecord;
+use kraftd_core::keys::SICK_BROKERS;
+use kraftd_core::records::ConfigRecord;
 
 use super::Decision;
 use super::model::{self, Found, NO_LEADER, State, without};

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::advice::PartitionName;
-use kraftd::advice::elect::{
+use kraftd_core::controller::Request;
+use kraftd_core::image::{ConfigResource, FoundPartition, Image};
+use kraftd_core::keys::DEMOTED;
+use kraftd_core::types::{Failure, NodeId};
+use kraftd_diagnosis::PartitionName;
+use kraftd_diagnosis::elect::{
     Admin, Answer, Case, Obstacle, Options, Outcome, Refusals, Reorder, Restored, execute,
     first_query, next_queries,
 };
-use kraftd::advice::remedies::Action;
-use kraftd::controller::Request;
-use kraftd::image::{ConfigResource, FoundPartition, Image};
-use kraftd::keys::DEMOTED;
-use kraftd::types::{Failure, NodeId};
+use kraftd_diagnosis::remedies::Action;
 
 use crate::brokers::FIRST;
 use crate::clients::remedies;

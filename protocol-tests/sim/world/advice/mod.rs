@@ -7,14 +7,14 @@ mod stops;
 mod troubles;
 mod undo;
 
-use kraftd::advice::facts::node;
-use kraftd::advice::remedies::{Action, MayLose};
-use kraftd::advice::{ClusterFacts, Counts, Defaults, Scope, Subject, Timeline};
-use kraftd::controller::Request;
-use kraftd::image::{ConfigResource, FoundPartition, Image, QuotaEntity};
-use kraftd::keys::TRUSTED_DISKS;
-use kraftd::node::Answer;
-use kraftd::types::Timestamp;
+use kraftd_core::controller::Request;
+use kraftd_core::image::{ConfigResource, FoundPartition, Image, QuotaEntity};
+use kraftd_core::keys::TRUSTED_DISKS;
+use kraftd_core::node::Answer;
+use kraftd_core::types::Timestamp;
+use kraftd_diagnosis::facts::node;
+use kraftd_diagnosis::remedies::{Action, MayLose};
+use kraftd_diagnosis::{ClusterFacts, Counts, Defaults, Scope, Subject, Timeline};
 
 use super::World;
 use super::link::{Call, Caller};

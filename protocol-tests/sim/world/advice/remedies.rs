@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::advice::remedies::explain::explain;
-use kraftd::advice::remedies::{Action, Bootstrap, MayLose, Remedy};
-use kraftd::advice::{Check, Condition, Finding, Subject, diagnose};
-use kraftd::types::NodeId;
+use kraftd_core::types::NodeId;
+use kraftd_diagnosis::remedies::explain::explain;
+use kraftd_diagnosis::remedies::{Action, Bootstrap, MayLose, Remedy};
+use kraftd_diagnosis::{Check, Condition, Finding, Subject, diagnose};
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::{Broker, Troubles};

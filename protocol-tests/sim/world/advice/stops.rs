@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use kraftd::advice::ClusterFacts;
-use kraftd::advice::facts::node::quorum_view;
-use kraftd::advice::remedies::Action;
-use kraftd::advice::stop::{Evidence, Nodes, Proof, Question, Reply};
-use kraftd::image::ConfigResource;
-use kraftd::types::{NodeId, Offset};
+use kraftd_core::image::ConfigResource;
+use kraftd_core::types::{NodeId, Offset};
+use kraftd_diagnosis::ClusterFacts;
+use kraftd_diagnosis::facts::node::quorum_view;
+use kraftd_diagnosis::remedies::Action;
+use kraftd_diagnosis::stop::{Evidence, Nodes, Proof, Question, Reply};
 
 use crate::brokers::replica::incarnation;
 use crate::chance::{any, pick};

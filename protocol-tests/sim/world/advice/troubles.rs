@@ -1,7 +1,7 @@
 //! What operators meet. One broker always stays intact.
 
-use kraftd::advice::remedies::Action;
-use kraftd::image::ConfigResource;
+use kraftd_core::image::ConfigResource;
+use kraftd_diagnosis::remedies::Action;
 
 use crate::brokers::broker::Stage;
 use crate::brokers::replica::{Replica, THROTTLED_RATE, THROTTLED_REPLICAS, of_broker};

@@ -1,11 +1,11 @@
 //! The operator changes topics, configurations, quotas and ACLs at random, and then runs the undo.
 
-use kraftd::advice::remedies::Action;
-use kraftd::image::{Acl, ConfigResource, Image, QuotaEntity};
-use kraftd::observe::change::Change;
-use kraftd::observe::feed::Feed;
-use kraftd::observe::undo;
-use kraftd::types::SplitMix;
+use kraftd::observer::metadata::change::Change;
+use kraftd::observer::metadata::feed::Feed;
+use kraftd::observer::metadata::undo;
+use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity};
+use kraftd_core::types::SplitMix;
+use kraftd_diagnosis::remedies::Action;
 
 use crate::chance::pick;
 use crate::clients::remedies;

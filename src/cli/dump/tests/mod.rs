@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::records::{
+    ConfigRecord, NoOpRecord, Record, RemoveTopicRecord, TopicRecord, UserScramCredentialRecord,
+};
+use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::records::batch::BatchBuilder;
-use crate::records::{
-    ConfigRecord, NoOpRecord, Record, RemoveTopicRecord, TopicRecord, UserScramCredentialRecord,
-};
-use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -183,7 +183,7 @@ fn offsets_types_and_topics_select_records() {
     let two = |it: &mut DumpArgs| it.types = types(&["no-op", "removeTopicRecord"]);
     assert_eq!(offsets(&two), [2, 3, 5, 7]);
     assert_eq!(offsets(&|it| it.topic = Some("a".into())), [0, 3, 4, 6, 7]);
-    let by_id = crate::types::ids::base64url(Uuid::from_u128(102));
+    let by_id = kraftd_core::types::ids::base64url(Uuid::from_u128(102));
     assert_eq!(offsets(&|it| it.topic = Some(by_id.clone())), [1, 2]);
     // Batches without a selected record are not printed.
     let mut one = args(&path);

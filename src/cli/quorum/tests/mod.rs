@@ -1,16 +1,17 @@
 //! Findings for given views. `compat/commands/quorum_command.rs` runs the command against real
 //! quorums.
 
-use super::*;
-use crate::advice::facts::voter::Answer;
-use crate::advice::facts::voter::Way;
-use crate::advice::facts::voter::{VoterFacts, address_of};
-use crate::raft::{
+use kraftd_core::raft::{
     DescribeQuorumResponse, LeaderHint, OwnView, RaftError, ReplicaState, RoleName, VoterView,
 };
-use crate::types::reason::{CallStep, FailedCall};
-use crate::types::split::{Reach, Split};
-use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
+use kraftd_core::types::reason::{CallStep, FailedCall};
+use kraftd_core::types::split::{Reach, Split};
+use kraftd_core::types::{Epoch, NodeId, ReplicaKey, Uuid};
+use kraftd_diagnosis::facts::voter::Answer;
+use kraftd_diagnosis::facts::voter::Way;
+use kraftd_diagnosis::facts::voter::{VoterFacts, address_of};
+
+use super::*;
 
 const NOW: i64 = 1_000_000;
 
@@ -263,10 +264,10 @@ fn contradicting_views_are_named() {
 
 fn recovering_view() -> OwnView {
     OwnView {
-        mark: crate::raft::Mark::Lost,
+        mark: kraftd_core::raft::Mark::Lost,
         is_unproven: false,
         stamp: 0,
-        wall: crate::types::Timestamp(0),
+        wall: kraftd_core::types::Timestamp(0),
         notes: Vec::new(),
         disk_overdue_ms: None,
         split: None,
@@ -340,7 +341,7 @@ fn voter_with_another_history_counts_as_stopped_until_the_choice() {
             kept,
             reach,
             epoch: Epoch(5),
-            found: crate::types::Timestamp(0),
+            found: kraftd_core::types::Timestamp(0),
             sides: [NodeId(1), NodeId(2)],
         }),
         ..recovering_view()
@@ -436,7 +437,7 @@ fn sole_voter_is_the_quorum_if_the_others_follow_it_or_have_no_broker() {
 
 #[test]
 fn other_topics_count_only_at_one_offset() {
-    use crate::types::{Offset, report::TopicDigest};
+    use kraftd_core::types::{Offset, report::TopicDigest};
     for (from, checks) in [(91, &[][..]), (90, &["other-metadata"])] {
         let mut survey = Survey::healthy();
         for (id, sum, from, to) in [(0, 5, 10, 90), (1, 5, 20, 90), (2, 6, from, 100)] {
@@ -477,8 +478,8 @@ fn voters_of_other_clusters_are_not_told_to_start() {
 
 #[test]
 fn nearly_full_volume_of_a_controller_is_a_problem() {
-    use crate::advice::{Counts, Scope, Subject, Timeline, diagnose};
-    use crate::types::{Timestamp, report::Volume};
+    use kraftd_core::types::{Timestamp, report::Volume};
+    use kraftd_diagnosis::{Counts, Scope, Subject, Timeline, diagnose};
     for (total, free, is_full) in [(100, 50, false), (100, 5, true), (1 << 40, 1 << 34, false)] {
         let (mut survey, mut own) = (Survey::healthy(), recovering_view());
         own.report.volume = Some(Volume { total, free });

@@ -18,7 +18,7 @@ pub mod min_isr;
 pub mod own;
 mod places;
 pub mod policies;
-pub(crate) mod quota_names;
+pub mod quota_names;
 pub mod quotas;
 pub mod releases;
 #[cfg(test)]

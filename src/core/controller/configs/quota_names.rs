@@ -7,7 +7,7 @@ pub(in crate::controller) const USER: &str = "user";
 pub(in crate::controller) const CLIENT_ID: &str = "client-id";
 
 /// The entity type of addresses.
-pub(crate) const IP: &str = "ip";
+pub const IP: &str = "ip";
 
 /// The key of the quota for changes of topics (KIP-599).
 pub(in crate::controller) const MUTATION_RATE: &str = "controller_mutation_rate";

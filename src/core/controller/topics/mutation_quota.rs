@@ -373,7 +373,7 @@ mod tests {
 
     #[test]
     fn charges_equal_recorded_java_quotas() {
-        let traces = include_str!("../../../fixtures/4.4.0/quotas/mutations.tsv");
+        let traces = include_str!("../../../../fixtures/4.4.0/quotas/mutations.tsv");
         let mut world = World::empty();
         let mut charges = 0;
         for (at, line) in traces.lines().enumerate() {

@@ -26,7 +26,7 @@ fn java_rule(key: &Key) -> String {
 
 #[test]
 fn server_keys_equal_those_of_java() {
-    let text = include_str!("../../../fixtures/4.4.0/config/defaults.tsv");
+    let text = include_str!("../../../../fixtures/4.4.0/config/defaults.tsv");
     let rows = text.lines().skip(1).map(|line| line.split('\t').collect());
     let java: BTreeMap<&str, Vec<&str>> = rows.map(|row: Vec<&str>| (row[0], row)).collect();
     let dynamic_only: Vec<&str> = broker::DYNAMIC_ONLY.iter().map(|key| key.name).collect();

@@ -215,24 +215,35 @@ impl Visitor for Watch<'_> {
     }
 }
 
-/// What a controller or an observer reports about the first bad record of the first batch.
-#[cfg(test)]
-pub(crate) fn first_fault(batch: &Batch, is_observer: bool) -> Result<Option<Incomplete>, String> {
-    let policy = match is_observer {
-        true => Policy::Skip,
-        false => Policy::Strict {
-            metadata_version_max: i16::MAX,
-        },
-    };
-    let mut image = NodeImage::new(Image::empty(), Offset::ZERO, Timestamp(0), None, policy);
-    image.replay_batch(batch).map_err(|(_, why)| why)?;
-    Ok(image.incomplete().cloned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::FeatureLevelRecord;
+    use crate::image::ReplayFault;
+    use crate::records::batch::BatchBuilder;
+    use crate::records::{FeatureLevelRecord, RemoveAccessControlEntryRecord};
+    use crate::types::{Epoch, Uuid};
+
+    #[test]
+    fn controller_stops_at_a_bad_record_and_observer_skips_it() {
+        let bad = Record::from(RemoveAccessControlEntryRecord::default());
+        let why = ReplayFault::UnknownAcl(Uuid::nil());
+        let expected = format!("{} at offset 0: {why}", bad.name());
+        let mut batch = BatchBuilder::data(Offset::ZERO, Epoch(1), Timestamp(1));
+        batch.push_record(&bad.at(0)).unwrap();
+        let batch = batch.build();
+        let image =
+            |policy| NodeImage::new(Image::empty(), Offset::ZERO, Timestamp(0), None, policy);
+
+        let mut controller = image(Policy::Strict {
+            metadata_version_max: i16::MAX,
+        });
+        let (_, stop) = controller.replay_batch(&batch).err().unwrap();
+        assert!(stop.contains(&expected), "{stop}");
+
+        let mut observer = image(Policy::Skip);
+        observer.replay_batch(&batch).unwrap();
+        assert_eq!(observer.incomplete().unwrap().reasons, [expected]);
+    }
 
     #[test]
     fn only_a_controller_rejects_a_metadata_version_above_its_limit() {

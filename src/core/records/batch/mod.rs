@@ -39,11 +39,11 @@ const LENGTH_END: usize = 12;
 /// The end of the magic byte.
 const MAGIC_END: usize = 17;
 /// The position of the magic byte.
-pub(crate) const MAGIC_AT: usize = MAGIC_END - 1;
+pub const MAGIC_AT: usize = MAGIC_END - 1;
 /// The end of the CRC.
 const CRC_END: usize = 21;
 /// The only record format of the metadata log.
-pub(crate) const MAGIC: i8 = 2;
+pub const MAGIC: i8 = 2;
 
 /// The largest batch that Kafka writes to the metadata log, header included.
 pub const BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;

@@ -1,9 +1,10 @@
 //! The decisions, beside those of Java's authorizer.
 
+use kraftd_core::image::Image;
+use kraftd_core::records::Record;
+use kraftd_core::types::Offset;
+
 use super::*;
-use crate::image::Image;
-use crate::records::Record;
-use crate::types::Offset;
 
 /// Cells: type, name, pattern, principal, host, operation, permission.
 fn add(image: &mut Image, cells: &[&str]) {

@@ -2,19 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::advice::checks::table::Check;
-use crate::advice::facts::broker::BrokerFacts;
-use crate::advice::facts::condition::Condition;
-use crate::advice::facts::fact::Fact;
-use crate::advice::facts::listed::PartitionName;
-use crate::advice::facts::subject::Subject;
-use crate::advice::finding::{Finding, Severity};
-use crate::advice::remedies::Action;
-use crate::image::Broker;
-use crate::records::readings::Stall;
-use crate::types::certificate::Validity;
-use crate::types::format::{clock, count, examples, form, number, span};
-use crate::types::{NodeId, PartitionId};
+use kraftd_core::image::Broker;
+use kraftd_core::records::readings::Stall;
+use kraftd_core::types::certificate::Validity;
+use kraftd_core::types::format::{clock, count, examples, form, number, span};
+use kraftd_core::types::{NodeId, PartitionId};
+
+use crate::checks::table::Check;
+use crate::facts::broker::BrokerFacts;
+use crate::facts::condition::Condition;
+use crate::facts::fact::Fact;
+use crate::facts::listed::PartitionName;
+use crate::facts::subject::Subject;
+use crate::finding::{Finding, Severity};
+use crate::remedies::Action;
 
 /// Brokers often share a certificate, and then share the finding.
 pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {

@@ -3,15 +3,17 @@
 
 use std::cmp::Reverse;
 
-use crate::advice::checks::table::Check;
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::Scope;
-use crate::advice::finding::{Finding, Severity};
-use crate::image::{Broker, Image, Partition};
-use crate::records::readings::{Disk, TopicSize};
-use crate::types::NodeId;
-use crate::types::format::{bytes, list, span};
-use crate::types::report::Volume;
+use kraftd_core::image::{Broker, Image, Partition};
+use kraftd_core::records::readings::{Disk, TopicSize};
+use kraftd_core::types::NodeId;
+use kraftd_core::types::format::{bytes, list, span};
+use kraftd_core::types::report::Volume;
+
+use crate::checks::table::Check;
+use crate::facts::meter::Urgency as _;
+use crate::facts::subject::Subject;
+use crate::facts::survey::Scope;
+use crate::finding::{Finding, Severity};
 
 const CRITICAL_MS: u64 = 15 * 60_000;
 /// A volume above the level is a problem if it is full within this time, or has less space.

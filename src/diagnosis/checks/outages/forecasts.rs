@@ -1,8 +1,8 @@
 //! The failures that are about to happen. These rules read no partitions, so `can-stop` runs them.
 
 use super::{clients, disks};
-use crate::advice::facts::subject::Subject;
-use crate::advice::finding::Finding;
+use crate::facts::subject::Subject;
+use crate::finding::Finding;
 
 pub(crate) fn forecasts(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     disks::findings(subject)

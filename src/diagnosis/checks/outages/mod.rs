@@ -8,8 +8,8 @@ mod slow;
 
 pub(crate) use self::forecasts::forecasts;
 pub(super) use self::producers::flood;
-use crate::advice::facts::subject::Subject;
-use crate::advice::finding::Finding;
+use crate::facts::subject::Subject;
+use crate::finding::Finding;
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     forecasts(subject)

@@ -1,9 +1,10 @@
 //! A flood of new producers, whose state fills the heaps of the brokers.
 
-use crate::advice::checks::table::Check;
-use crate::advice::facts::subject::Subject;
-use crate::advice::finding::{Finding, Severity};
-use crate::types::format::{duration, examples, form, number};
+use kraftd_core::types::format::{duration, examples, form, number};
+
+use crate::checks::table::Check;
+use crate::facts::subject::Subject;
+use crate::finding::{Finding, Severity};
 
 pub(crate) fn flood(subject: &Subject<'_>) -> Option<Finding> {
     let limit = subject.policy().producers_warn_rate();

@@ -1,16 +1,17 @@
 //! A broker that stays in sync, and so delays each write with acks=all.
 
-use crate::advice::checks::table::Check;
-use crate::advice::facts::meter::WARM_UP_MS;
-use crate::advice::facts::meter::job::LATE_MS;
-use crate::advice::facts::subject::Subject;
-use crate::advice::facts::survey::Scope;
-use crate::advice::finding::{Finding, Severity};
-use crate::advice::remedies::Action;
-use crate::advice::stop::Cost;
-use crate::records::readings::Slowness;
-use crate::types::format::{age_ms, list};
-use crate::types::{NodeId, NoteKind, quote};
+use kraftd_core::records::readings::Slowness;
+use kraftd_core::types::format::{age_ms, list};
+use kraftd_core::types::{NodeId, NoteKind, quote};
+
+use crate::checks::table::Check;
+use crate::facts::meter::WARM_UP_MS;
+use crate::facts::meter::job::LATE_MS;
+use crate::facts::subject::Subject;
+use crate::facts::survey::Scope;
+use crate::finding::{Finding, Severity};
+use crate::remedies::Action;
+use crate::stop::Cost;
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let all = subject.facts.replications();

@@ -1,12 +1,13 @@
 //! Why the quorum has no leader, or none that commits.
 
+use kraftd_core::types::split::Split;
+use kraftd_core::types::{Offset, majority};
+
 use super::voters::{DELAY_MS_MAX, finding, other_directory, recovering, wrong_process};
-use crate::advice::checks::histories::{self, Side};
-use crate::advice::facts::members::{Controller, Quorum};
-use crate::advice::facts::voter::VoterFacts;
-use crate::advice::{Check, Finding, health};
-use crate::types::split::Split;
-use crate::types::{Offset, majority};
+use crate::checks::histories::{self, Side};
+use crate::facts::members::{Controller, Quorum};
+use crate::facts::voter::VoterFacts;
+use crate::{Check, Finding, health};
 
 pub(super) fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
     let views = || quorum.views.iter().filter_map(|(_, it)| it.own.as_ref());

@@ -4,16 +4,17 @@
 mod leader;
 mod voters;
 
+use kraftd_core::node::Status;
+use kraftd_core::types::Timestamp;
+
 use super::table::Check;
 use super::{node, refusals};
-use crate::advice::facts::cluster::ClusterFacts;
-use crate::advice::facts::members::Quorum;
-use crate::advice::facts::timeline::Since;
-use crate::advice::finding::{Finding, Severity};
-use crate::advice::health;
-use crate::advice::remedies::Action;
-use crate::node::Status;
-use crate::types::Timestamp;
+use crate::facts::cluster::ClusterFacts;
+use crate::facts::members::Quorum;
+use crate::facts::timeline::Since;
+use crate::finding::{Finding, Severity};
+use crate::health;
+use crate::remedies::Action;
 
 /// The findings of `kraftd quorum`. `own` is the status of the node that has the answers.
 pub fn contradictions(quorum: &Quorum<'_>, own: Option<&Status>) -> Vec<Finding> {

@@ -1,17 +1,18 @@
 //! What is wrong with single controllers, each with its remedy.
 
-use crate::advice::checks::agreement;
-use crate::advice::checks::histories::{self};
-use crate::advice::facts::members::{Controller, Quorum};
-use crate::advice::facts::voter::{VoterFacts, Way};
-use crate::advice::remedies::Action;
-use crate::advice::{Check, Finding, Severity, health};
-use crate::raft::VoterView;
-use crate::types::features::METADATA_VERSION;
-use crate::types::format::span;
-use crate::types::ids::base64url;
-use crate::types::reason::CallStep;
-use crate::types::{NodeId, ReplicaKey, counted};
+use kraftd_core::raft::VoterView;
+use kraftd_core::types::features::METADATA_VERSION;
+use kraftd_core::types::format::span;
+use kraftd_core::types::ids::base64url;
+use kraftd_core::types::reason::CallStep;
+use kraftd_core::types::{NodeId, ReplicaKey, counted};
+
+use crate::checks::agreement;
+use crate::checks::histories::{self};
+use crate::facts::members::{Controller, Quorum};
+use crate::facts::voter::{VoterFacts, Way};
+use crate::remedies::Action;
+use crate::{Check, Finding, Severity, health};
 
 /// A running replica fetches at least every 500 ms.
 const FETCH_MS_MAX: u64 = 1_500;

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use kraftd_core::image::{FoundPartition, Image, PartitionKey};
+use kraftd_core::records::readings::Progress;
+use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
+
 use super::job::{Ends, Pace, Probe, Task};
-use crate::advice::facts::layout::THROTTLED;
-use crate::image::{FoundPartition, Image, PartitionKey};
-use crate::records::readings::Progress;
-use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
+use crate::facts::layout::THROTTLED;
 
 /// So many replicas of a group are measured, at so many leaders.
 const SAMPLE_MAX: usize = 200;

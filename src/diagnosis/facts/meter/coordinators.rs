@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::records::readings::Stall;
+use kraftd_core::types::java_order::string_hash;
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{ErrorCode, Instant};
+
 use super::job::{GroupProbe, Pace};
-use crate::advice::facts::fact::Fact;
-use crate::image::{FoundPartition, Image};
-use crate::records::readings::Stall;
-use crate::types::java_order::string_hash;
-use crate::types::reason::Reason;
-use crate::types::{ErrorCode, Instant};
+use crate::facts::fact::Fact;
 
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const PERIOD_MS: u64 = 30_000;
@@ -74,7 +75,7 @@ impl Coordinators {
             let mut names = (0..100 * total).map(|number| format!("kraftd-probe-{number}"));
             Some(GroupProbe {
                 group: names.find(|name| partition_of(name, total) == index.0 as usize)?,
-                partition: Stall::of(FoundPartition {
+                partition: stall_of(FoundPartition {
                     topic,
                     index,
                     state,
@@ -154,13 +155,11 @@ impl Coordinators {
     }
 }
 
-impl Stall {
-    pub(super) fn of(found: FoundPartition<'_>) -> Self {
-        Self {
-            topic: found.topic.name().to_owned(),
-            index: found.index.0,
-            leader_epoch: found.state.leader_epoch(),
-            ..Self::default()
-        }
+pub(super) fn stall_of(found: FoundPartition<'_>) -> Stall {
+    Stall {
+        topic: found.topic.name().to_owned(),
+        index: found.index.0,
+        leader_epoch: found.state.leader_epoch(),
+        ..Stall::default()
     }
 }

@@ -4,12 +4,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use kraftd_core::records::readings::{Disk, Spare, TopicSize};
+use kraftd_core::types::Instant;
+use kraftd_core::types::directory::Directory;
+use kraftd_core::types::reason::Reason;
+
 use super::job::{REFUSED_MS, Task};
 use super::trend::Trend;
-use crate::records::readings::{Disk, Spare, TopicSize};
-use crate::types::Instant;
-use crate::types::directory::Directory;
-use crate::types::reason::Reason;
 
 /// Below the level of the warning, lasting growth is urgent if it fills the volume in this time.
 const SOON_MS: u64 = 6 * 3_600_000;
@@ -30,9 +31,17 @@ const OFFLINE_PERIOD_MS: u64 = 60_000;
 const FULL_PERCENT: i64 = 98;
 const FULL_MS: u64 = 120_000;
 
-impl Disk {
+/// How close a volume is to being full, for a warning at `warn_percent`.
+pub trait Urgency {
     /// The time until the volume is full. A short burst on a half-empty volume is no forecast.
-    pub fn forecast_ms(&self, warn_percent: i64) -> Option<u64> {
+    fn forecast_ms(&self, warn_percent: i64) -> Option<u64>;
+    /// Whether the volume deserves a finding. Below the level, a burst gets only advice.
+    fn is_notable(&self, warn_percent: i64) -> bool;
+    fn is_urgent(&self, warn_percent: i64) -> bool;
+}
+
+impl Urgency for Disk {
+    fn forecast_ms(&self, warn_percent: i64) -> Option<u64> {
         self.full_ms(if self.percent() >= warn_percent {
             self.rate
         } else {
@@ -40,12 +49,11 @@ impl Disk {
         })
     }
 
-    /// Whether the volume deserves a finding. Below the level, a burst gets only advice.
-    pub fn is_notable(&self, warn_percent: i64) -> bool {
+    fn is_notable(&self, warn_percent: i64) -> bool {
         self.is_urgent(warn_percent) || self.full_ms(self.rate).is_some_and(|ms| ms < BURST_MS)
     }
 
-    pub fn is_urgent(&self, warn_percent: i64) -> bool {
+    fn is_urgent(&self, warn_percent: i64) -> bool {
         self.percent() >= warn_percent
             || self
                 .full_ms(self.lasting_rate)

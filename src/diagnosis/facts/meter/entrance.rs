@@ -1,9 +1,9 @@
 //! Whether a broker accepts a new connection. An open one outlives a wrong address, a wrong
 //! password and the end of a certificate.
 
-use crate::types::Instant;
-use crate::types::certificate::Handshake;
-use crate::types::reason::{CallStep, Reason};
+use kraftd_core::types::Instant;
+use kraftd_core::types::certificate::Handshake;
+use kraftd_core::types::reason::{CallStep, Reason};
 
 /// Each attempt costs the broker a handshake and a login, and it logs each refusal.
 const PERIOD_MS: u64 = 60_000;

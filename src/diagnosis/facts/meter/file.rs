@@ -1,13 +1,14 @@
 //! The settings of one registration of a broker: read at its start, and after each dynamic change.
 //! For a fenced broker, the same query shows whether its process still runs.
 
-use crate::advice::facts::fact::Fact;
-use crate::advice::facts::settings::controllers;
-use crate::image::{ConfigMap, ConfigResource, Image};
-use crate::records::readings::Settings;
-use crate::types::layers::Layers;
-use crate::types::reason::Reason;
-use crate::types::{Instant, NodeId};
+use kraftd_core::image::{ConfigMap, ConfigResource, Image};
+use kraftd_core::records::readings::Settings;
+use kraftd_core::types::layers::Layers;
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{Instant, NodeId};
+
+use crate::facts::fact::Fact;
+use crate::facts::settings::{self, controllers};
 
 /// A broker gets this time to apply a change, or to end after its fencing.
 const SETTLE_MS: u64 = 2_000;
@@ -18,7 +19,7 @@ const LINE_BYTES_MAX: usize = 500;
 #[derive(Default)]
 pub(super) struct File {
     pub(super) settings: Fact<Settings>,
-    /// See [`crate::advice::facts::broker::BrokerFacts::cut_off`].
+    /// See [`crate::facts::broker::BrokerFacts::cut_off`].
     pub(super) cut_off: Option<String>,
     /// The defaults of all brokers, and the broker's own values.
     dynamic: [Option<ConfigMap>; 2],
@@ -85,7 +86,9 @@ impl File {
         });
         // The file of a running process does not change, so a failure keeps the last answer.
         if has_answered || self.settings.value().is_none() {
-            self.settings = result.map(|described| Settings::of(&described)).into();
+            self.settings = result
+                .map(|described| settings::of_broker(&described))
+                .into();
         }
     }
 }

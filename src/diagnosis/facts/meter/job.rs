@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::controller::safeguards::queried;
-use crate::image::{FoundPartition, PartitionKey};
-use crate::records::readings::Stall;
-use crate::types::certificate::Handshake;
-use crate::types::directory::Directory;
-use crate::types::layers::Layers;
-use crate::types::log_end::QueriedPartition;
-use crate::types::reason::Reason;
-use crate::types::{BrokerEpoch, ErrorCode, Uuid};
+use kraftd_core::controller::safeguards::queried;
+use kraftd_core::image::{FoundPartition, PartitionKey};
+use kraftd_core::records::readings::Stall;
+use kraftd_core::types::certificate::Handshake;
+use kraftd_core::types::directory::Directory;
+use kraftd_core::types::layers::Layers;
+use kraftd_core::types::log_end::QueriedPartition;
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 
 /// The pause between two calls of [`super::Meter::due`].
 pub const TICK_MS: u64 = 250;

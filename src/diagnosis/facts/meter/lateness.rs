@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::image::Image;
-use crate::records::readings::Slowness;
-use crate::types::{Instant, NodeId};
+use kraftd_core::image::Image;
+use kraftd_core::records::readings::Slowness;
+use kraftd_core::types::{Instant, NodeId};
 
 const WINDOW_MS: u64 = 20_000;
 /// A verdict ends so long after the last delay.

@@ -16,11 +16,17 @@ mod visits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::image::{BrokerPhase, Image};
+use kraftd_core::records::readings::Disk;
+use kraftd_core::types::reason::{Reason, Right};
+use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
+
 use self::catch_up::CatchUp;
 pub(crate) use self::catch_up::STUCK_MS;
 use self::coordinators::Coordinators;
 pub(crate) use self::coordinators::OFFSETS_TOPIC;
 use self::disks::Disks;
+pub use self::disks::Urgency;
 use self::entrance::Entrance;
 use self::file::File;
 use self::job::{Ends, Job, Outcome, Pace, Task};
@@ -31,10 +37,6 @@ use self::visits::Visits;
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::fact::Fact;
 use super::settings::TRANSACTION_LIMIT;
-use crate::image::{BrokerPhase, Image};
-use crate::records::readings::Disk;
-use crate::types::reason::{Reason, Right};
-use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
 /// Limits the sockets.
 const RUNNING_MAX: usize = 48;

@@ -3,12 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::image::{Image, PartitionKey, ScanPosition};
+use kraftd_core::records::readings::Stall;
+use kraftd_core::types::reason::{Reason, Right};
+use kraftd_core::types::{Instant, NodeId, Uuid};
+
+use super::coordinators::stall_of;
 use super::job::{Probe, Stability};
-use crate::advice::facts::fact::Fact;
-use crate::image::{Image, PartitionKey, ScanPosition};
-use crate::records::readings::Stall;
-use crate::types::reason::{Reason, Right};
-use crate::types::{Instant, NodeId, Uuid};
+use crate::facts::fact::Fact;
 
 /// The coordinator looks for expired transactions every 10 s, and then writes its markers.
 const MARGIN_MS: u64 = 30_000;
@@ -131,7 +133,7 @@ impl Transactions {
                 offset: open.stable,
                 blocked: open.watermark.saturating_sub(open.stable),
                 ms: open.seen.since(open.since).cast_signed(),
-                ..Stall::of(image.find(*key)?)
+                ..stall_of(image.find(*key)?)
             })
         });
         let gap = match self.state.gap().or(denial) {

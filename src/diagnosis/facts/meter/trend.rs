@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use crate::types::Instant;
+use kraftd_core::types::Instant;
 
 /// The present rate is the mean over this time.
 const PRESENT_MS: u64 = 60_000;

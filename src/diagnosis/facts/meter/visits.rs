@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::image::{FoundPartition, Image, PartitionKey, ScanPosition};
+use kraftd_core::types::{NodeId, Uuid};
+
 use super::job::{Ends, Pace, Probe, Task};
 use super::lateness::{Delay, Fare};
-use crate::image::{FoundPartition, Image, PartitionKey, ScanPosition};
-use crate::types::{NodeId, Uuid};
 
 /// A comparison needs two followers of one leader.
 pub(crate) const BROKERS_MIN: usize = 3;

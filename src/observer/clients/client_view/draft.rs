@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::image::replayer::{OnFault, Replayer};
-use crate::image::{Image, Partition, configs};
-use crate::records::{
+use kraftd_core::image::replayer::{OnFault, Replayer};
+use kraftd_core::image::{Image, Partition, configs};
+use kraftd_core::records::{
     AccessControlEntryRecord, BrokerRegistrationChangeRecord, ConfigRecord, Endpoint,
     FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, Record, RegisterBrokerRecord,
     RemoveAccessControlEntryRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
 };
-use crate::types::features::KRAFT_VERSION;
-use crate::types::{Failure, NodeId, Offset, PartitionId, Uuid};
+use kraftd_core::types::features::KRAFT_VERSION;
+use kraftd_core::types::{Failure, NodeId, Offset, PartitionId, Uuid};
 
 /// The next image. A reading that fails drops its draft, so the last image stays whole.
 pub(super) struct Draft {
@@ -273,8 +273,9 @@ fn changes(old: Partition<'_>, new: &PartitionRecord) -> Vec<PartitionChangeReco
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::types::ids::DIR_UNASSIGNED;
+
     use super::*;
-    use crate::types::ids::DIR_UNASSIGNED;
 
     #[test]
     fn records_lead_to_the_listed_state_and_a_repetition_adds_none() {

@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::image::{Broker, Image};
+use kraftd_core::types::NodeId;
+use kraftd_core::types::reason::{CallStep, Reason};
+use kraftd_diagnosis::Fact;
+use kraftd_shell::server::brokers::Pool;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
-
-use crate::advice::Fact;
-use crate::image::{Broker, Image};
-use crate::server::brokers::Pool;
-use crate::types::NodeId;
-use crate::types::reason::{CallStep, Reason};
 
 const PERIOD: Duration = Duration::from_secs(60);
 /// After a failure or a change: a broker deletes a topic a moment after the metadata has.

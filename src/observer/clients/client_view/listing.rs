@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::image::configs;
+use kraftd_core::records::{Endpoint, PartitionRecord};
+use kraftd_core::types::ErrorCode;
+use kraftd_core::types::ids::DIR_UNASSIGNED;
+use kraftd_core::types::layers::{Layer, Place};
+use kraftd_core::types::{Failure, NodeId, SecurityProtocol, Uuid};
+use kraftd_shell::server::brokers::listing::Reassignments;
+use kraftd_shell::server::peer::{Cluster, Connection, PeerError};
+
 use super::draft::Draft;
-use crate::image::configs;
-use crate::records::{Endpoint, PartitionRecord};
-use crate::server::brokers::listing::Reassignments;
-use crate::server::peer::{Cluster, Connection, PeerError};
-use crate::tools::brokers::MIN_ISR;
-use crate::types::ErrorCode;
-use crate::types::ids::DIR_UNASSIGNED;
-use crate::types::layers::{Layer, Place};
-use crate::types::{Failure, NodeId, SecurityProtocol, Uuid};
+use crate::observer::clients::brokers::MIN_ISR;
 
 const CLEANUP: &str = "cleanup.policy";
 /// The keys of a topic that checks read.

@@ -13,6 +13,16 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::image::Image;
+use kraftd_core::types::features::KRAFT_VERSION;
+use kraftd_core::types::reason::{Reason, Right};
+use kraftd_core::types::{ErrorCode, Failure, FailureKind, HostPort};
+use kraftd_diagnosis::Fact;
+use kraftd_diagnosis::facts::broker_view::BrokerView;
+use kraftd_diagnosis::facts::voter::{Answer, VoterFacts};
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::brokers::Pool;
+use kraftd_shell::server::peer::{Cluster, Connection};
 use tokio::time::{Instant, sleep};
 
 use self::draft::Draft;
@@ -20,16 +30,6 @@ use self::hidden::HiddenTopics;
 use self::listing::{Listing, failed, read_settings};
 use self::reports::Reports;
 use super::brokers::MIN_ISR;
-use crate::advice::Fact;
-use crate::advice::facts::broker_view::BrokerView;
-use crate::advice::facts::voter::{Answer, VoterFacts};
-use crate::image::Image;
-use crate::server::PeerSettings;
-use crate::server::brokers::Pool;
-use crate::server::peer::{Cluster, Connection};
-use crate::types::features::KRAFT_VERSION;
-use crate::types::reason::{Reason, Right};
-use crate::types::{ErrorCode, Failure, FailureKind, HostPort};
 
 /// A broker learns of a commit with its next fetch, which can wait for 500 ms.
 const CATCH_UP_TIME: Duration = Duration::from_millis(1_500);

@@ -6,13 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kraftd_core::raft::DescribeQuorumResponse;
+use kraftd_core::types::{ErrorCode, HostPort};
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::peer::{Connection, PeerError};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
-
-use crate::raft::DescribeQuorumResponse;
-use crate::server::PeerSettings;
-use crate::server::peer::{Connection, PeerError};
-use crate::types::{ErrorCode, HostPort};
 
 /// Longer than a broker keeps the request.
 const ANSWER_TIME: Duration = Duration::from_secs(70);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::reason::Reason;
+use kraftd_diagnosis::facts::voter::{Answer, Target, Way};
+use kraftd_shell::config::HostPort;
+use kraftd_shell::server::PeerSettings;
 use tokio::task::JoinSet;
 
 use super::view;
-use crate::advice::facts::voter::{Answer, Target, Way};
-use crate::config::HostPort;
-use crate::server::PeerSettings;
-use crate::types::reason::Reason;
 
 /// More addresses than a quorum with all its former members has.
 const ADDRESSES_MAX: usize = 128;

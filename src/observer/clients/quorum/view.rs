@@ -4,15 +4,15 @@
 //! each contribute a part, and a part stays unknown if its request is rejected. None of them
 //! changes anything. kraftd adds its whole view to DescribeQuorum on request.
 
-use crate::advice::facts::settings::compared_keys;
-use crate::advice::facts::voter::VoterFacts;
-use crate::config::{HostPort, voters};
-use crate::raft::{RaftError, VoterView};
-use crate::server::PeerSettings;
-use crate::server::peer::{Connection, PeerError, visit};
-use crate::types::features::KRAFT_VERSION;
-use crate::types::reason::{CallStep, FailedCall, Reason};
-use crate::types::{NodeId, ReplicaKey, Uuid};
+use kraftd_core::raft::{RaftError, VoterView};
+use kraftd_core::types::features::KRAFT_VERSION;
+use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
+use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
+use kraftd_diagnosis::facts::settings::compared_keys;
+use kraftd_diagnosis::facts::voter::VoterFacts;
+use kraftd_shell::config::{HostPort, voters};
+use kraftd_shell::server::PeerSettings;
+use kraftd_shell::server::peer::{Connection, PeerError, visit};
 
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";

@@ -2,16 +2,17 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use kraftd_core::image::Broker;
+use kraftd_core::image::BrokerPhase;
+use kraftd_core::node::{Counters, Status};
+use kraftd_core::raft::RoleName;
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
+use kraftd_core::types::format::age_ms;
+use kraftd_shell::server::metrics::METRICS;
+
 use super::text::Text;
-use crate::http::facts::Facts;
-use crate::image::Broker;
-use crate::image::BrokerPhase;
-use crate::node::{Counters, Status};
-use crate::raft::RoleName;
-use crate::server::metrics::METRICS;
-use crate::types::Timestamp;
-use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
-use crate::types::format::age_ms;
+use crate::observer::http::facts::Facts;
 
 const ROLE: &str = "The role in the quorum";
 

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::types::protection::{Force, Protection};
+use kraftd_diagnosis::facts::meter::Urgency as _;
+use kraftd_diagnosis::{Check, Finding};
+
 use super::text::Text;
-use crate::advice::{Check, Finding};
-use crate::http::facts::Facts;
-use crate::types::protection::{Force, Protection};
+use crate::observer::http::facts::Facts;
 
 /// The series of one check.
 const CULPRITS_MAX: usize = 10;

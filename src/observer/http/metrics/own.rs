@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::sync::atomic::Ordering::Relaxed;
 
+use kraftd_core::node::{Replica, Status};
+use kraftd_core::types::Illness;
+use kraftd_core::types::format::age_ms;
+use kraftd_diagnosis::diagnose;
+use kraftd_diagnosis::{Condition, Severity, health};
+use kraftd_shell::server::metrics::{BUCKETS, METRICS};
 use rustix::process::{Resource, getrlimit};
 
 use super::text::Text;
-use crate::advice::diagnose;
-use crate::advice::{Condition, Severity, health};
-use crate::http::facts::Facts;
-use crate::node::{Replica, Status};
-use crate::server::metrics::{BUCKETS, METRICS};
-use crate::types::Illness;
-use crate::types::format::age_ms;
+use crate::observer::http::facts::Facts;
 
 /// The unit of times in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -68,7 +68,7 @@ fn node(out: &mut Text, facts: &Facts) {
             ("cluster_id", &status.cluster_id),
             ("node_id", &status.node_id),
             ("mode", &mode),
-            ("commit", &crate::types::COMMIT),
+            ("commit", &crate::version::COMMIT),
         ],
         1,
     );

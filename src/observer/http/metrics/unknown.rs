@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use crate::http::facts::Facts;
+use crate::observer::http::facts::Facts;
 
 /// Parts of the names that count brokers and partitions.
 const COUNTS: [&str; 9] = [

@@ -2,15 +2,15 @@
 
 use std::collections::HashSet;
 
+use kraftd_core::controller::security::authorize::{ALLOW, Resource, WILDCARD};
+use kraftd_core::image::Acl;
+use kraftd_core::types::format::{clock, count};
+use kraftd_diagnosis::Severity;
+use kraftd_diagnosis::access::{Answer, Question, describe, parse_operation, parse_principal};
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, optional, state, text};
-use crate::advice::Severity;
-use crate::advice::access::{Answer, Question, describe, parse_operation, parse_principal};
-use crate::controller::security::authorize::{ALLOW, Resource, WILDCARD};
-use crate::http::response::Error;
-use crate::image::Acl;
-use crate::types::format::{clock, count};
+use crate::observer::http::response::Error;
 
 const EVERYONE: &str = "User:*";
 const TOPIC_OPERATIONS: [&str; 8] = [

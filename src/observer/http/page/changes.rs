@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::format::{clock, count, number};
+use kraftd_diagnosis::Severity;
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, ago, optional, prose, state, text};
-use crate::advice::Severity;
-use crate::http::response::Error;
-use crate::observe::causes::{Causes, Line, NO_REQUESTER, Sentence, Subject, is_noise, requester};
-use crate::observe::change::Change;
-use crate::observe::history::Filter;
-use crate::types::format::{clock, count, number};
+use crate::observer::http::response::Error;
+use crate::observer::metadata::causes::{
+    Causes, Line, NO_REQUESTER, Sentence, Subject, is_noise, requester,
+};
+use crate::observer::metadata::change::Change;
+use crate::observer::metadata::history::Filter;
 
 const FEED_ENTRIES: usize = 14;
 

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::format::{clock, number};
+use kraftd_diagnosis::Severity;
 use maud::{Markup, html};
 
 use super::changes;
 use super::parts::{Page, Size, Table, command, config_value, optional, state, text};
-use crate::advice::Severity;
-use crate::observe::causes::requester;
-use crate::observe::change::Change;
-use crate::observe::undo;
-use crate::types::format::{clock, number};
+use crate::observer::metadata::causes::requester;
+use crate::observer::metadata::change::Change;
+use crate::observer::metadata::undo;
 
 /// Those that the search finds; nothing without a match.
 pub(super) fn list(page: &Page<'_>) -> Markup {

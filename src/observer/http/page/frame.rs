@@ -1,11 +1,11 @@
 //! What surrounds every view: header, verdict, navigation and footer.
 
+use kraftd_core::types::format::{clock, number};
+use kraftd_diagnosis::Severity;
 use maud::{DOCTYPE, Markup, html};
 
 use super::parts::{Page, prose, state};
 use super::{timeline, verdict};
-use crate::advice::Severity;
-use crate::types::format::{clock, number};
 
 const VIEWS: [&str; 10] = [
     "Quorum", "Brokers", "Topics", "Configs", "Features", "Quotas", "ACLs", "Users", "Tokens",
@@ -176,7 +176,7 @@ fn earlier(page: &Page<'_>) -> Markup {
 fn footer(page: &Page<'_>) -> Markup {
     html! {
         footer {
-            span { "kraftd " (crate::types::VERSION) }
+            span { "kraftd " (crate::version::VERSION) }
             @if let Some(version) = page.image.features().metadata_version() {
                 span { "metadata.version " (version.name()) }
             }

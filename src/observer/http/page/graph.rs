@@ -4,12 +4,12 @@
 
 use std::cmp::Reverse;
 
+use kraftd_core::types::format::{count, duration, list, number};
+use kraftd_diagnosis::facts::series::{DOWN, Peaks, Period, Series};
+use kraftd_diagnosis::{Condition, Severity};
 use maud::{Markup, html};
 
 use super::parts::{Page, state};
-use crate::advice::facts::series::{DOWN, Peaks, Period, Series};
-use crate::advice::{Condition, Severity};
-use crate::types::format::{count, duration, list, number};
 
 /// The script has this number too.
 pub(super) const COLUMNS: usize = 240;

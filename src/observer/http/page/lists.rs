@@ -3,17 +3,17 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::controller::configs::own::APART;
+use kraftd_core::image::configs::{BROKER, TOPIC};
+use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
+use kraftd_core::types::format::{clock, number};
+use kraftd_core::types::{MetadataVersion, NodeId};
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, config_value, optional, text};
 use super::verdict;
-use crate::controller::configs::own::APART;
-use crate::image::configs::{BROKER, TOPIC};
-use crate::observe::names;
-use crate::observe::secrets::{REDACTED, is_secret_config};
-use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
-use crate::types::format::{clock, number};
-use crate::types::{MetadataVersion, NodeId};
+use crate::observer::metadata::names;
+use crate::observer::metadata::secrets::{REDACTED, is_secret_config};
 
 pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
     let matches = page.matcher();

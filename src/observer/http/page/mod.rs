@@ -16,6 +16,8 @@ mod verdict;
 
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, REFRESH};
+use kraftd_core::types::Offset;
+use kraftd_diagnosis::diagnose;
 use maud::{Markup, html};
 
 use self::parts::{Page, Size};
@@ -23,10 +25,8 @@ use super::facts::Facts;
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
-use crate::advice::diagnose;
-use crate::observe::history::Filter;
-use crate::observe::past::{At, Target, parse_at};
-use crate::types::Offset;
+use crate::observer::metadata::history::Filter;
+use crate::observer::metadata::past::{At, Target, parse_at};
 
 const HTML: &str = "text/html; charset=utf-8";
 

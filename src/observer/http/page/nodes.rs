@@ -2,21 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::image::{Broker, BrokerPhase, Endpoint, FeatureRange};
+use kraftd_core::node::Replica;
+use kraftd_core::types::features::METADATA_VERSION;
+use kraftd_core::types::format::{age_ms, clock, count, duration, list, number};
+use kraftd_core::types::ids::base64url;
+use kraftd_core::types::{MetadataVersion, NodeId, Timestamp};
+use kraftd_diagnosis::Severity::{self, Critical, Degraded, Healthy};
+use kraftd_diagnosis::facts::meter::Urgency as _;
+use kraftd_diagnosis::{Check, Scope, Subject, Verdict, health};
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, address, ago, is_blank, optional, prose, state, text};
 use super::{changes, partitions, verdict};
-use crate::advice::Severity::{self, Critical, Degraded, Healthy};
-use crate::advice::{Check, Scope, Subject, Verdict, health};
-use crate::http::response::Error;
-use crate::http::workers::in_parallel;
-use crate::image::{Broker, BrokerPhase, Endpoint, FeatureRange};
-use crate::node::Replica;
-use crate::observe::history::Filter;
-use crate::types::features::METADATA_VERSION;
-use crate::types::format::{age_ms, clock, count, duration, list, number};
-use crate::types::ids::base64url;
-use crate::types::{MetadataVersion, NodeId, Timestamp};
+use crate::observer::http::response::Error;
+use crate::observer::http::workers::in_parallel;
+use crate::observer::metadata::history::Filter;
 
 const BROKER_COLUMNS: [&str; 12] = [
     "Broker",

@@ -1,17 +1,16 @@
 //! Tables of partitions: of a condition, of a topic and of a broker.
 
+use kraftd_core::controller::partitions::replica::ReplicaPhase;
+use kraftd_core::image::{FoundPartition, Partition};
+use kraftd_core::types::ids::base64url;
+use kraftd_diagnosis::facts::by_shape::ByShape;
+use kraftd_diagnosis::facts::listed::{Listed, is_internal};
+use kraftd_diagnosis::remedies::explain::onset;
+use kraftd_diagnosis::{Condition, Severity, Since};
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, optional, state};
-use crate::advice::facts::by_shape::ByShape;
-use crate::advice::facts::listed::{Listed, is_internal};
-use crate::advice::remedies::explain::onset;
-use crate::advice::{Condition, Severity, Since};
-use crate::controller::partitions::replica::ReplicaPhase;
-use crate::http::response::Error;
-use crate::image::{FoundPartition, Partition};
-
-use crate::types::ids::base64url;
+use crate::observer::http::response::Error;
 
 const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
                        --under-min-isr-partitions lists more: also offline partitions, and those \

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use kraftd_core::image::Image;
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::format::as_duration;
+use kraftd_core::types::format::{age_ms, count, duration, number};
+use kraftd_diagnosis::{Check, Severity, Verdict};
 use maud::{Markup, Render, html};
 
-use crate::advice::{Check, Severity, Verdict};
-use crate::http::facts::Facts;
-use crate::http::query::Query;
-use crate::http::reader::Reader;
-use crate::image::Image;
-use crate::observe::feed::Event;
-use crate::observe::iso_time;
-use crate::types::Timestamp;
-use crate::types::format::as_duration;
-use crate::types::format::{age_ms, count, duration, number};
+use crate::observer::http::facts::Facts;
+use crate::observer::http::query::Query;
+use crate::observer::http::reader::Reader;
+use crate::observer::metadata::feed::Event;
+use crate::observer::metadata::iso_time;
 
 const PAGE_ROWS: usize = 100;
 const PREVIEW_ROWS: usize = 8;

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::image::Broker;
+use kraftd_core::types::format::{age_ms, clock, duration};
+use kraftd_core::types::{Offset, Timestamp};
+use kraftd_diagnosis::facts::series::{Period, Series};
 use maud::{Markup, html};
 
 use super::graph::{self, COLUMNS};
 use super::parts::Page;
-use crate::advice::facts::series::{Period, Series};
-use crate::image::Broker;
-use crate::observe::change::Change;
-use crate::observe::feed::Event;
-use crate::types::format::{age_ms, clock, duration};
-use crate::types::{Offset, Timestamp};
+use crate::observer::metadata::change::Change;
+use crate::observer::metadata::feed::Event;
 
 /// The periods that end with the log: parameter, label and milliseconds.
 const LENGTHS: [(&str, &str, i64); 4] = [

@@ -3,21 +3,21 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::controller::configs::topic::{Layers, Source, effective};
+use kraftd_core::image::configs::TOPIC;
+use kraftd_core::image::{ConfigResource, TopicRef};
+use kraftd_core::types::format::number;
+use kraftd_core::types::ids::base64url;
+use kraftd_diagnosis::facts::listed::is_internal;
+use kraftd_diagnosis::{Condition, Scope, Severity};
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, config_value, optional, short_value, state, text};
 use super::{acls, changes, deleted, partitions, verdict};
-use crate::advice::facts::listed::is_internal;
-use crate::advice::{Condition, Scope, Severity};
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::controller::configs::topic::{Layers, Source, effective};
-use crate::http::response::Error;
-use crate::image::configs::TOPIC;
-use crate::image::{ConfigResource, TopicRef};
-use crate::observe::history::Filter;
-use crate::observe::secrets::is_secret_config;
-use crate::types::format::number;
-use crate::types::ids::base64url;
+use crate::observer::http::response::Error;
+use crate::observer::metadata::history::Filter;
+use crate::observer::metadata::secrets::is_secret_config;
 
 /// The configuration values that the list shows of a topic.
 const VALUES_MAX: usize = 2;

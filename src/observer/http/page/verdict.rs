@@ -1,15 +1,15 @@
 //! The banner and the findings, in the sentences of `kraftd status`.
 
+use kraftd_core::types::NodeId;
+use kraftd_core::types::format::{EXAMPLES_MAX, clock, count, number};
+use kraftd_diagnosis::diagnose;
+use kraftd_diagnosis::remedies::explain::Explanation;
+use kraftd_diagnosis::remedies::{Bootstrap, Shared};
+use kraftd_diagnosis::stop::{Nodes, Question, Reply};
+use kraftd_diagnosis::{Check, Finding, Scope, Severity, Subject, Verdict};
 use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
-use crate::advice::diagnose;
-use crate::advice::remedies::explain::Explanation;
-use crate::advice::remedies::{Bootstrap, Shared};
-use crate::advice::stop::{Nodes, Question, Reply};
-use crate::advice::{Check, Finding, Scope, Severity, Subject, Verdict};
-use crate::types::NodeId;
-use crate::types::format::{EXAMPLES_MAX, clock, count, number};
 
 const PROBLEMS_MAX: usize = 5;
 const ADVICE_MAX: usize = 30;

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::image::{TopicRef, configs};
-use crate::observe::secrets::is_secret_config;
-use crate::types::Uuid;
-use crate::types::format::list;
+use kraftd_core::image::{TopicRef, configs};
+use kraftd_core::types::Uuid;
+use kraftd_core::types::format::list;
+
+use crate::observer::metadata::secrets::is_secret_config;
 
 /// Linux rejects an argument of more than 128 KiB.
 const ASSIGNMENT_BYTES_MAX: usize = 120_000;
@@ -31,13 +32,13 @@ pub struct Definition {
 
 impl Definition {
     /// Roughly the memory of its texts.
-    pub(in crate::observe) fn bytes(&self) -> usize {
+    pub(in crate::observer::metadata) fn bytes(&self) -> usize {
         let configs = self.configs.iter().map(|(key, it)| key.len() + it.len());
         let configs = configs.chain(self.unknown_keys.iter().map(String::len));
         self.assignment.as_ref().map_or(0, String::len) + configs.sum::<usize>()
     }
 
-    pub(in crate::observe) fn of(topic: TopicRef<'_>) -> Self {
+    pub(in crate::observer::metadata) fn of(topic: TopicRef<'_>) -> Self {
         let (mut assignment, mut counts) = (String::new(), BTreeSet::new());
         let mut brokers = BTreeSet::new();
         for (_, partition) in topic.partitions() {

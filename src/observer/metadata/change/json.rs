@@ -1,14 +1,14 @@
 //! A change as JSON, with its type and its place in the tree.
 
+use kraftd_core::node::Replica;
+use kraftd_core::raft::VoterNode;
+use kraftd_core::types::features::{METADATA_VERSION, MetadataVersion};
+use kraftd_core::types::ids::base64url;
 use serde_json::{Value, json};
 
 use super::Change;
-use crate::node::Replica;
-use crate::observe::leaf::{Leaf, differing, partition_json};
-use crate::observe::{names, tree};
-use crate::raft::VoterNode;
-use crate::types::features::{METADATA_VERSION, MetadataVersion};
-use crate::types::ids::base64url;
+use crate::observer::metadata::leaf::{Leaf, differing, partition_json};
+use crate::observer::metadata::{names, tree};
 
 impl Change {
     /// The type of the entry: `topic`, `partition`, `broker`, `config` ...

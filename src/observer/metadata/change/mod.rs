@@ -7,21 +7,21 @@ mod definition;
 mod json;
 mod words;
 
+use kraftd_core::controller::configs::own::APART;
+use kraftd_core::image::diff::{self, BrokerField, PartitionField};
+use kraftd_core::image::{
+    Acl, Broker, ConfigResource, Controller, PartitionValue, QuotaEntity, ScramKey, ZkMigration,
+    configs,
+};
+use kraftd_core::raft::VoterNode;
+use kraftd_core::records::comparison::{Comparison, Doubt};
+use kraftd_core::records::rescue::Rescue;
+use kraftd_core::types::ids::is_reserved;
+use kraftd_core::types::{Epoch, NodeId, Offset, PartitionId, Uuid};
 use serde_json::Value;
 
 pub use self::definition::Definition;
 pub use self::words::Style;
-use crate::controller::configs::own::APART;
-use crate::image::diff::{self, BrokerField, PartitionField};
-use crate::image::{
-    Acl, Broker, ConfigResource, Controller, PartitionValue, QuotaEntity, ScramKey, ZkMigration,
-    configs,
-};
-use crate::raft::VoterNode;
-use crate::records::comparison::{Comparison, Doubt};
-use crate::records::rescue::Rescue;
-use crate::types::ids::is_reserved;
-use crate::types::{Epoch, NodeId, Offset, PartitionId, Uuid};
 
 /// The type of an ACL's resource that is a topic.
 const ACL_TOPIC: i8 = 2;

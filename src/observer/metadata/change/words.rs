@@ -1,15 +1,15 @@
 //! A change in words.
 
+use kraftd_core::image::diff::{BrokerField, PartitionField};
+use kraftd_core::image::{Acl, Broker, Controller, Endpoint};
+use kraftd_core::types::format::{as_duration, count, list};
+use kraftd_core::types::ids::base64url;
+use kraftd_core::types::{Uuid, counted, quote};
 use serde_json::Value;
 
 use super::{Change, ConfigKind, Definition, Pair, PartitionChange, broker_fields};
-use crate::image::diff::{BrokerField, PartitionField};
-use crate::image::{Acl, Broker, Controller, Endpoint};
-use crate::observe::secrets::REDACTED;
-use crate::observe::{names, text};
-use crate::types::format::{as_duration, count, list};
-use crate::types::ids::base64url;
-use crate::types::{Uuid, counted, quote};
+use crate::observer::metadata::secrets::REDACTED;
+use crate::observer::metadata::{names, text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {

@@ -1,16 +1,16 @@
 //! Differences of each type, as text and as JSON.
 
-use serde_json::{Value, json};
-
-use crate::image::{Image, configs};
-use crate::observe::Provenance;
-use crate::observe::changes::*;
-use crate::records::{
+use kraftd_core::image::{Image, configs};
+use kraftd_core::records::{
     BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord, EntityData,
     FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, Record, RegisterBrokerRecord,
     RemoveTopicRecord, TopicRecord, UserScramCredentialRecord,
 };
-use crate::types::{Offset, Uuid, ids};
+use kraftd_core::types::{Offset, Uuid, ids};
+use serde_json::{Value, json};
+
+use crate::observer::metadata::Provenance;
+use crate::observer::metadata::changes::*;
 
 const KEPT: Uuid = Uuid::from_u128(0x1000);
 const GONE: Uuid = Uuid::from_u128(0x2000);

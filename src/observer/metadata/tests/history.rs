@@ -1,18 +1,19 @@
 //! Lines for causes, audit records, and the commands that undo changes.
 
-use super::{config, quota, topic};
-use crate::image::{Acl, Image, configs};
-use crate::observe::causes::{Causes, requester};
-use crate::observe::feed::{Event, Feed};
-use crate::observe::history::Filter;
-use crate::observe::undo;
-use crate::records::audit::Audit;
-use crate::records::batch::BatchBuilder;
-use crate::records::{
+use kraftd_core::image::{Acl, Image, configs};
+use kraftd_core::records::audit::Audit;
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::records::{
     BrokerRegistrationChangeRecord, PartitionChangeRecord, ProducerIdsRecord, Record,
     RegisterBrokerRecord, RemoveAccessControlEntryRecord, RemoveTopicRecord,
 };
-use crate::types::{Epoch, Offset, Timestamp, Uuid};
+use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
+
+use super::{config, quota, topic};
+use crate::observer::metadata::causes::{Causes, requester};
+use crate::observer::metadata::feed::{Event, Feed};
+use crate::observer::metadata::history::Filter;
+use crate::observer::metadata::undo;
 
 /// The events of batches that are 10 s apart, and the image after them.
 fn follow(only: Option<&str>, batches: &[Vec<Record>]) -> (Vec<Event>, Image) {
@@ -302,8 +303,8 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
     ];
     assert!(undone(1..=1, &batches)[0].ends_with("the topic was deleted."));
 
-    let elr = crate::records::FeatureLevelRecord {
-        name: crate::types::features::ELR_VERSION.into(),
+    let elr = kraftd_core::records::FeatureLevelRecord {
+        name: kraftd_core::types::features::ELR_VERSION.into(),
         feature_level: 1,
         ..Default::default()
     };
@@ -347,7 +348,7 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
 
 #[test]
 fn trust_in_a_disk_is_restored_only_by_a_comment() {
-    let set = |value| vec![config(4, "", crate::keys::TRUSTED_DISKS, value)];
+    let set = |value| vec![config(4, "", kraftd_core::keys::TRUSTED_DISKS, value)];
     let lines = undone(1..=1, &[set("3"), set("")]);
     assert!(lines[0].contains("lets an empty disk lead"), "{lines:?}");
     assert!(lines[1].starts_with("# kafka-configs"), "{lines:?}");
@@ -430,7 +431,7 @@ fn undo_names_each_setting_that_it_does_not_restore() {
 
 #[test]
 fn reassignment_and_its_throttles_are_one_line_each() {
-    use crate::advice::{THROTTLE_RATES, THROTTLED};
+    use kraftd_diagnosis::{THROTTLE_RATES, THROTTLED};
     let assign = |id, replicas: &[i32], adding: &[i32]| {
         Record::from(PartitionChangeRecord {
             topic_id: Uuid::from_u128(id),

@@ -2,18 +2,19 @@
 
 mod changes;
 mod history;
+mod recorded_loss;
 mod views;
 
-use serde_json::{Value, json};
-
-use super::*;
-use crate::image::{Image, configs};
-use crate::records::{
+use kraftd_core::image::{Image, configs};
+use kraftd_core::records::{
     AccessControlEntryRecord, BeginTransactionRecord, BrokerEndpoint, ClientQuotaRecord,
     ConfigRecord, DelegationTokenRecord, EntityData, FeatureLevelRecord, PartitionRecord,
     ProducerIdsRecord, Record, RegisterBrokerRecord, TopicRecord, UserScramCredentialRecord,
 };
-use crate::types::{Uuid, ids};
+use kraftd_core::types::{Uuid, ids};
+use serde_json::{Value, json};
+
+use super::*;
 
 const TOPIC_ID: Uuid = Uuid::from_u128(0x1000);
 

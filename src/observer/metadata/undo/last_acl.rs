@@ -3,9 +3,10 @@
 
 use std::collections::HashSet;
 
+use kraftd_core::image::{Acl, Acls};
+use kraftd_diagnosis::remedies::Action;
+
 use super::step::Step;
-use crate::advice::remedies::Action;
-use crate::image::{Acl, Acls};
 
 /// Adds the note to each such step, and turns its command into a comment.
 pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {

@@ -7,17 +7,18 @@ mod step;
 
 use std::collections::{BTreeMap, HashMap};
 
+use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
+use kraftd_core::controller::configs::own;
+use kraftd_core::controller::configs::releases::is_settable;
+use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
+use kraftd_core::types::features::ELR_VERSION;
+use kraftd_core::types::format::{count, number};
+use kraftd_core::types::{NodeId, Uuid, quote};
+use kraftd_diagnosis::remedies::{Action, Bootstrap, Remedy, is_plain};
+
 pub use self::step::Step;
-use crate::advice::remedies::{Action, Bootstrap, Remedy, is_plain};
-use crate::controller::RECORDS_PER_OPERATION_MAX;
-use crate::controller::configs::own;
-use crate::controller::configs::releases::is_settable;
-use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
-use crate::observe::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
-use crate::observe::feed::Event;
-use crate::types::features::ELR_VERSION;
-use crate::types::format::{count, number};
-use crate::types::{NodeId, Uuid, quote};
+use crate::observer::metadata::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
+use crate::observer::metadata::feed::Event;
 
 /// What a user must know before running the commands.
 pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; for TLS \
@@ -275,7 +276,7 @@ impl<'e> State<'_, 'e> {
         if resource.kind == configs::TOPIC && (present.is_none() || present != change.topic_id) {
             return Err(format!("{CHANGED}; the topic was deleted."));
         }
-        if key == crate::keys::SICK_BROKERS {
+        if key == kraftd_core::keys::SICK_BROKERS {
             return Err("Not undone: the controller keeps this list itself.".to_owned());
         }
         if key == "min.insync.replicas" {

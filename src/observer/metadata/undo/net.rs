@@ -3,12 +3,13 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use kraftd_core::image::{Acl, ConfigResource, QuotaEntity};
+use kraftd_core::types::Uuid;
+use kraftd_diagnosis::remedies::{Action, is_plain};
+
 use super::step::Step;
-use crate::advice::remedies::{Action, is_plain};
-use crate::image::{Acl, ConfigResource, QuotaEntity};
-use crate::observe::change::Change;
-use crate::observe::feed::Event;
-use crate::types::Uuid;
+use crate::observer::metadata::change::Change;
+use crate::observer::metadata::feed::Event;
 
 /// What has one value at a time.
 #[derive(PartialEq, Eq, Hash)]

@@ -1,14 +1,15 @@
 //! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
 
+use kraftd_core::controller::configs::own::APART;
+use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::stop::{allows_unclean, is_true};
+use kraftd_core::image::{Image, configs};
+use kraftd_core::keys::TRUSTED_DISKS;
+use kraftd_core::types::NodeId;
+use kraftd_diagnosis::remedies::{Action, MayLose};
+
 use super::step::Step;
-use crate::advice::remedies::{Action, MayLose};
-use crate::controller::configs::own::APART;
-use crate::controller::partitions::election::UNCLEAN;
-use crate::controller::partitions::stop::{allows_unclean, is_true};
-use crate::image::{Image, configs};
-use crate::keys::TRUSTED_DISKS;
-use crate::observe::change::Change;
-use crate::types::NodeId;
+use crate::observer::metadata::change::Change;
 
 /// Adds the note, and turns the command into a comment or removes it.
 pub(super) fn mark(now: &Image, step: &mut Step<'_>) {

@@ -1,7 +1,8 @@
 //! One part of the script.
 
-use crate::advice::remedies::{Bootstrap, MayLose, Remedy};
-use crate::observe::feed::Event;
+use kraftd_diagnosis::remedies::{Bootstrap, MayLose, Remedy};
+
+use crate::observer::metadata::feed::Event;
 
 /// How to take one change back.
 #[derive(Clone, Debug)]

@@ -1,24 +1,25 @@
-//! The copy of an observer and all other readers of the log get the same bad record.
+//! The copy of an observer and the other readers of files get the same bad record.
 
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::image::replayer::Incomplete;
+use kraftd_core::image::{Image, ReplayFault};
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::records::{Record, RemoveAccessControlEntryRecord, UserScramCredentialRecord};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Uuid};
+use kraftd_shell::storage::reader::log_path;
+use kraftd_shell::storage::snapshot::SnapshotWriter;
+use kraftd_shell::storage::verify::State as _;
+use kraftd_shell::storage::verify::metadata::Metadata;
+
 use super::mirror::{Mirror, Original};
-use crate::controller::Settings;
-use crate::image::replayer::Incomplete;
-use crate::image::{Image, ReplayFault};
-use crate::observe::change::Change;
-use crate::observe::history::{self, Span};
-use crate::observe::past::{self, At};
-use crate::observe::rehearsal;
-use crate::records::batch::{Batch, BatchBuilder};
-use crate::records::{Record, RemoveAccessControlEntryRecord, UserScramCredentialRecord};
+use crate::observer::metadata::change::Change;
+use crate::observer::metadata::history::{self, Span};
+use crate::observer::metadata::past::{self, At};
+use crate::observer::metadata::rehearsal;
 use crate::runtime::{credentials, snapshot};
-use crate::storage::reader::log_path;
-use crate::storage::snapshot::SnapshotWriter;
-use crate::storage::verify::State as _;
-use crate::tools::metadata::Metadata;
-use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Uuid};
 
 const ACL: Uuid = Uuid::from_u128(77);
 const ID: OffsetAndEpoch = OffsetAndEpoch {
@@ -42,7 +43,7 @@ fn records() -> [Record; 2] {
 }
 
 /// Writes the records as a log and as a snapshot.
-fn write(log: &Path, checkpoint: &Path) -> Batch {
+fn write(log: &Path, checkpoint: &Path) {
     let time = Timestamp(1);
     let mut batch = BatchBuilder::data(Offset::ZERO, ID.epoch, time);
     let mut writer = SnapshotWriter::create(checkpoint, ID, time, time, &[]).unwrap();
@@ -53,7 +54,6 @@ fn write(log: &Path, checkpoint: &Path) -> Batch {
     writer.finish().unwrap();
     let batch = batch.build();
     std::fs::write(log_path(log, Offset::ZERO), batch.bytes()).unwrap();
-    batch
 }
 
 fn stops<T>(result: Result<T, impl ToString>) -> String {
@@ -92,16 +92,14 @@ fn copy(dir: &Path) -> String {
 fn each_reader_stops_at_a_bad_record_or_skips_it() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let (log, checkpoint) = (dirs[0].path(), dirs[1].path());
-    let (batch, [bad, _]) = (write(log, checkpoint), records());
-    let node = |is_observer| crate::node::first_fault(&batch, is_observer);
+    write(log, checkpoint);
+    let [bad, _] = records();
     let load = |skips| snapshot::load(checkpoint, ID, skips).map(|it| it.1);
     let state = stops(past::load(log, At::NEWEST, &mut |_, _| ()));
     let fsck = stops(Metadata::default().replay(&bad, Offset::ZERO));
     let logins = credentials::of_own_log(log, (&Image::empty(), Offset::ZERO), &[]).unwrap();
     let logins = format!("{} user", logins.scram().keys().count());
     for (found, expected) in [
-        (stops(node(false)), "NAME at offset 0: WHY"),
-        (skips(node(true).unwrap()), "skips NAME at offset 0: WHY"),
         (stops(load(false)), "record 1 of the snapshot, in the batch"),
         (
             skips(load(true).unwrap()),

@@ -10,17 +10,16 @@ mod server;
 
 use std::path::Path;
 
+pub(super) use client::Initiator;
+use kraftd_core::types::quote;
 use libgssapi::credential::{Cred, CredUsage};
 use libgssapi::error::Error;
 use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_KRB5_PRINCIPAL, GSS_NT_USER_NAME, OidSet};
+pub(super) use server::Acceptor;
 
 use super::jaas::{self, Entry, hidden};
 use crate::config::{Config, Finding, Scope, Severity, jvm};
-use crate::types::quote;
-
-pub(super) use client::Initiator;
-pub(super) use server::Acceptor;
 
 /// The name of the mechanism.
 pub(super) const MECHANISM: &str = "GSSAPI";

@@ -1,8 +1,7 @@
 //! `sasl.kerberos.principal.to.local.rules`: maps Kerberos principals to Kafka user names.
 
+use kraftd_core::types::quote;
 use regex::{Captures, Regex};
-
-use crate::types::quote;
 
 /// The rules in order, and the node's own realm.
 #[derive(Debug)]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kraftd_core::types::{Principal, Timestamp, quote};
 use libgssapi::context::{SecurityContext as _, ServerCtx};
 use libgssapi::credential::CredUsage;
 
@@ -11,7 +12,6 @@ use super::{Identity, NO_LAYER, acquire, default_realm, sentence, text};
 use crate::auth::jaas::{Entry, hidden};
 use crate::auth::{Login, LoginError, ServerExchange, ServerStep};
 use crate::config::{Finding, Scope, Severity};
-use crate::types::{Principal, Timestamp, quote};
 
 const RULES: &str = "sasl.kerberos.principal.to.local.rules";
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, EncodingKey};
+use kraftd_core::types::Timestamp;
 use pkcs8::PrivateKeyInfoRef;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -15,7 +16,6 @@ use crate::auth::pkcs::passwords::{self, Locked};
 use crate::config::jvm::Options;
 use crate::config::report::Report;
 use crate::config::{Scope, Secret, Severity};
-use crate::types::Timestamp;
 
 const PREFIX: &str = "sasl.oauthbearer.assertion.";
 const ALLOWED_FILES: &str = "org.apache.kafka.sasl.oauthbearer.allowed.files";

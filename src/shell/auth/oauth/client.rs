@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
+use kraftd_core::types::Timestamp;
 
 use super::claims::{self, Jwt};
 use super::endpoint::Endpoint;
@@ -19,7 +20,6 @@ use crate::auth::jaas::Entry;
 use crate::config::jvm::{self, Options};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
-use crate::types::Timestamp;
 
 const JAAS: &str = "sasl.jaas.config";
 const HANDLER: &str = "sasl.login.callback.handler.class";
@@ -254,7 +254,7 @@ impl ClientExchange for Exchange {
             Self::Sent if challenge.is_empty() => Ok(None),
             Self::Sent => {
                 let answer = String::from_utf8_lossy(challenge);
-                *self = Self::Refused(crate::types::quote(&answer));
+                *self = Self::Refused(kraftd_core::types::quote(&answer));
                 Ok(Some(message::ACKNOWLEDGE.to_vec()))
             }
             Self::Refused(answer) => Err(format!("the server rejected the token: {answer}")),

@@ -5,10 +5,10 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
+use kraftd_core::types::quote;
 use serde_json::Value;
 
 use super::claims::{self, Jwt, decode};
-use crate::types::quote;
 
 /// Each costs the check of a signature. Providers publish a few keys at a time.
 const KEYS_TRIED_MAX: usize = 16;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kraftd_core::types::{Timestamp, quote};
 use serde_json::{Map, Value, json};
 
 use super::message;
-use crate::types::{Timestamp, quote};
 
 const PREFIX: &str = "unsecuredLogin";
 const LIFETIME_SECONDS: i64 = 3600;

@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use kraftd_core::types::quote;
+
 use crate::config::jvm::Options;
-use crate::types::quote;
 
 /// Java adds these to every `http.nonProxyHosts` that is not empty.
 const LOOPBACK: &str = "localhost|127.*|[::1]|0.0.0.0|[::0]";

@@ -1,7 +1,8 @@
 //! The time at which this node replaces its token: `sasl.login.refresh.*`, computed as in Kafka.
 
+use kraftd_core::types::Timestamp;
+
 use crate::config::Scope;
-use crate::types::Timestamp;
 
 /// The settings.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use kraftd_core::types::Timestamp;
 use serde_json::Value;
 
 use super::assertion::{Assertion, ReadFile};
@@ -14,7 +15,6 @@ use super::proxy::Proxies;
 use crate::config::jvm::Options;
 use crate::config::report::Report;
 use crate::config::{Scope, Severity};
-use crate::types::Timestamp;
 
 const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
 const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";

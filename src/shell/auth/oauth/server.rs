@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use kraftd_core::types::Timestamp;
 use tokio::sync::Notify;
 
 use super::endpoint::{Endpoint, Trust};
@@ -17,7 +18,6 @@ use crate::auth::{Login, LoginError, ServerExchange, ServerStep};
 use crate::config::jvm::{self, Options};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
-use crate::types::Timestamp;
 
 const HANDLER: &str = "sasl.server.callback.handler.class";
 const HANDLER_SIGNED: &str =

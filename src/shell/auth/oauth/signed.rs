@@ -1,5 +1,6 @@
 //! Signed tokens, with the rules of Kafka's `OAuthBearerValidatorCallbackHandler`.
 
+use kraftd_core::types::{Principal, Timestamp, quote};
 use serde_json::Value;
 
 use super::claims::{self, Claims, Jwt};
@@ -7,7 +8,6 @@ use super::keys::{KeyError, KeySet};
 use crate::auth::Login;
 use crate::config::Severity;
 use crate::config::report::Report;
-use crate::types::{Principal, Timestamp, quote};
 
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";

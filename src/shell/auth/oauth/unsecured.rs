@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::types::{Principal, Timestamp};
 use serde_json::Value;
 
 use super::claims::{self, Claims, Jwt};
 use super::message::Refusal;
 use crate::auth::Login;
-use crate::types::{Principal, Timestamp};
 
 /// The options `unsecuredValidator...` of a JAAS entry.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,10 +1,11 @@
 //! The client side of SCRAM.
 
+use kraftd_core::types::quote;
+use kraftd_core::types::scram::ScramMechanism;
+
 use super::messages::{ServerFinal, ServerFirst, encode, encode_name};
 use super::{TOKEN_EXTENSION, is_equal, signed, xor};
 use crate::auth::{ClientExchange, random};
-use crate::types::quote;
-use crate::types::scram::ScramMechanism;
 
 /// The maximum number of iterations that a server can request: far above that of Kafka's tools, and
 /// computed in less than a second.

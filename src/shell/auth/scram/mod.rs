@@ -8,11 +8,10 @@ mod server;
 mod tests;
 
 pub(super) use client::Client;
+use kraftd_core::image::Image;
+use kraftd_core::types::ScramMechanism;
 pub(super) use messages::is_name;
 pub(super) use server::{Decoys, Server};
-
-use crate::image::Image;
-use crate::types::ScramMechanism;
 
 /// The extension of a client that logs in with a delegation token (KIP-48).
 pub(super) const TOKEN_EXTENSION: &str = "tokenauth";

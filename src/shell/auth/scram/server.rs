@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use kraftd_core::image::ScramCredential;
+use kraftd_core::types::scram::ScramMechanism;
+use kraftd_core::types::{Principal, Timestamp, quote};
+
 use super::messages::{ClientFinal, ClientFirst, encode};
 use super::{TOKEN_EXTENSION, is_equal, signed, xor};
 use crate::auth::{
     Credentials, Login, LoginError, ServerExchange, ServerStep, TokenCredential, random,
 };
-use crate::image::ScramCredential;
-use crate::types::scram::ScramMechanism;
-use crate::types::{Principal, Timestamp, quote};
 
 /// A login keeps the first message in memory. Real ones have some 100 bytes.
 const MESSAGE_BYTES_MAX: usize = 4096;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use kraftd_core::types::quote;
 use percent_encoding::percent_decode_str;
 
 use super::entry::{Entry, check_flag};
 use super::tokens::{Token, Tokens};
 use crate::config::jvm::Options;
 use crate::config::properties;
-use crate::types::quote;
 
 /// The system property that names the file.
 pub const PROPERTY: &str = "java.security.auth.login.config";

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::NodeId;
+
 use super::derive::Derived;
 use super::file::NodeFile;
 use super::names::LISTENERS;
 use crate::config::providers::Environment;
 use crate::config::{Config, Finding, Purpose, Severity, assemble};
-use crate::types::NodeId;
 
 const HTTP: &str = "kraftd.http.listener";
 

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
+
 use super::file::NodeFile;
 use super::inherit::{inherited, listener_prefixes};
 use super::names::{AUTHORIZER, CONTROLLER_NAMES, EARLY, PROVIDERS, ROLES};
-use crate::keys::{self, LISTENER_PREFIX, Reader};
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
+use kraftd_core::types::NodeId;
+
 use super::combine;
 use super::file::{Endpoint, NodeFile, machine};
 use super::inherit::inherited;
@@ -10,7 +12,6 @@ use super::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY, LISTENERS, ROLES, SERVERS, VOTERS,
 };
 use crate::config::model::HostPort;
-use crate::types::NodeId;
 
 /// As in the package's file.
 pub(super) const DEFAULT_DIRECTORY: &str = "/var/lib/kraftd/data";

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::keys::{self, split_list, trim};
+use kraftd_core::types::NodeId;
+
 use super::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY, LISTENERS, ROLES, SERVERS, VOTERS,
 };
@@ -12,8 +15,6 @@ use crate::config::lines::{Line, bytes_and_lines};
 use crate::config::model::HostPort;
 use crate::config::properties::MARK;
 use crate::config::{read_texts, voters};
-use crate::keys::{self, split_list, trim};
-use crate::types::NodeId;
 
 /// The lines of one setting, or one other line.
 #[derive(Clone)]

@@ -1,8 +1,9 @@
 //! The keys that a new voter takes over from an old one.
 
+use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
+
 use super::file::NodeFile;
 use super::names::{ADVERTISED, EARLY, LISTENERS, PROVIDERS, ROLES, SERVERS, VOTERS};
-use crate::keys::{self, LISTENER_PREFIX, Reader};
 
 /// The id, roles, directories, listeners and voters of one node.
 const OWN_KEYS: [&str; 14] = [

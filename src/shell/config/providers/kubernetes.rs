@@ -5,9 +5,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+use kraftd_core::types::quote;
 use regex::Regex;
-
-use crate::types::quote;
 
 /// The kinds of objects that have a provider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,14 +10,14 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::sync::LazyLock;
 
+use kraftd_core::keys::pattern;
+use kraftd_core::types::quote;
 use regex::Regex;
 
 use self::kubernetes::{Kind, Kubernetes};
 use super::finding::{Finding, Severity, shown_value};
 use super::pairs::Pairs;
 use super::properties::{self, Charset, FILE_BYTES_MAX};
-use crate::keys::pattern;
-use crate::types::quote;
 
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}")

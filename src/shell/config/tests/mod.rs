@@ -4,8 +4,9 @@ mod load;
 mod prefixes;
 mod providers;
 
+use kraftd_core::keys::Value;
+
 use super::*;
-use crate::keys::Value;
 
 /// One case of `decisions.txt`.
 #[derive(Default)]
@@ -23,7 +24,7 @@ struct Case {
 
 /// The lines that most cases begin with, and the cases.
 fn cases() -> (Vec<String>, Vec<Case>) {
-    let text = include_str!("../../../fixtures/4.4.0/config/decisions.txt");
+    let text = include_str!("../../../../fixtures/4.4.0/config/decisions.txt");
     let mut base = Vec::new();
     let mut cases = Vec::new();
     for block in text.split("\n\n") {
@@ -114,7 +115,7 @@ fn endpoints(endpoints: &[Endpoint]) -> String {
     text.collect::<Vec<_>>().join(",")
 }
 
-fn voters(voters: &BTreeMap<crate::types::NodeId, HostPort>) -> String {
+fn voters(voters: &BTreeMap<kraftd_core::types::NodeId, HostPort>) -> String {
     let text = voters
         .iter()
         .map(|(id, v)| format!("{id}={}/<unresolved>:{}", v.host, v.port));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use kraftd_core::types::quote;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::failures::{Failures, Retries};
@@ -12,7 +13,6 @@ use super::http::{Call, Client};
 use super::{check_trust, file};
 use crate::auth::oauth::{Endpoint, HttpUrl, KeySet, KeySource, Validator};
 use crate::config::{Finding, Scope, Severity};
-use crate::types::quote;
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 /// The interval of checks for a changed file.

@@ -8,13 +8,13 @@ mod keys;
 mod tests;
 mod tokens;
 
+pub use keys::{follow_keys, load_keys};
+use kraftd_core::types::quote;
+pub use tokens::{follow_tokens, load_token, renew};
+
 use super::http::{self, BYTES_MAX};
 use crate::auth::oauth::{HttpUrl, Trust};
 use crate::config::{Finding, Scope, Severity};
-use crate::types::quote;
-
-pub use keys::{follow_keys, load_keys};
-pub use tokens::{follow_tokens, load_token, renew};
 
 const JAAS: &str = "sasl.jaas.config";
 

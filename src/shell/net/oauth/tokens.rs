@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
+use kraftd_core::types::quote;
 use serde_json::Value;
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -17,7 +18,6 @@ use super::{JAAS, check_trust};
 use crate::auth::oauth::{Origin, Request, TokenSource};
 use crate::config::{Finding, Scope, Severity};
 use crate::net::wall_clock;
-use crate::types::quote;
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 /// The timeout where the configuration sets none.

@@ -1,10 +1,11 @@
 //! Java's rules for changed stores: which names a listener must keep.
 
+use kraftd_core::types::quote;
+
 use super::load::Loaded;
 use super::x509::fold;
 use crate::config::Scope;
 use crate::config::report::Problem;
-use crate::types::quote;
 
 /// # Errors
 /// The first rule that the change from `old` to `new` violates.

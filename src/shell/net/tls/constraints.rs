@@ -4,10 +4,11 @@ use std::collections::HashSet;
 use std::mem::discriminant;
 use std::net::IpAddr;
 
+use kraftd_core::types::quote;
+
 use super::host;
 use super::words::Rejection;
 use super::x509::{Certificate, GeneralName, is_host_name};
-use crate::types::quote;
 
 /// Limits the work for one certificate: the number of its names times that of the constraints.
 const COMPARISONS_MAX: usize = 250_000;

@@ -1,12 +1,12 @@
 //! When the end of a certificate deserves a warning. Certificates of a day are as normal as those
 //! of a year, so each limit is a share of the lifetime, too.
 
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::certificate::{Handshake, Validity};
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::x509::Certificate;
 use crate::net::wall_clock;
-use crate::types::Timestamp;
-use crate::types::certificate::{Handshake, Validity};
 
 const DAY_MS: i64 = 86_400_000;
 

@@ -3,8 +3,9 @@
 
 use std::net::IpAddr;
 
+use kraftd_core::types::quote;
+
 use super::x509::{Certificate, GeneralName};
-use crate::types::quote;
 
 /// The hosts and addresses that a certificate is for.
 pub(super) fn names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {

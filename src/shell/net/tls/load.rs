@@ -3,6 +3,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
+use kraftd_core::types::quote;
 use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -21,7 +22,6 @@ use super::{outdated, signature, sources, words};
 use crate::config::report::{Problem, Report};
 use crate::config::{Finding, Scope, SecurityProtocol, Severity, jvm};
 use crate::net::wall_clock;
-use crate::types::quote;
 
 /// The data for handshakes, built from one state of the settings and files.
 pub(super) struct Loaded {

@@ -32,22 +32,21 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use arc_swap::ArcSwap;
+pub use expiry::{Expiry, Urgency};
+use kraftd_core::types::Principal;
+use load::Loaded;
+use reload::Watch;
 use rustls::pki_types::{ServerName, UnixTime};
+pub use self_test::SelfTest;
+use settings::Usage;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
+use words::Role;
 
 use super::aside;
 use super::stream::{Stream, is_alert};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, SecurityProtocol};
-use crate::types::Principal;
-use load::Loaded;
-use reload::Watch;
-use settings::Usage;
-use words::Role;
-
-pub use expiry::{Expiry, Urgency};
-pub use self_test::SelfTest;
 
 /// The TLS of one listener. Cheap to clone; a reload applies to all clones.
 #[derive(Clone)]
@@ -201,7 +200,7 @@ impl Tls {
         client.client_auth_cert_resolver = Arc::clone(&offer) as _;
         let bare = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(bare.to_owned())
-            .map_err(|_| format!("\"{}\" is not a host name", crate::types::quote(host)))
+            .map_err(|_| format!("\"{}\" is not a host name", kraftd_core::types::quote(host)))
             .map_err(io::Error::other)?;
         let connector = TlsConnector::from(Arc::new(client));
         // The call itself already generates keys.

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
+use kraftd_core::types::quote;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage, anchor_from_trusted_cert};
 
 use super::words::{Rejection, Role};
 use super::x509::{Certificate, Name};
-use crate::types::quote;
 
 /// Further peers cause no warning.
 const PEERS_MAX: usize = 100;

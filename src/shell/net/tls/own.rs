@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use kraftd_core::types::quote;
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{PrivateKeyDer, UnixTime};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -14,7 +15,6 @@ use super::expiry::Expiry;
 use super::x509::{Certificate, Name, PublicKey};
 use super::{host, signature, words};
 use crate::auth::pkcs::der::Value;
-use crate::types::quote;
 
 const USABLE: &str =
     "usable types are RSA from 2048 bits, EC on P-256, P-384 or P-521, and Ed25519";

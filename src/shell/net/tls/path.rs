@@ -1,12 +1,12 @@
 //! Java's rules for a path of certificates whose signatures are valid. A path begins with the
 //! peer's certificate and ends below the trusted one, the anchor.
 
+use kraftd_core::types::certificate::EXPIRED;
 use rustls::pki_types::UnixTime;
 
 use super::words::{self, Rejection, Role};
 use super::x509::Certificate;
 use super::{constraints, policies};
-use crate::types::certificate::EXPIRED;
 
 /// Bits of keyUsage.
 const DIGITAL_SIGNATURE: u8 = 0x80;

@@ -24,9 +24,12 @@ pub(super) fn sections(text: &str) -> Result<Vec<Section<'_>>, String> {
         let (label, after) = after
             .split_once(DASHES)
             .ok_or("has a BEGIN line without its end")?;
-        let (body, after) = after
-            .split_once("-----END ")
-            .ok_or_else(|| format!("has no END line for \"{}\"", crate::types::quote(label)))?;
+        let (body, after) = after.split_once("-----END ").ok_or_else(|| {
+            format!(
+                "has no END line for \"{}\"",
+                kraftd_core::types::quote(label)
+            )
+        })?;
         rest = after.split_once(DASHES).map_or("", |(_, rest)| rest);
         // Old openssl writes the cipher in front of an encrypted key.
         let body = match body.rsplit_once(": ") {
@@ -37,7 +40,7 @@ pub(super) fn sections(text: &str) -> Result<Vec<Section<'_>>, String> {
         let bytes = STANDARD_NO_PAD
             .decode(compact.trim_end_matches('='))
             .map_err(|_| {
-                let label = crate::types::quote(label);
+                let label = kraftd_core::types::quote(label);
                 format!("has a \"{label}\" section that is damaged (not base64)")
             })?;
         found.push(Section { label, bytes });

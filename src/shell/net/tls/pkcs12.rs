@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn chain_found_with_and_without_key_ids() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/tls/plain.p12");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/tls/plain.p12");
         let with_ids = std::fs::read(path).unwrap();
         let mut without_ids = with_ids.clone();
         for at in 0..with_ids.len() - ID.len() {

@@ -1,10 +1,11 @@
 //! The principal of a client with a certificate.
 
+use kraftd_core::types::quote;
+
 use super::outdated::Warnings;
 use super::rules::Rules;
 use super::settings::NAMING;
 use super::x509::{Certificate, Name, Naming};
-use crate::types::quote;
 
 pub(super) const CHECK_ACLS: &str =
     "check that ACLs, super.users and mapping rules have the first name";

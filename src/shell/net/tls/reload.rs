@@ -3,6 +3,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Mutex, PoisonError};
 
+use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 
 use super::load::{Loaded, load};
@@ -11,7 +12,6 @@ use super::settings::Usage;
 use super::{changes, words};
 use crate::config::report::{Problem, Report};
 use crate::config::{Finding, Scope, Secret};
-use crate::types::quote;
 
 /// The settings that Java's controller can change at runtime. It stores changes of other settings
 /// without applying them.

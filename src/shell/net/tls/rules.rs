@@ -1,10 +1,10 @@
 //! `ssl.principal.mapping.rules`: maps certificate subjects to principal names.
 
+use kraftd_core::types::quote;
 use regex::{Captures, Regex};
 
 use super::pattern::Pattern;
 use crate::config::report::Problem;
-use crate::types::quote;
 
 const KEY: &str = "ssl.principal.mapping.rules";
 

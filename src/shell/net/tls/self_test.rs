@@ -1,6 +1,7 @@
 //! Whether a node with the same settings would accept this node's certificate. Controllers connect
 //! to each other in both directions, and open connections hide a certificate that cannot work.
 
+use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 
 use super::host;
@@ -10,7 +11,6 @@ use super::words::{self, Role};
 use super::x509::Certificate;
 use crate::config::Severity;
 use crate::config::report::Problem;
-use crate::types::quote;
 
 const REPLACE: &str = "replace such certificates of all controllers, brokers and tools before you \
                        switch to kraftd, even if Java accepts them";

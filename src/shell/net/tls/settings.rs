@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use kraftd_core::types::quote;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
@@ -10,7 +11,6 @@ use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 use super::x509::Naming;
 use crate::config::report::{Problem, Report};
 use crate::config::{Secret, SecurityProtocol, Severity};
-use crate::types::quote;
 
 pub(super) const NAMING: &str = "kraftd.ssl.subject.names";
 

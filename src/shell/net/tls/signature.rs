@@ -132,5 +132,5 @@ fn signature_type(
 
 fn name(id: &str) -> String {
     let known = NAMES.iter().find(|(known, _)| *known == id);
-    known.map_or_else(|| crate::types::quote(id), |it| it.1.to_owned())
+    known.map_or_else(|| kraftd_core::types::quote(id), |it| it.1.to_owned())
 }

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use kraftd_core::types::quote;
 use rustls::pki_types::CertificateDer;
 
 use super::content::{Content, KeyEntry, StoreError};
@@ -11,7 +12,6 @@ use super::settings::Source;
 use super::stores;
 use crate::config::report::Problem;
 use crate::config::{Secret, jvm};
-use crate::types::quote;
 
 /// The names of the keys that configure a store.
 struct Names {

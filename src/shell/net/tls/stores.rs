@@ -82,7 +82,7 @@ pub(super) fn pem_key(text: &str, password: Option<&str>) -> Result<Pkcs8, Store
         (label, _) => Err(StoreError::Pem(
             format!(
                 "has a \"{}\" section, but Kafka reads only PKCS#8 keys",
-                crate::types::quote(label)
+                kraftd_core::types::quote(label)
             ),
             "convert the key with: openssl pkcs8 -topk8 -nocrypt -in OLD -out NEW".to_owned(),
         )),
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     fn bytes(name: &str) -> Vec<u8> {
-        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/tls/");
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/tls/");
         std::fs::read(format!("{directory}{name}")).unwrap()
     }
 

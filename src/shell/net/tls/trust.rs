@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::types::quote;
 use rustls::DistinguishedName;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -10,7 +11,6 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use super::words::{Rejection, Role};
 use super::x509::{Certificate, KeyType, Name};
 use super::{outdated, path, signature};
-use crate::types::quote;
 
 /// The maximum number of certificates that a peer may send, as in Java.
 const CHAIN_MAX: usize = 10;

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use kraftd_core::types::quote;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::verify_tls13_signature_with_raw_key;
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
@@ -14,7 +15,6 @@ use super::host;
 use super::trust::Trust;
 use super::words::{self, Role};
 use super::x509::Certificate;
-use crate::types::quote;
 
 /// Checks the certificates of clients.
 pub(super) struct Clients {

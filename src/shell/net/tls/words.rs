@@ -2,11 +2,11 @@
 
 use std::{fmt, io};
 
+use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible};
 
 use super::x509::Certificate;
-use crate::types::quote;
 
 /// Why a certificate is rejected.
 #[derive(Debug)]

@@ -6,13 +6,13 @@ use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kraftd_core::records::{AccessControlEntryRecord, PartitionRecord};
+use kraftd_core::types::ErrorCode;
 
 use super::listing::{decode, directories, ids};
-use crate::records::{AccessControlEntryRecord, PartitionRecord};
 use crate::server::peer::Cluster;
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
-use crate::types::ErrorCode;
 use crate::wire::raft::client_requests as apis;
 use crate::wire::shapes;
 

@@ -5,12 +5,12 @@ use std::mem::Discriminant;
 use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
+use kraftd_core::types::log_end::Wanted;
+use kraftd_core::types::{BrokerEpoch, NodeId};
 use tokio::time::{Instant, sleep};
 
 use super::log_ends::Identified;
 use crate::server::peer::shared::lock;
-use crate::types::log_end::Wanted;
-use crate::types::{BrokerEpoch, NodeId};
 
 /// An unused connection is closed after one to two times this duration.
 const IDLE: Duration = Duration::from_secs(15);

@@ -13,20 +13,19 @@ mod trial;
 
 use std::sync::Arc;
 
+use kraftd_core::controller::safeguards::{Probe, Sign};
+use kraftd_core::node::Event;
+use kraftd_core::types::log_end::{LogAnswer, LogQuery};
 use tokio::runtime::Handle;
-
-use self::queries::Queries;
-use super::peer::PeerSettings;
-use crate::controller::safeguards::{Probe, Sign};
-use crate::net::aside;
-use crate::node::Event;
-use crate::types::log_end::{LogAnswer, LogQuery};
 
 pub use self::pool::Pool;
 pub use self::probe::{closed_brokers, port_states};
 pub use self::queries::BROKER_TIMEOUT;
+use self::queries::Queries;
 pub use self::rounds::Rounds;
 pub use self::trial::Trier;
+use super::peer::PeerSettings;
+use crate::net::aside;
 pub use crate::wire::log_ends::Edge;
 
 /// Runs the probes and queries of the controller.
@@ -73,10 +72,11 @@ impl BrokerClient {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::types::log_end::Wanted;
+    use kraftd_core::types::{BrokerEpoch, NodeId};
+
     use super::*;
     use crate::config::SecurityProtocol;
-    use crate::types::log_end::Wanted;
-    use crate::types::{BrokerEpoch, NodeId};
 
     #[tokio::test]
     async fn query_runs_aside() {

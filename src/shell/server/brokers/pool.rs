@@ -4,19 +4,19 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use kraftd_core::image::Broker;
+use kraftd_core::types::certificate::Handshake;
+use kraftd_core::types::directory::Directory;
+use kraftd_core::types::layers::Layers;
+use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
+use kraftd_core::types::reason::{CallStep, Reason, Right};
+use kraftd_core::types::{BrokerEpoch, ErrorCode, NodeId};
 use tokio::time::{Instant, timeout};
 
 use super::log_ends::{self, Attempt, Identified, Recipient};
-use crate::image::Broker;
 use crate::server::limits::open_files::OpenFiles;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::{PeerSettings, lock};
-use crate::types::certificate::Handshake;
-use crate::types::directory::Directory;
-use crate::types::layers::Layers;
-use crate::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
-use crate::types::reason::{CallStep, Reason, Right};
-use crate::types::{BrokerEpoch, ErrorCode, NodeId};
 use crate::wire::log_ends::Edge;
 
 const TIMEOUT: Duration = Duration::from_secs(5);

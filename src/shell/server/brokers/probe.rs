@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use kraftd_core::controller::safeguards::Probe;
+use kraftd_core::image::Image;
+use kraftd_core::raft::CallFault;
+use kraftd_core::types::{NodeId, PortState};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::config::HostPort;
-use crate::controller::safeguards::Probe;
-use crate::image::Image;
-use crate::raft::CallFault;
 use crate::server::peer::{dial, resolver};
-use crate::types::{NodeId, PortState};
 
 /// Limits the sockets of the callers that wait for the result.
 static SLOTS: Semaphore = Semaphore::const_new(8);

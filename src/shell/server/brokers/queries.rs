@@ -7,19 +7,19 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use kraftd_core::keys::BROKER_CLIENT_CONFIG;
+use kraftd_core::types::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
+use kraftd_core::types::log_end::{LogEnds, LogQuery, QueryFailure, Wanted};
+use kraftd_core::types::{BrokerEpoch, NodeId, SecurityProtocol};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 
 use super::kept::Kept;
 use super::log_ends::{self, Recipient};
 use crate::config::HostPort;
-use crate::keys::BROKER_CLIENT_CONFIG;
 use crate::server::limits::open_files::OpenFiles;
 use crate::server::peer::shared::{PeerSettings, lock};
 use crate::server::security::Security;
-use crate::types::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
-use crate::types::log_end::{LogEnds, LogQuery, QueryFailure, Wanted};
-use crate::types::{BrokerEpoch, NodeId, SecurityProtocol};
 
 /// For each response, unless the client's file has a timeout.
 pub const BROKER_TIMEOUT: Duration = Duration::from_secs(10);

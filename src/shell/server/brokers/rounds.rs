@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kraftd_core::controller::safeguards::{OutsideWatch, Reaction};
+use kraftd_core::image::{Broker, Image};
+use kraftd_core::records::Endpoint;
+use kraftd_core::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
+use kraftd_core::types::{self, BrokerEpoch, Diagnosis, NodeId};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::log_ends::{Identified, Recipient, metadata_offset, query_over};
 use crate::config::HostPort;
-use crate::controller::safeguards::{OutsideWatch, Reaction};
-use crate::image::{Broker, Image};
-use crate::records::Endpoint;
 use crate::server::peer::shared::PeerSettings;
-use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
-use crate::types::{self, BrokerEpoch, Diagnosis, NodeId};
 
 /// A broker without an answer for this time is silent.
 const SILENCE: Duration = Duration::from_secs(3);

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use kraftd_core::image::Broker;
+use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
+use kraftd_core::types::protection::{Obstacle, Sample, Terms, Trial};
+use kraftd_core::types::{ErrorCode, PartitionId, PortState, Uuid};
 use tokio::time::{sleep, timeout};
 
 use super::log_ends::{self, Identified, Recipient};
 use super::probe;
-use crate::image::Broker;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
-use crate::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
-use crate::types::protection::{Obstacle, Sample, Terms, Trial};
-use crate::types::{ErrorCode, PartitionId, PortState, Uuid};
 use crate::wire::log_ends::Edge;
 
 /// A broker applies a change of the ACLs within this time, unless it lags.

@@ -10,12 +10,12 @@ use kafka_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
 use kafka_protocol::protocol::StrBytes;
+use kraftd_core::controller::Settings;
+use kraftd_core::records::rpc::ApiVersionsRequest;
+use kraftd_core::types::ErrorCode;
+use kraftd_core::types::features::{KRAFT_VERSION, supported_features};
 
-use crate::controller::Settings;
-use crate::records::rpc::ApiVersionsRequest;
 use crate::server::core::Published;
-use crate::types::ErrorCode;
-use crate::types::features::{KRAFT_VERSION, supported_features};
 use crate::wire::api_table::{Api, TABLE};
 use crate::wire::frame::API_VERSIONS_KEY;
 
@@ -101,8 +101,9 @@ fn versions(api: &Api) -> ApiVersion {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::types::features::METADATA_VERSION;
+
     use super::*;
-    use crate::types::features::METADATA_VERSION;
 
     #[test]
     fn unstable_levels_listed_only_with_unstable_apis() {

@@ -6,13 +6,13 @@ use std::time::Duration;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::StrBytes;
+use kraftd_core::controller::security::authorize::{Audit, Operation, Resource};
+use kraftd_core::types::{ApiError, ErrorCode, NodeId, Offset};
 use tokio::time::{sleep, timeout};
 
 use super::permissions;
-use crate::controller::security::authorize::{Audit, Operation, Resource};
 use crate::server::client::TOOLS_ID;
 use crate::server::core::{Core, Published};
-use crate::types::{ApiError, ErrorCode, NodeId, Offset};
 use crate::wire::call::RequestMeta;
 
 /// EndpointType of brokers and of controllers.

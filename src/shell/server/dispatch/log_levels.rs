@@ -6,11 +6,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
+use kraftd_core::controller::audit::{Origin, Summary, Text, is_logged};
+use kraftd_core::controller::configs::loggers::{self, Altered};
+use kraftd_core::keys::loggers::{Change, Loggers};
+use kraftd_core::types::ApiError;
 
-use crate::controller::audit::{Origin, Summary, Text, is_logged};
-use crate::controller::configs::loggers::{self, Altered};
-use crate::keys::loggers::{Change, Loggers};
-use crate::types::ApiError;
 use crate::wire::call::RequestMeta;
 
 /// Applies new levels to everything that is logged from then on.

@@ -3,9 +3,12 @@
 
 use std::sync::{Arc, Once};
 
-use crate::controller::security::authorize::{self, Audit, AuthorizerRules, Operation, Resource};
+use kraftd_core::controller::security::authorize::{
+    self, Audit, AuthorizerRules, Operation, Resource,
+};
+use kraftd_core::types::{ApiError, ErrorCode};
+
 use crate::server::core::Published;
-use crate::types::{ApiError, ErrorCode};
 use crate::wire::api_table::{Api, Permission};
 use crate::wire::call::RequestMeta;
 
@@ -109,11 +112,12 @@ pub(crate) fn allows(
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::controller::{Context, Settings};
+    use kraftd_core::image::Image;
+    use kraftd_core::records::{AccessControlEntryRecord, Record};
+    use kraftd_core::types::{Offset, Principal, SecurityProtocol};
+
     use super::*;
-    use crate::controller::{Context, Settings};
-    use crate::image::Image;
-    use crate::records::{AccessControlEntryRecord, Record};
-    use crate::types::{Offset, Principal, SecurityProtocol};
     use crate::wire::api_table;
     use crate::wire::frame::API_VERSIONS_KEY;
 

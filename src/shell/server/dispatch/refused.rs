@@ -4,16 +4,16 @@ use std::iter::once;
 use std::time::Duration;
 
 use kafka_protocol::messages::DescribeConfigsResponse;
+use kraftd_core::controller::security::authorize::{Operation, operation_name};
+use kraftd_core::controller::{self, Context, Reply};
+use kraftd_core::raft;
+use kraftd_core::types::report::{Attempt, Stage};
+use kraftd_core::types::{ApiError, ErrorCode, NodeId, quote};
 use tokio::time::Instant;
 
-use crate::controller::security::authorize::{Operation, operation_name};
-use crate::controller::{self, Context, Reply};
-use crate::raft;
 use crate::server::client::TOOLS_ID;
 use crate::server::core::{Answer, Request};
 use crate::server::refusals::refusals;
-use crate::types::report::{Attempt, Stage};
-use crate::types::{ApiError, ErrorCode, NodeId, quote};
 use crate::wire::call::RequestMeta;
 
 /// A request that fails for a shorter time may have raced with the start of a broker.

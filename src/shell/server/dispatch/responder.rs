@@ -4,14 +4,14 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::EnvelopeResponse;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::protocol::Encodable;
+use kraftd_core::controller::Reply;
+use kraftd_core::types::{ApiError, ErrorCode};
 use tokio::time::Instant;
 
 use super::refused::Sender;
-use crate::controller::Reply;
 use crate::server::connection::ResponseFrame;
 use crate::server::core::Answer;
 use crate::server::metrics::METRICS;
-use crate::types::{ApiError, ErrorCode};
 use crate::wire::api_table::Api;
 use crate::wire::check::CheckedBody;
 use crate::wire::{frame, responses};

@@ -7,6 +7,8 @@ use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use kraftd_core::types::report::Stage;
+use kraftd_core::types::{ErrorCode, quote};
 
 use super::responder::Responder;
 use crate::server::client::Peer;
@@ -14,8 +16,6 @@ use crate::server::closing::Closing;
 use crate::server::connection::{Response, ResponseFrame};
 use crate::server::login::{Handshake, LoginState, Outcome, log_success};
 use crate::server::metrics::METRICS;
-use crate::types::report::Stage;
-use crate::types::{ErrorCode, quote};
 
 /// Responds late to a failed login, so that passwords cannot be tried quickly, and closes.
 fn refuse(delay: Duration, frame: Bytes, reason: String) -> Response {

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::controller::Reply;
+use kraftd_core::types::{ApiError, ErrorCode};
 use tokio::sync::oneshot::Receiver;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::responder::Responder;
-use crate::controller::Reply;
 use crate::server::closing::Closing;
 use crate::server::connection::{Response, ResponseFrame};
 use crate::server::core::{Answer, Busy, Core, Request};
 use crate::server::limits::budget::{Budget, FREE_BYTES, Reservation};
 use crate::server::limits::hosts;
-use crate::types::{ApiError, ErrorCode};
 
 /// How long a request waits while the core's queue is full, and how often it is tried again.
 const BUSY_MAX: Duration = Duration::from_secs(2);
@@ -121,11 +121,11 @@ async fn reserve_fetched(mut answer: Answer, budget: &Budget) -> (Answer, Reserv
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use kraftd_core::raft::{self, FetchResponse, FetchSnapshotResponse, LeaderHint, RaftError};
+    use kraftd_core::types::{Offset, OffsetAndEpoch};
 
     use super::*;
-    use crate::raft::{self, FetchResponse, FetchSnapshotResponse, LeaderHint, RaftError};
     use crate::server::dispatch::tests::{harness, recorded_image};
-    use crate::types::{Offset, OffsetAndEpoch};
 
     const BYTES: usize = 600_000;
 

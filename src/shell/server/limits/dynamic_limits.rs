@@ -6,18 +6,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::configs::{min_isr_below_one, number, unusable};
+use kraftd_core::image::{ConfigResource, Image};
+use kraftd_core::keys::BLOCKS_ALL;
+use kraftd_core::types::{NodeId, quote};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Rate, Slots, hosts};
 use crate::config;
-use crate::controller::Settings;
-use crate::controller::configs::{min_isr_below_one, number, unusable};
-use crate::image::{ConfigResource, Image};
-use crate::keys::BLOCKS_ALL;
 use crate::server::dispatch::Dispatch;
 use crate::server::listener::{BoundListener, Shared};
-use crate::types::{NodeId, quote};
 
 /// How often the metadata is compared with the limits in use.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -227,11 +227,12 @@ impl DynamicLimits {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::image::configs;
+    use kraftd_core::records::{ConfigRecord, Record};
+    use kraftd_core::types::Offset;
+
     use super::*;
-    use crate::image::configs;
-    use crate::records::{ConfigRecord, Record};
     use crate::server::listener::tests::sockets;
-    use crate::types::Offset;
 
     const NODE: NodeId = NodeId(3);
     const LISTENER: &str = "listener.name.controller.";

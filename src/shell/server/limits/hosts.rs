@@ -6,13 +6,13 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use kraftd_core::controller;
+use kraftd_core::controller::configs::quotas::AlterClientQuotas;
+use kraftd_core::types::quote;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::controller;
-use crate::controller::configs::quotas::AlterClientQuotas;
 use crate::server::core::Request;
-use crate::types::quote;
 use crate::wire::hosts::{Form, names};
 
 /// For all names of a request.

@@ -42,7 +42,7 @@ impl OpenFiles {
     }
 
     /// How many connections HTTP may have open.
-    pub(crate) fn http_max(self) -> u32 {
+    pub fn http_max(self) -> u32 {
         (self.sockets() / 8).clamp(4, SMALL_SHARE_MAX)
     }
 

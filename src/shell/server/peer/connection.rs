@@ -5,6 +5,11 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable};
+use kraftd_core::node::PeerAnswer;
+use kraftd_core::raft::{CallFault, PeerRequest, Request};
+use kraftd_core::types::CallId;
+use kraftd_core::types::certificate::Handshake;
+use kraftd_core::types::reason::CallStep;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
@@ -18,11 +23,6 @@ use super::shared::PeerSettings;
 use super::steps::Steps;
 use crate::config::HostPort;
 use crate::net::{Expiry, Stream};
-use crate::node::PeerAnswer;
-use crate::raft::{CallFault, PeerRequest, Request};
-use crate::types::CallId;
-use crate::types::certificate::Handshake;
-use crate::types::reason::CallStep;
 use crate::wire::check::Shape;
 use crate::wire::frame::LENGTH_BYTES;
 use crate::wire::raft::client_requests::{self as apis, Api};

@@ -9,6 +9,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use kraftd_core::node::{Event, PeerAnswer};
+use kraftd_core::raft::{CallFault, Peer, PeerName, PeerRequest};
+use kraftd_core::types::CallId;
 use tokio::io::AsyncReadExt;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -25,9 +28,6 @@ use super::status::PeerStatus;
 use super::steps::Steps;
 use super::{connection, detour};
 use crate::config::HostPort;
-use crate::node::{Event, PeerAnswer};
-use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
-use crate::types::CallId;
 use crate::wire::frame::LENGTH_BYTES;
 use crate::wire::raft::client_responses::Garbage;
 

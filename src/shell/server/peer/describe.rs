@@ -7,16 +7,16 @@ use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::protocol::StrBytes;
+use kraftd_core::node::PeerAnswer;
+use kraftd_core::raft::{
+    DescribeQuorumResponse, FetchRequest, FetchResponse, PeerRequest, RaftError, Request, Response,
+};
+use kraftd_core::records::rpc::{self, Message as _};
+use kraftd_core::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
 
 use super::connection::Connection;
 use super::errors::PeerError;
 use crate::config::HostPort;
-use crate::node::PeerAnswer;
-use crate::raft::{
-    DescribeQuorumResponse, FetchRequest, FetchResponse, PeerRequest, RaftError, Request, Response,
-};
-use crate::records::rpc::{self, Message as _};
-use crate::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
 use crate::wire::raft::client_requests as apis;
 use crate::wire::raft::client_responses::{self as responses, Garbage};
 use crate::wire::shapes;

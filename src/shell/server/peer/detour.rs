@@ -3,6 +3,7 @@
 
 use std::pin::pin;
 
+use kraftd_core::types::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -10,7 +11,6 @@ use super::connection::Connection;
 use super::errors::PeerError;
 use super::shared::PeerSettings;
 use crate::config::HostPort;
-use crate::types::NodeId;
 
 /// A connection to `node`: through an entrance if it leads there, else the result of `direct`,
 /// which connects to `advertised`.

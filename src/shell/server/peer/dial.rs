@@ -4,6 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use kraftd_core::raft::CallFault;
+use kraftd_core::types::reason::CallStep;
 use rustix::net::sockopt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -12,9 +14,7 @@ use super::errors::{PeerError, fault_of, of_handshake};
 use super::login::log_in;
 use super::steps::Steps;
 use crate::net::Stream;
-use crate::raft::CallFault;
 use crate::server::security::Outgoing;
-use crate::types::reason::CallStep;
 
 /// An idle connection fails after so many TCP keepalive probes without a response.
 const PROBES_MAX: u32 = 5;
@@ -123,8 +123,9 @@ fn is_itself(stream: &TcpStream) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
 
     #[tokio::test]
     async fn idle_connection_is_probed() {

@@ -8,10 +8,10 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{self as m, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use kraftd_core::types::{ApiError, ErrorCode};
 
 use super::connection::Connection;
 use super::errors::PeerError;
-use crate::types::{ApiError, ErrorCode};
 use crate::wire::raft::client_requests as apis;
 use crate::wire::raft::client_responses::Garbage;
 use crate::wire::shapes;

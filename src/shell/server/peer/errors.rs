@@ -2,9 +2,10 @@
 
 use std::io;
 
+use kraftd_core::raft::CallFault;
+use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
+
 use crate::net::Tls;
-use crate::raft::CallFault;
-use crate::types::reason::{CallStep, FailedCall, Reason};
 use crate::wire::raft::client_responses::Garbage;
 
 /// Why there is no connection, or no response.

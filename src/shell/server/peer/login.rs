@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kraftd_core::types::{ErrorCode, quote};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::errors::{PeerError, of_handshake, rejected, silent, text_of};
@@ -10,7 +11,6 @@ use super::steps::Steps;
 use crate::auth::ClientLogin;
 use crate::net::wall_clock;
 use crate::server::login::{AUTHENTICATE_KEY, HANDSHAKE_KEY};
-use crate::types::{ErrorCode, quote};
 use crate::wire::check::{Cursor, ShapeFault};
 
 /// SaslHandshake with tokens inside SaslAuthenticate.

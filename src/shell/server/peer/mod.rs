@@ -37,25 +37,24 @@ mod steps;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
+use kraftd_core::controller::brokers::register_controller::Registration;
+use kraftd_core::node::Event;
+use kraftd_core::raft::{CallFault, Peer, PeerName, PeerRequest};
+use kraftd_core::types::CallId;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
-use self::connector::Connector;
-use self::resolver::Resolver;
-use self::shared::{Shared, lock};
-use crate::controller::brokers::register_controller::Registration;
-use crate::node::Event;
-use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
-use crate::server::limits::open_files::OpenFiles;
-use crate::types::CallId;
-
 pub use self::connection::Connection;
+use self::connector::Connector;
 pub use self::describe::{Cluster, Features, Settings};
 pub use self::elections::Changes;
 pub use self::errors::PeerError;
 pub use self::port::{Port, Service, Unusable, explain_broker, visit};
+use self::resolver::Resolver;
 pub use self::shared::PeerSettings;
+use self::shared::{Shared, lock};
 pub use self::status::PeerStatus;
+use crate::server::limits::open_files::OpenFiles;
 
 /// Known nodes. Above this, an unused one is forgotten.
 const CONNECTORS_MAX: usize = 128;

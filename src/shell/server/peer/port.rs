@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use kraftd_core::types::reason::CallStep;
+use kraftd_core::types::{OneLine, quote};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -13,8 +15,6 @@ use super::{dial, resolver};
 use crate::config::{HostPort, SecurityProtocol};
 use crate::net::{Stream, Tls};
 use crate::server::security::Outgoing;
-use crate::types::reason::CallStep;
-use crate::types::{OneLine, quote};
 
 /// How many listeners of controllers a message names.
 const LISTENERS_MAX: usize = 10;

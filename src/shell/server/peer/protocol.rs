@@ -5,12 +5,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kraftd_core::node::PeerAnswer;
+use kraftd_core::raft::{CallFault, PeerRequest};
+use kraftd_core::types::CallId;
 use tokio::time::Instant;
 
-use crate::node::PeerAnswer;
-use crate::raft::{CallFault, PeerRequest};
 use crate::server::metrics::METRICS;
-use crate::types::CallId;
 use crate::wire::check::Cursor;
 use crate::wire::frame::{self, LENGTH_BYTES};
 use crate::wire::raft::client_requests::{self as apis, APIS, Api};

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
+use kraftd_core::controller::brokers::register_controller::Registration;
+use kraftd_core::node::PeerAnswer;
+use kraftd_core::raft::Peer;
+use kraftd_core::types::ErrorCode;
 use tokio::time::Instant;
 
 use super::connection::{Connection, in_time};
 use super::errors::PeerError;
 use super::shared::{PeerSettings, Shared};
-use crate::controller::brokers::register_controller::Registration;
-use crate::node::PeerAnswer;
-use crate::raft::Peer;
-use crate::types::ErrorCode;
 use crate::wire::raft::client_requests::{REGISTER_CONTROLLER, put};
 use crate::wire::raft::client_responses::{Garbage, decode};
 

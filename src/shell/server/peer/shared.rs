@@ -3,11 +3,12 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kraftd_core::node::Event;
+use kraftd_core::types::NodeId;
+
 use super::resolver::Resolver;
 use crate::config::HostPort;
-use crate::node::Event;
 use crate::server::security::Security;
-use crate::types::NodeId;
 
 /// The settings of connections to other controllers.
 #[derive(Clone, Debug)]

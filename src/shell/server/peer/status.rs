@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::raft::PeerName;
+use kraftd_core::raft::PeerName;
 
 /// The status of the connection to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]

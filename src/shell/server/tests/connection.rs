@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kraftd_core::types::{Principal, SecurityProtocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -16,7 +17,6 @@ use crate::server::client::{ClientInfo, Peer};
 use crate::server::closing::Closing;
 use crate::server::connection::*;
 use crate::server::limits::budget::{Budget, HeavyWork};
-use crate::types::{Principal, SecurityProtocol};
 
 const ECHO: i16 = 1;
 const PENDING: i16 = 2;

@@ -7,6 +7,10 @@ mod traffic;
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::Decodable;
+use kraftd_core::keys::loggers::Loggers;
+use kraftd_core::raft::{self, LeaderHint, RaftError};
+use kraftd_core::types::ids::METADATA_TOPIC_ID;
+use kraftd_core::types::{Epoch, NodeId, Offset};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -14,10 +18,6 @@ use super::core::{Answer, Request};
 use super::dispatch::tests::{FakeCore, encoded, frame, harness, recorded_image, settings};
 use super::listener::tests::{loopback, sockets};
 use super::*;
-use crate::keys::loggers::Loggers;
-use crate::raft::{self, LeaderHint, RaftError};
-use crate::types::ids::METADATA_TOPIC_ID;
-use crate::types::{Epoch, NodeId, Offset};
 
 struct Harness {
     server: Server,

@@ -9,10 +9,10 @@ use std::path::Path;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use kraftd_core::types::Failure;
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::storage::fs::atomic;
-use crate::types::Failure;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// A backup has fewer than ten entries, and about 150 bytes for each partition.

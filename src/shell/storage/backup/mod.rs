@@ -2,4 +2,4 @@
 
 pub mod archive;
 pub mod rebuild;
-pub(crate) mod replace;
+pub mod replace;

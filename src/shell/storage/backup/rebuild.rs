@@ -4,9 +4,11 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
-use crate::disk::control;
-use crate::raft::{ControlRecord, QuorumState, VoterNode};
-use crate::records::VersionedRecord;
+use kraftd_core::disk::control;
+use kraftd_core::raft::{ControlRecord, QuorumState, VoterNode};
+use kraftd_core::records::VersionedRecord;
+use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
+
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::formats::origin_file::Run;
@@ -18,7 +20,6 @@ use crate::storage::log::segment;
 use crate::storage::reader::scan::wire_records;
 use crate::storage::reader::{Item, Source, Target};
 use crate::storage::snapshot::{self, SnapshotWriter};
-use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
 /// The quorum as the metadata files record it.
 #[derive(Clone, Debug, Default)]

@@ -20,21 +20,21 @@ const WAITING: &str = "__cluster_metadata-";
 
 /// The user and the group that run a node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Owner {
-    pub(crate) user: u32,
+pub struct Owner {
+    pub user: u32,
     group: u32,
 }
 
 impl Owner {
     /// Of `path`, or of the nearest directory above it that exists.
-    pub(crate) fn of(path: &Path) -> Option<Self> {
+    pub fn of(path: &Path) -> Option<Self> {
         let found = path.ancestors().find_map(|path| path.metadata().ok())?;
         let (user, group) = (found.uid(), found.gid());
         Some(Self { user, group })
     }
 
     /// Only root can give a file away. Another user keeps it.
-    pub(crate) fn give(owner: Option<Self>, path: &Path) -> Result<()> {
+    pub fn give(owner: Option<Self>, path: &Path) -> Result<()> {
         match owner.filter(|_| rustix::process::geteuid().is_root()) {
             Some(Self { user, group }) => {
                 chown(path, Some(user), Some(group)).context("change the owner of", path)
@@ -45,7 +45,7 @@ impl Owner {
 }
 
 /// Creates `dir` and the missing directories above it, which only their owner can enter.
-pub(crate) fn create_private(dir: &Path, owner: Option<Owner>) -> Result<()> {
+pub fn create_private(dir: &Path, owner: Option<Owner>) -> Result<()> {
     let missing = dir
         .ancestors()
         .take_while(|path| *path != "" && !path.exists());
@@ -59,7 +59,7 @@ pub(crate) fn create_private(dir: &Path, owner: Option<Owner>) -> Result<()> {
 }
 
 /// Copies the files of the partition's directory `from` durably into the new directory `to`.
-pub(crate) fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
+pub fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
     create_private(to, owner)?;
     for name in names(from)? {
         let (source, copy) = (from.join(&name), to.join(&name));
@@ -78,7 +78,7 @@ pub(crate) fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<(
 
 /// Gives the log directory `root` a copy of the partition's directory `from`. Call [`keep_old`]
 /// afterwards.
-pub(crate) fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Result<()> {
+pub fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Result<()> {
     let (live, new) = (root.join(PARTITION_DIR), free_name(root, WAITING));
     if let Err(fault) = copy_log(from, &new, owner) {
         // A full disk needs that space back. The fault above is the one to report.
@@ -99,7 +99,7 @@ pub(crate) fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Res
 
 /// Moves the replaced log, and what an interrupted run has left, into the partition's directory.
 /// Returns their new paths.
-pub(crate) fn keep_old(root: &Path) -> Result<Vec<PathBuf>> {
+pub fn keep_old(root: &Path) -> Result<Vec<PathBuf>> {
     let (live, mut kept) = (root.join(PARTITION_DIR), Vec::new());
     for name in names(root)? {
         let number = name.strip_prefix(WAITING).map(str::parse::<u32>);
@@ -114,7 +114,7 @@ pub(crate) fn keep_old(root: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// The first path in `dir` that does not exist, and whose name is `start` and a number.
-pub(crate) fn free_name(dir: &Path, start: &str) -> PathBuf {
+pub fn free_name(dir: &Path, start: &str) -> PathBuf {
     let mut paths = (1..u32::MAX).map(|number| dir.join(format!("{start}{number}")));
     let free = paths.find(|path| path.symlink_metadata().is_err());
     free.unwrap_or_default()

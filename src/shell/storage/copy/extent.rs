@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::records::batch::Batch;
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The default is an empty log at offset 0.
 #[derive(Debug, Default)]
-pub(crate) struct Extent {
+pub struct Extent {
     start: Offset,
     end: Offset,
     /// The first offset of each epoch.
@@ -28,12 +28,12 @@ impl Extent {
     }
 
     /// The end of the snapshot that the log follows, or 0.
-    pub(crate) const fn start(&self) -> Offset {
+    pub const fn start(&self) -> Offset {
         self.start
     }
 
     /// Exclusive.
-    pub(crate) const fn end(&self) -> Offset {
+    pub const fn end(&self) -> Offset {
         self.end
     }
 
@@ -41,18 +41,18 @@ impl Extent {
         &self.snapshots
     }
 
-    pub(crate) fn epoch_at(&self, offset: Offset) -> Option<Epoch> {
+    pub fn epoch_at(&self, offset: Offset) -> Option<Epoch> {
         self.epochs.range(..=offset).next_back().map(|it| *it.1)
     }
 
     /// Whether the log has the record before this end, or once had it.
-    pub(crate) fn has(&self, id: OffsetAndEpoch) -> bool {
+    pub fn has(&self, id: OffsetAndEpoch) -> bool {
         id.offset < self.start
             || (id.offset <= self.end && self.epoch_at(id.offset.prev()) == Some(id.epoch))
     }
 
     /// The oldest snapshot before which records can be deleted.
-    pub(crate) fn next_start(&self) -> Option<OffsetAndEpoch> {
+    pub fn next_start(&self) -> Option<OffsetAndEpoch> {
         let mut snapshots = self.snapshots.iter().copied();
         snapshots.find(|it| it.offset > self.start)
     }

@@ -10,6 +10,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Failure, Offset, OffsetAndEpoch, Timestamp};
+
 use self::extent::Extent;
 use self::writers::cannot;
 pub use self::writers::{CopiedSegment, CopiedSnapshot};
@@ -17,19 +20,17 @@ use super::fault::{FaultKind, Result, StorageFault};
 use super::fs::{self, File};
 use super::reader::{Cursor, Tail, log_path};
 use super::{listing, snapshot};
-use crate::records::batch::Batch;
-use crate::types::{Failure, Offset, OffsetAndEpoch, Timestamp};
 
 /// What the owner of a copy builds from the files, so that a start reads them only once. The
 /// default is that of an empty log.
-pub(crate) trait Content: Default {
+pub trait Content: Default {
     fn of_snapshot(dir: &Path, id: OffsetAndEpoch) -> std::result::Result<Self, Failure>;
     /// Gets each batch after the snapshot.
     fn add(&mut self, batch: &Batch);
 }
 
 /// The snapshots that a log can follow, and the bases of the segments.
-pub(crate) fn list(dir: &Path) -> Result<(BTreeSet<OffsetAndEpoch>, BTreeSet<Offset>)> {
+pub fn list(dir: &Path) -> Result<(BTreeSet<OffsetAndEpoch>, BTreeSet<Offset>)> {
     let mut found = listing::list(dir)?;
     let first = found.logs.first().map_or(Offset::ZERO, |it| *it);
     (found.checkpoints).retain(|it| it.offset > Offset::ZERO && it.offset >= first);
@@ -38,7 +39,7 @@ pub(crate) fn list(dir: &Path) -> Result<(BTreeSet<OffsetAndEpoch>, BTreeSet<Off
 
 /// The files of a copy. Only this changes them.
 #[derive(Debug)]
-pub(crate) struct LogCopy {
+pub struct LogCopy {
     /// The partition's directory.
     dir: PathBuf,
     extent: Extent,
@@ -48,7 +49,7 @@ pub(crate) struct LogCopy {
 impl LogCopy {
     /// Reads the files up to `until` or to the first damage, and deletes everything else. So this
     /// also truncates a copy, whose content must then be built again anyway.
-    pub(crate) fn open<C: Content>(dir: &Path, until: Offset) -> Result<(Self, C)> {
+    pub fn open<C: Content>(dir: &Path, until: Offset) -> Result<(Self, C)> {
         let (mut snapshots, mut segments) = list(dir)?;
         snapshots.retain(|it| it.offset <= until);
         let first = segments.first().copied().unwrap_or_default();
@@ -112,29 +113,29 @@ impl LogCopy {
         })
     }
 
-    pub(crate) const fn extent(&self) -> &Extent {
+    pub const fn extent(&self) -> &Extent {
         &self.extent
     }
 
     /// Whether another process has deleted the directory.
-    pub(crate) fn is_deleted(&self) -> bool {
+    pub fn is_deleted(&self) -> bool {
         !fs::exists(&self.dir)
     }
 
     /// The size of all files.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         let names = fs::read_dir(&self.dir).unwrap_or_default().into_iter();
         let files = names.flat_map(|it| fs::metadata(&self.dir.join(it)));
         files.map(|it| it.bytes).sum()
     }
 
     /// When a snapshot was copied, if the file system knows that.
-    pub(crate) fn copied_at(&self, id: OffsetAndEpoch) -> Option<Timestamp> {
+    pub fn copied_at(&self, id: OffsetAndEpoch) -> Option<Timestamp> {
         fs::modified(&snapshot::path(&self.dir, id))
     }
 
     /// Appends the batch that begins at the end.
-    pub(crate) fn append(&mut self, batch: &Batch, begins_segment: bool) -> Result<()> {
+    pub fn append(&mut self, batch: &Batch, begins_segment: bool) -> Result<()> {
         if begins_segment {
             self.segment = CopiedSegment::create(&self.dir, batch.base_offset())?;
         }
@@ -145,7 +146,7 @@ impl LogCopy {
 
     /// Copies a snapshot from the directory `source`, if it is the newest one and the log has its
     /// records. Returns whether it was added.
-    pub(crate) fn add_snapshot(&mut self, source: &Path, id: OffsetAndEpoch) -> Result<bool> {
+    pub fn add_snapshot(&mut self, source: &Path, id: OffsetAndEpoch) -> Result<bool> {
         let is_new = id.offset > self.extent.start() && self.extent.snapshots().last() < Some(&id);
         let is_added = is_new && self.extent.has(id) && self.fetch(source, id)?;
         if is_added {
@@ -155,11 +156,7 @@ impl LogCopy {
     }
 
     /// Replaces the log with a snapshot from `source`; `None` if that was deleted meanwhile.
-    pub(crate) fn restart<C: Content>(
-        &mut self,
-        source: &Path,
-        id: OffsetAndEpoch,
-    ) -> Result<Option<C>> {
+    pub fn restart<C: Content>(&mut self, source: &Path, id: OffsetAndEpoch) -> Result<Option<C>> {
         if !self.fetch(source, id)? {
             return Ok(None);
         }
@@ -174,7 +171,7 @@ impl LogCopy {
     }
 
     /// Deletes the segments and snapshots that the snapshot `id` replaces.
-    pub(crate) fn delete_before(&mut self, id: OffsetAndEpoch) -> Result<()> {
+    pub fn delete_before(&mut self, id: OffsetAndEpoch) -> Result<()> {
         let (dir, (_, segments)) = (&self.dir, list(&self.dir)?);
         let mut logs = segments.range(..=id.offset);
         logs.next_back();
@@ -204,13 +201,13 @@ fn delete(dir: &Path, mut paths: impl Iterator<Item = PathBuf>) -> Result<()> {
 
 /// Reads a copy again, beside a source that has the same offsets.
 #[derive(Debug)]
-pub(crate) struct Comparison {
+pub struct Comparison {
     cursor: Cursor,
     ahead: VecDeque<Batch>,
 }
 
 impl Comparison {
-    pub(crate) fn new(copy: &LogCopy) -> Self {
+    pub fn new(copy: &LogCopy) -> Self {
         Self {
             cursor: Cursor::new(&copy.dir),
             ahead: VecDeque::new(),
@@ -218,7 +215,7 @@ impl Comparison {
     }
 
     /// From where the copy differs from the next batch of the source, if it does.
-    pub(crate) fn conflict(&mut self, copy: &LogCopy, batch: &Batch) -> Result<Option<Offset>> {
+    pub fn conflict(&mut self, copy: &LogCopy, batch: &Batch) -> Result<Option<Offset>> {
         let base = batch.base_offset();
         if batch.end_offset() <= copy.extent.start() {
             return Ok(None);

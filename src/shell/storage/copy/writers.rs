@@ -3,11 +3,12 @@
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+
 use crate::storage::fault::{Result, StorageFault};
 use crate::storage::fs::{self, File, Mode, Name, atomic};
 use crate::storage::log::segment::log_path;
 use crate::storage::snapshot;
-use crate::types::{Offset, OffsetAndEpoch};
 
 /// A snapshot is copied in parts of this size.
 const BUFFER_BYTES: usize = 1 << 20;

@@ -9,29 +9,30 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
+
 use super::slots;
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::fs::{File, Mode, atomic};
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// Its name in the partition's directory.
-pub(crate) const COMMIT_FILE: &str = "kraftd-commit";
+pub const COMMIT_FILE: &str = "kraftd-commit";
 
 /// The content of a slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct CommitMark {
+pub struct CommitMark {
     /// Counts writes; the slot with the higher number is newer.
     pub(crate) sequence: u64,
     pub(crate) cluster_id: String,
     /// Everything below is committed.
-    pub(crate) commit: OffsetAndEpoch,
+    pub commit: OffsetAndEpoch,
 }
 
 /// The newest valid slot; `None` if there is no file.
 ///
 /// # Errors
 /// `Damaged` when no slot is valid.
-pub(crate) fn read(path: &Path) -> Result<Option<CommitMark>> {
+pub fn read(path: &Path) -> Result<Option<CommitMark>> {
     let Some(slots) = read_slots(path)? else {
         return Ok(None);
     };
@@ -56,7 +57,7 @@ pub(crate) fn read_slots(path: &Path) -> Result<Option<Vec<CommitMark>>> {
 
 /// The open file, for updates in place.
 #[derive(Debug)]
-pub(crate) struct CommitFile {
+pub struct CommitFile {
     path: PathBuf,
     file: File,
     mark: CommitMark,
@@ -64,7 +65,7 @@ pub(crate) struct CommitFile {
 
 impl CommitFile {
     /// Opens the file, which then contains `mark`.
-    pub(crate) fn open(path: &Path, mark: CommitMark) -> Result<Self> {
+    pub fn open(path: &Path, mark: CommitMark) -> Result<Self> {
         if read(path)?.as_ref() != Some(&mark) {
             atomic::replace(path, &[encode(&mark), encode(&mark)].concat())?;
         }

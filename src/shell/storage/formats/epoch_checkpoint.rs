@@ -6,9 +6,10 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use kraftd_core::types::{Epoch, Offset};
+
 use crate::storage::fault::Result;
 use crate::storage::fs::atomic;
-use crate::types::{Epoch, Offset};
 
 /// Its name in the partition's directory.
 pub(crate) const EPOCH_CHECKPOINT_FILE: &str = "leader-epoch-checkpoint";

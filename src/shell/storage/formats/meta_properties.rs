@@ -7,11 +7,11 @@
 use std::path::Path;
 
 use java_properties::{PropertiesIter, PropertiesWriter};
+use kraftd_core::types::ids::{base64url, parse_base64url};
+use kraftd_core::types::{NodeId, Uuid, quote};
 
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::{self, atomic};
-use crate::types::ids::{base64url, parse_base64url};
-use crate::types::{NodeId, Uuid, quote};
 
 /// Its name in every log directory.
 pub const META_PROPERTIES_FILE: &str = "meta.properties";

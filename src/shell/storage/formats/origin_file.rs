@@ -4,9 +4,10 @@
 
 use std::path::Path;
 
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
+
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::atomic;
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// Its name in the partition's directory.
 pub(crate) const ORIGIN_FILE: &str = "kraftd-origin";
@@ -30,7 +31,7 @@ impl Run {
     ///
     /// # Errors
     /// `Damaged` unless the file is exactly what [`Self::write`] writes.
-    pub(crate) fn read(dir: &Path) -> Result<Option<Self>> {
+    pub fn read(dir: &Path) -> Result<Option<Self>> {
         let path = dir.join(ORIGIN_FILE);
         let Some(bytes) = atomic::read_small(&path, BYTES_MAX)? else {
             return Ok(None);

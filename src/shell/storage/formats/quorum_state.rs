@@ -5,13 +5,13 @@
 
 use std::path::Path;
 
+use kraftd_core::raft::QuorumState;
+use kraftd_core::types::ids::{base64url, parse_base64url};
+use kraftd_core::types::{Epoch, NodeId, ReplicaKey, Uuid};
 use serde_json::{Map, Value, json};
 
-use crate::raft::QuorumState;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::atomic;
-use crate::types::ids::{base64url, parse_base64url};
-use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
 
 /// Its name in the partition's directory.
 pub const QUORUM_STATE_FILE: &str = "quorum-state";

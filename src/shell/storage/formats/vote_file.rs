@@ -9,14 +9,15 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::raft::{Loss, QuorumState};
+use kraftd_core::types::ids::{base64url, parse_base64url};
+use kraftd_core::types::split::{Reach, Split};
+use kraftd_core::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
+
 use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::slots;
-use crate::raft::{Loss, QuorumState};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, atomic};
-use crate::types::ids::{base64url, parse_base64url};
-use crate::types::split::{Reach, Split};
-use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
 /// Its name in the partition's directory.
 pub(crate) const VOTE_FILE: &str = "kraftd-vote";

@@ -5,12 +5,13 @@
 
 use std::path::Path;
 
-use crate::disk::control;
-use crate::raft::{ControlRecord, VoterNode};
-use crate::records::batch::{Batch, BatchBuilder};
+use kraftd_core::disk::control;
+use kraftd_core::raft::{ControlRecord, VoterNode};
+use kraftd_core::records::batch::{Batch, BatchBuilder};
+use kraftd_core::types::{Epoch, Offset, Timestamp};
+
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::atomic;
-use crate::types::{Epoch, Offset, Timestamp};
 
 /// Its name in the partition's directory.
 pub(crate) const VOTERS_FILE: &str = "kraftd-voters";

@@ -13,7 +13,7 @@ use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 ///
 /// # Errors
 /// When any of these fails; the old file is then intact.
-pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
+pub fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
     replace_with(path, |file| file.write_all(bytes)).map(drop)
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<()> {
 
 /// Makes the name of `path` durable.
 #[track_caller]
-pub(crate) fn sync_parent(path: &Path) -> Result<()> {
+pub fn sync_parent(path: &Path) -> Result<()> {
     match path.parent() {
         Some(dir) if !dir.as_os_str().is_empty() => sync_dir(dir),
         _ => sync_dir(Path::new(".")),
@@ -70,7 +70,7 @@ pub(crate) fn sync_path(dir: &Path) -> Result<()> {
 }
 
 /// Deletes a file if it exists.
-pub(crate) fn remove(path: &Path) -> Result<()> {
+pub fn remove(path: &Path) -> Result<()> {
     match paths::remove_file(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         other => other.context("delete", path),
@@ -81,7 +81,7 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
 ///
 /// # Errors
 /// `Damaged` for anything else and for a link without a target.
-pub(crate) fn is_file(path: &Path) -> Result<bool> {
+pub fn is_file(path: &Path) -> Result<bool> {
     let found = match paths::metadata(path) {
         Ok(found) => found.kind,
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -117,7 +117,7 @@ pub(crate) fn open_if_present(path: &Path) -> Result<Option<File>> {
 }
 
 /// The first `limit` bytes of a regular file; `None` if it does not exist.
-pub(crate) fn read_small(path: &Path, limit: u64) -> Result<Option<Vec<u8>>> {
+pub fn read_small(path: &Path, limit: u64) -> Result<Option<Vec<u8>>> {
     let Some(file) = open_if_present(path)? else {
         return Ok(None);
     };

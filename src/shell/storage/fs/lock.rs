@@ -172,7 +172,7 @@ mod tests {
         let lock = DirLock::acquire(dir.path()).unwrap();
         let path = dir.path().join(LOCK_FILE);
         let Ok(status) = run(&path) else {
-            return crate::skip_test("python3");
+            return crate::tests::skip_test("python3");
         };
         assert!(!status.success());
         drop(lock);
@@ -199,7 +199,7 @@ mod tests {
             .stdout(std::process::Stdio::piped())
             .spawn();
         let Ok(mut other) = other else {
-            return crate::skip_test("python3");
+            return crate::tests::skip_test("python3");
         };
         let mut line = [0; 4];
         std::io::Read::read_exact(other.stdout.as_mut().unwrap(), &mut line).unwrap();

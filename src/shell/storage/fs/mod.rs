@@ -1,7 +1,7 @@
 //! Operations on the file system. They are those of `std`, unless the thread has mounted another
 //! file system: tests replace the disk with one that loses what was not synced.
 
-pub(crate) mod atomic;
+pub mod atomic;
 mod file;
 pub mod lock;
 mod mounted;
@@ -11,7 +11,8 @@ pub(crate) use self::file::{File, Name};
 pub use self::mounted::{FileSystem, Handle, Kind, Metadata, Mode, Mounted, Site, Space, mount};
 pub(crate) use self::mounted::{is_mounted, mounted_id};
 pub use self::paths::create_dir_all;
+pub use self::paths::is_file;
 pub(crate) use self::paths::{
-    check_writable, copy, create_dir, exists, hard_link, is_dir, is_file, metadata, modified, read,
+    check_writable, copy, create_dir, exists, hard_link, is_dir, metadata, modified, read,
     read_dir, remove_file, rename, write,
 };

@@ -9,7 +9,7 @@ use std::panic::Location;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::types::Uuid;
+use kraftd_core::types::Uuid;
 
 /// Calls with a path, with the meaning and the errors of POSIX. There are no symbolic links and no
 /// permissions.

@@ -3,11 +3,11 @@
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::Timestamp;
 use rustix::fs::{Access, access};
 
 use super::file::File;
 use super::mounted::{Kind, Metadata, current};
-use crate::types::Timestamp;
 
 pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
     match current() {
@@ -34,7 +34,7 @@ pub(crate) fn is_dir(path: &Path) -> bool {
     metadata(path).is_ok_and(|found| found.kind == Kind::Directory)
 }
 
-pub(crate) fn is_file(path: &Path) -> bool {
+pub fn is_file(path: &Path) -> bool {
     metadata(path).is_ok_and(|found| found.kind == Kind::File)
 }
 

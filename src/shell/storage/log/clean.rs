@@ -10,6 +10,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
+
 use super::index::Index;
 use super::segment::Segment;
 use super::{IndexFiles, Log, atomic, cut, epoch_checkpoint};
@@ -17,7 +19,6 @@ use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::fs;
 use crate::storage::listing::{checkpoint_id, names, numbered};
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// Renamed files.
 #[derive(Debug, Default)]
@@ -144,13 +145,14 @@ fn retire(path: &Path, retired: &mut Vec<PathBuf>) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::disk::Recovered;
+    use kraftd_core::records::batch::Batch;
+    use kraftd_core::types::{SplitMix, Timestamp};
+
     use super::*;
-    use crate::disk::Recovered;
-    use crate::records::batch::Batch;
     use crate::storage::recovery::OpenOptions;
     use crate::storage::snapshot::{self, SnapshotWriter};
     use crate::storage::tests::{batch, contents, copy, first_of_epoch, open, options, vote};
-    use crate::types::{SplitMix, Timestamp};
 
     /// Segments of about ten batches.
     fn small(dir: &Path) -> OpenOptions {

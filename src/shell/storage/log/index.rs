@@ -8,10 +8,11 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use crate::records::batch::BatchHeader;
+use kraftd_core::records::batch::BatchHeader;
+use kraftd_core::types::Offset;
+
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File};
-use crate::types::Offset;
 
 /// There is an entry after more than this many bytes of log.
 const INTERVAL_BYTES: u64 = 4096;

@@ -14,6 +14,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kraftd_core::records::batch::{Batch, BatchHeader};
+use kraftd_core::types::{Epoch, Offset};
 
 use self::index::{Index, IndexFiles};
 use self::segment::{LogReader, Segment, cut, log_path};
@@ -22,8 +24,6 @@ use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::fs::{self, atomic};
 use super::listing::{names, numbered};
 use super::reader::scan::{BatchScan, Next};
-use crate::records::batch::{Batch, BatchHeader};
-use crate::types::{Epoch, Offset};
 
 /// The limits of a segment.
 #[derive(Clone, Copy, Debug)]

@@ -10,19 +10,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
+use kraftd_core::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
+use kraftd_core::types::Offset;
 
 use super::index::Entry;
-use crate::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::fs::{File, Mode};
 use crate::storage::reader::scan::read_at;
-use crate::types::Offset;
 
 /// The maximum size of a read, unless a single batch is larger.
 const READ_BYTES_MAX: usize = 8 << 20;
 
 /// The path of the segment that starts at `base`.
-pub(crate) fn log_path(dir: &Path, base: Offset) -> PathBuf {
+pub fn log_path(dir: &Path, base: Offset) -> PathBuf {
     dir.join(format!("{:020}.log", base.0))
 }
 
@@ -158,7 +158,7 @@ impl LogReader {
         }
     }
 
-    /// See [`crate::disk::Command::Read`].
+    /// See [`kraftd_core::disk::Command::Read`].
     pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Result<Bytes> {
         let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
         let above = segments.partition_point(|segment| segment.base <= from);

@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::Offset;
+
 use super::file::MetadataFile;
 use super::scan::{BatchScan, Next};
-use crate::records::batch::Batch;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::listing;
 use crate::storage::log::segment::log_path;
-use crate::types::Offset;
 
 /// A read ends with the batch that reaches this size.
 const READ_BYTES_MAX: usize = 1 << 20;

@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+
 use super::scan::{BatchScan, Next};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{File, atomic};
-use crate::types::{Offset, OffsetAndEpoch};
 
 /// What a file is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! The structure of a checkpoint (KIP-630): its first record is the only header, its last record a
 //! footer, and every batch has the epoch in the file's name.
 
-use crate::records::batch::Batch;
-use crate::records::control::ControlRecord;
-use crate::types::{Offset, OffsetAndEpoch};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::control::ControlRecord;
+use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 /// No log reaches an offset above this, so a name with one is invalid.
 pub(crate) const OFFSET_MAX: Offset = Offset(i64::MAX >> 1);
@@ -81,10 +81,11 @@ impl Frame {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::records::batch::BatchBuilder;
+    use kraftd_core::records::control::{KRaftVersion, SnapshotFooter, SnapshotHeader};
+    use kraftd_core::types::{Epoch, Timestamp};
+
     use super::*;
-    use crate::records::batch::BatchBuilder;
-    use crate::records::control::{KRaftVersion, SnapshotFooter, SnapshotHeader};
-    use crate::types::{Epoch, Timestamp};
 
     /// One string for each batch, one letter for each record: header, footer, other control record,
     /// data.

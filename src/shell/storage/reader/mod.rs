@@ -28,4 +28,4 @@ pub use self::replay::{Replay, Step, Target};
 pub use self::source::{Source, SourceKind};
 pub use self::tail::Tail;
 pub use self::walk::{Damage, DamageKind, Item, LogWalk, Walk};
-pub(crate) use super::log::segment::log_path;
+pub use super::log::segment::log_path;

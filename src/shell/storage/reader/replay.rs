@@ -3,15 +3,16 @@
 
 use std::path::PathBuf;
 
+use kraftd_core::records::VersionedRecord;
+use kraftd_core::records::batch::{Batch, Records};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
+
 use super::file::{MetadataFile, Role};
 use super::source::{Source, SourceKind};
 use super::survey::{Survey, survey};
 use super::walk::{Damage, Item, LogWalk, Walk};
-use crate::records::VersionedRecord;
-use crate::records::batch::{Batch, Records};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::snapshot;
-use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 /// How far to replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,15 +14,15 @@ use std::ops::Range;
 use std::path::Path;
 
 use bytes::{Bytes, BytesMut};
-
-use crate::disk::control::decode;
-use crate::records::batch::{
+use kraftd_core::disk::control::decode;
+use kraftd_core::records::batch::{
     BATCH_BYTES_MAX, Batch, BatchFault, BatchHeader, HEADER_BYTES, MAGIC, MAGIC_AT, Peek, peek,
 };
-use crate::records::control as wire;
+use kraftd_core::records::control as wire;
+use kraftd_core::types::Offset;
+
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::File;
-use crate::types::Offset;
 
 /// Bytes read at a time, unless a batch is larger.
 const WINDOW_BYTES: u64 = 1 << 20;
@@ -266,9 +266,32 @@ pub(crate) fn wire_records(
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::records::batch::BatchBuilder;
+    use kraftd_core::records::control::SnapshotFooter;
+    use kraftd_core::types::{Epoch, Offset, Timestamp};
+
     use super::*;
+    use crate::storage::FaultKind;
     use crate::storage::fs::Mode;
     use crate::storage::tests::{batch, write_file};
+
+    #[test]
+    fn too_many_records_in_a_batch_are_rejected() {
+        let path = Path::new("x.log");
+        let batch = |count| {
+            let mut builder = BatchBuilder::control(Offset(5), Epoch(1), Timestamp(1));
+            for _ in 0..count {
+                builder
+                    .push_control(&SnapshotFooter::default().into())
+                    .unwrap();
+            }
+            builder.build()
+        };
+        assert_eq!(wire_records(path, &batch(1000)).unwrap().len(), 1000);
+        let fault = wire_records(path, &batch(1001)).unwrap_err();
+        assert_eq!(fault.kind, FaultKind::Unsupported);
+        assert!(fault.sentence.contains("at offset 5"), "{fault}");
+    }
 
     fn walk(bytes: &[u8]) -> (usize, Next) {
         let (_dir, file) = write_file(bytes);

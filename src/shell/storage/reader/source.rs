@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+
 use super::file::MetadataFile;
 use super::walk::{LogWalk, Walk};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
@@ -14,7 +16,6 @@ use crate::storage::listing::{
 use crate::storage::log::segment::log_path;
 use crate::storage::misplaced;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
-use crate::types::{Offset, OffsetAndEpoch};
 
 /// How often a directory is listed again because a file was deleted before it was opened.
 const LISTINGS_MAX: u32 = 100;
@@ -36,7 +37,7 @@ pub struct Source {
     pub path: PathBuf,
     pub kind: SourceKind,
     /// The partition's directory; the file itself if the path is a file.
-    pub(crate) dir: PathBuf,
+    pub dir: PathBuf,
     /// Segments, ascending by base offset.
     pub segments: Vec<MetadataFile>,
     /// Checkpoints, ascending by id, including the bootstrap checkpoint 0-0.
@@ -118,7 +119,7 @@ impl Source {
     }
 
     /// Opens the files of the partition's directory `dir` for recovery.
-    pub(crate) fn open_partition(dir: &Path) -> Result<Self> {
+    pub fn open_partition(dir: &Path) -> Result<Self> {
         Self::of_partition(dir, dir, SourceKind::PartitionDirectory)
     }
 
@@ -181,7 +182,7 @@ impl Source {
     }
 
     /// Whether a node has run here: `format` leaves at most the bootstrap snapshot.
-    pub(crate) fn has_records(&self) -> bool {
+    pub fn has_records(&self) -> bool {
         let mut checkpoints = self.checkpoints.iter();
         let mut segments = self.segments.iter();
         checkpoints.any(|file| file.id() != Some(OffsetAndEpoch::BOOTSTRAP))

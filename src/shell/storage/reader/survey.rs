@@ -1,10 +1,11 @@
 //! One pass over the log before a replay: its runs of valid batches, and the offset of a time.
 
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
+
 use super::source::Source;
 use super::walk::{Damage, Item};
 use crate::storage::fault::Result;
 use crate::storage::recovery::takeover::is_ahead;
-use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 /// Valid batches without a gap.
 #[derive(Clone, Debug)]

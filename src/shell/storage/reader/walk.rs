@@ -8,15 +8,16 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
+use kraftd_core::types::{Epoch, Offset};
+
 use super::file::{MetadataFile, Role};
 use super::frame::Frame;
 use super::scan::{
     BatchScan, LaterBatch, Next, SEARCH_BYTES_MAX, find_later_batch, is_unwritten, read_at,
 };
-use crate::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::File;
-use crate::types::{Epoch, Offset};
 
 /// An item of a walk.
 #[derive(Clone, Debug)]

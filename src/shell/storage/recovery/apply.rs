@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use kraftd_core::disk::{Recovered, StoredSnapshot};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 use tracing::{info, warn};
 
 use super::Plan;
 use super::log::{Cut, FoundLog};
-use crate::disk::{Recovered, StoredSnapshot};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
@@ -14,7 +15,6 @@ use crate::storage::fs::atomic;
 use crate::storage::log::segment::{Segment, cut, log_path};
 use crate::storage::log::{Limits, Log, remove_segment, write_producer_snapshot};
 use crate::storage::snapshot::{self, SnapshotFile};
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 impl Plan {
     /// Repairs the directory and opens the log.

@@ -8,11 +8,12 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::Offset;
+
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, atomic};
 use crate::storage::listing::{SET_ASIDE, names, numbered};
 use crate::storage::log::segment::log_path;
-use crate::types::Offset;
 
 /// The extension of the kept batches, before the number.
 const REPAIRED: &str = "repaired-";

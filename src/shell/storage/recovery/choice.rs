@@ -3,14 +3,15 @@
 //! The mark names the choice only after the other log is set aside. So a start after a crash in
 //! between either repeats the work, or is frozen as before.
 
+use kraftd_core::raft::{Loss, QuorumState};
+use kraftd_core::types::split::{Choice, Split};
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+
 use super::{Plan, aside};
-use crate::raft::{Loss, QuorumState};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::vote_file::VoteFile;
 use crate::storage::fs::File;
 use crate::storage::log::segment::log_path;
-use crate::types::split::{Choice, Split};
-use crate::types::{Offset, OffsetAndEpoch};
 
 impl Plan {
     /// Returns whether the directory has changed.

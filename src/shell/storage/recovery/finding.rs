@@ -3,11 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::Offset;
+
 use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::types::Offset;
 
 /// What to do about damage that a start must not repair.
-pub(crate) const RESTORE: &str = "Restore the directory from a valid copy, or, if the other voters \
+pub const RESTORE: &str = "Restore the directory from a valid copy, or, if the other voters \
      are a majority without this node, move it away and let this node fetch everything from them.";
 
 /// What to do about damage that other voters can repair.
@@ -73,7 +74,7 @@ impl Finding {
         }
     }
 
-    pub(crate) fn note(check: &'static str, path: &Path, what: impl Into<String>) -> Self {
+    pub fn note(check: &'static str, path: &Path, what: impl Into<String>) -> Self {
         Self::new(Severity::Note, check, path, what).advise("Nothing has to be done.")
     }
 
@@ -101,7 +102,7 @@ impl Finding {
         self
     }
 
-    pub(crate) fn advise(mut self, advice: impl Into<String>) -> Self {
+    pub fn advise(mut self, advice: impl Into<String>) -> Self {
         self.advice = advice.into();
         self
     }

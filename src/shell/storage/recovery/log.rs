@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_core::disk::control;
+use kraftd_core::raft::ControlRecord;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::control::ControlRecord as Wire;
+use kraftd_core::types::{Epoch, Offset, Timestamp};
+
 use super::finding::{AS_WRITTEN, Finding, Severity, valid};
-use crate::disk::control;
-use crate::raft::ControlRecord;
-use crate::records::batch::Batch;
-use crate::records::control::ControlRecord as Wire;
 use crate::storage::fault::{FaultKind, Result};
 use crate::storage::log::ScannedSegment;
 use crate::storage::log::index::Index;
 use crate::storage::reader::scan::wire_records;
 use crate::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
-use crate::types::{Epoch, Offset, Timestamp};
 
 /// The check about a torn tail.
 pub(crate) const TAIL: &str = "log-tail";

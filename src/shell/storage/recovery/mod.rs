@@ -19,8 +19,8 @@ mod choice;
 pub(super) mod finding;
 pub(crate) mod log;
 mod peers;
-pub(crate) mod presence;
-pub(crate) mod recorded_loss;
+pub mod presence;
+pub mod recorded_loss;
 mod repair;
 pub(crate) mod snapshots;
 pub(super) mod takeover;
@@ -30,6 +30,9 @@ mod vote;
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::raft::{ControlRecord, Mark, VoterNode};
+use kraftd_core::types::split::Choice;
+use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use tracing::warn;
 
 use self::finding::{Finding, Severity, valid};
@@ -52,9 +55,6 @@ use super::log::segment::log_path;
 use super::reader::Source;
 use super::snapshot::Summary;
 use super::snapshot::bootstrap::BOOTSTRAP_FILE;
-use crate::raft::{ControlRecord, Mark, VoterNode};
-use crate::types::split::Choice;
-use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch};
 
 /// How a partition's directory is opened.
 #[derive(Clone, Debug)]

@@ -1,9 +1,10 @@
 //! Whether a node with a damaged log has other voters. The log before the damage does not decide
 //! that: the first voter of a quorum that has grown was the only one there.
 
+use kraftd_core::raft::{ControlRecord, VoterNode};
+use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
+
 use super::{Plan, RepairOptions, voters};
-use crate::raft::{ControlRecord, VoterNode};
-use crate::types::{NodeId, ReplicaKey, Uuid};
 
 impl Plan {
     /// The voters of a dynamic quorum according to all that can be read, also after damage. Empty

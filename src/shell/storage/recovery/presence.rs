@@ -8,6 +8,9 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::OffsetAndEpoch;
+use kraftd_core::types::ids::base64url;
+
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
@@ -16,12 +19,10 @@ use crate::storage::listing::PARTITION_DIR;
 use crate::storage::misplaced::{self, is_formatted};
 use crate::storage::reader::Source;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
-use crate::types::OffsetAndEpoch;
-use crate::types::ids::base64url;
 
 /// Refuses to format a log directory without `meta.properties` that contains the metadata of a
 /// cluster, unless that is the cluster `wanted`.
-pub(crate) fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()> {
+pub fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()> {
     let partition = root.join(PARTITION_DIR);
     if !Source::open_partition(&partition)?.has_records() {
         return Ok(());
@@ -52,7 +53,7 @@ pub(crate) fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()>
 ///
 /// # Errors
 /// The first directory whose data may be one level off.
-pub(crate) fn check_placement(metadata_log_dir: &Path, log_dirs: &[PathBuf]) -> Result<()> {
+pub fn check_placement(metadata_log_dir: &Path, log_dirs: &[PathBuf]) -> Result<()> {
     let others = log_dirs.iter().map(PathBuf::as_path);
     let own = Vec::from_iter([metadata_log_dir].into_iter().chain(others));
     let log = Source::open_partition(&metadata_log_dir.join(PARTITION_DIR));

@@ -7,10 +7,12 @@
 use std::io::{BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
+use kraftd_core::raft::Loss;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
+
 use super::log::TAIL;
 use super::{Plan, aside};
-use crate::raft::Loss;
-use crate::records::batch::Batch;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::commit_file::COMMIT_FILE;
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
@@ -20,7 +22,6 @@ use crate::storage::fs::{self, File};
 use crate::storage::log::segment::log_path;
 use crate::storage::reader::Item;
 use crate::storage::snapshot;
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The kept batches become one segment, whose positions must fit into 31 bits.
 const KEPT_BYTES_MAX: usize = 1 << 30;

@@ -1,5 +1,7 @@
 //! Selects the snapshots that a start can use: valid ones that belong to this log.
 
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+
 use super::finding::{Finding, RESTORE, Severity};
 use super::log::{AdjacentTimestamps, FoundLog};
 use super::takeover::is_ahead;
@@ -7,7 +9,6 @@ use crate::storage::fault::{FaultKind, Result};
 use crate::storage::reader::{MetadataFile, Source};
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::storage::snapshot::{self, Summary};
-use crate::types::{Offset, OffsetAndEpoch};
 
 /// The advice for a first snapshot that cannot be used.
 const NOT_IN_LOG: &str = "The log does not have its records: restore the file from a copy. If this \

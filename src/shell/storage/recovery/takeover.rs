@@ -7,8 +7,8 @@
 //! records look the same, so the start refuses the directory if anything contradicts the restart. A
 //! snapshot that was really fetched can be fetched again.
 
-use crate::raft::{Loss, QuorumState, VoterNode};
-use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp};
+use kraftd_core::raft::{Loss, QuorumState, VoterNode};
+use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp};
 
 /// Whether a log that ends at `end` in the epoch `last` must restart at the snapshot, as in Java.
 pub(crate) fn is_ahead(id: OffsetAndEpoch, last: Option<Epoch>, end: Offset) -> bool {
@@ -77,8 +77,9 @@ fn lacks_records(state: &QuorumState) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_core::types::{ReplicaKey, Uuid};
+
     use super::*;
-    use crate::types::{ReplicaKey, Uuid};
 
     #[test]
     fn follower_adopts_a_snapshot_from_its_time_as_the_only_voter() {

@@ -2,15 +2,16 @@
 
 use std::path::Path;
 
+use kraftd_core::raft::{Loss, QuorumState};
+use kraftd_core::types::Epoch;
+
 use super::finding::{Finding, Severity, valid};
 use super::log::FoundLog;
-use crate::raft::{Loss, QuorumState};
 use crate::storage::fault::{FaultKind, Result};
 use crate::storage::formats::quorum_state::{self, LOST_VOTE, QUORUM_STATE_FILE};
 use crate::storage::formats::vote_file::{self, VOTE_FILE, VoteCopy};
 use crate::storage::fs;
 use crate::storage::reader::Source;
-use crate::types::Epoch;
 
 /// The name of the check.
 const CHECK: &str = "quorum-state";

@@ -6,18 +6,18 @@
 
 use std::path::Path;
 
+use kraftd_core::disk::control;
+use kraftd_core::raft::ControlRecord;
+use kraftd_core::records::{FeatureLevelRecord, Record, VersionedRecord};
+use kraftd_core::types::features::METADATA_VERSION;
+use kraftd_core::types::{MetadataVersion, OffsetAndEpoch};
 use tracing::warn;
 
 use super::SnapshotFile;
-use crate::disk::control;
-use crate::raft::ControlRecord;
-use crate::records::{FeatureLevelRecord, Record, VersionedRecord};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::listing::PARTITION_DIR;
 use crate::storage::reader::scan::wire_records;
 use crate::storage::snapshot;
-use crate::types::features::METADATA_VERSION;
-use crate::types::{MetadataVersion, OffsetAndEpoch};
 
 /// The file of older releases.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";

@@ -18,6 +18,12 @@ use std::path::{Path, PathBuf};
 use std::slice;
 
 use bytes::Bytes;
+use kraftd_core::disk::{SnapshotChunk, SnapshotOrder, control};
+use kraftd_core::raft::ControlRecord;
+use kraftd_core::records::batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
+use kraftd_core::records::control::{self as wire, SnapshotFooter, SnapshotHeader};
+use kraftd_core::records::{RecordFault, VersionedRecord};
+use kraftd_core::types::{Offset, OffsetAndEpoch, Timestamp};
 
 use self::pace::Pace;
 use self::temporary::TemporaryFile;
@@ -27,12 +33,6 @@ use super::listing::{checkpoint_id, checkpoint_name};
 use super::reader::file::{MetadataFile, Role};
 use super::reader::scan::wire_records;
 use super::reader::walk::{Damage, Item, Walk};
-use crate::disk::{SnapshotChunk, SnapshotOrder, control};
-use crate::raft::ControlRecord;
-use crate::records::batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
-use crate::records::control::{self as wire, SnapshotFooter, SnapshotHeader};
-use crate::records::{RecordFault, VersionedRecord};
-use crate::types::{Offset, OffsetAndEpoch, Timestamp};
 
 /// The path of the snapshot `id` in the partition's directory `dir`.
 pub fn path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {

@@ -4,13 +4,14 @@
 use std::cmp::Ordering;
 use std::path::Path;
 
+use kraftd_core::disk::{ReceiveError, SnapshotPart, StoredSnapshot};
+use kraftd_core::types::OffsetAndEpoch;
+
 use super::temporary::TemporaryFile;
 use super::{SnapshotFile, path, space};
-use crate::disk::{ReceiveError, SnapshotPart, StoredSnapshot};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::fs::{File, atomic};
 use crate::storage::listing::checkpoint_name;
-use crate::types::OffsetAndEpoch;
 
 /// The temporary file.
 #[derive(Debug)]

@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::disk::{Command, Completion, SnapshotChunk, SnapshotOrder, StoredSnapshot};
+use kraftd_core::disk::{Command, Completion, SnapshotChunk, SnapshotOrder, StoredSnapshot};
+use kraftd_core::types::{Offset, OffsetAndEpoch, Token};
+
 use crate::storage::fault::Result;
 use crate::storage::log::segment::LogReader;
 use crate::storage::snapshot::pace::Pace;
 use crate::storage::snapshot::receive::Receiving;
 use crate::storage::snapshot::{self, Outcome, SnapshotFile};
-use crate::types::{Offset, OffsetAndEpoch, Token};
 
 /// Work that can run on another thread, or later.
 #[derive(Debug)]

@@ -11,6 +11,9 @@ mod retired;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use kraftd_core::disk::{Command, Completion, Recovered, SnapshotPart};
+use kraftd_core::raft::QuorumState;
+use kraftd_core::types::{Instant, NodeId, Offset, OffsetAndEpoch, Token};
 
 use self::job::Work;
 pub use self::job::{Job, JobKind, Reader};
@@ -28,9 +31,6 @@ use super::log::{Limits, Log};
 use super::recovery::{OpenOptions, Plan};
 use super::snapshot::pace::{CancelOnDrop, pace};
 use super::snapshot::receive::{Received, Receiving};
-use crate::disk::{Command, Completion, Recovered, SnapshotPart};
-use crate::raft::QuorumState;
-use crate::types::{Instant, NodeId, Offset, OffsetAndEpoch, Token};
 
 /// Appends are grouped up to this size before a sync.
 const GROUP_BYTES_MAX: usize = 8 << 20;

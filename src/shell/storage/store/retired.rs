@@ -3,10 +3,10 @@
 
 use std::path::PathBuf;
 
+use kraftd_core::types::Instant;
 use tracing::{info, warn};
 
 use crate::storage::fs::atomic;
-use crate::types::Instant;
 
 /// Files with the time of their deletion.
 #[derive(Debug, Default)]

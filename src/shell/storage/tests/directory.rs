@@ -3,17 +3,18 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::disk::Command;
+use kraftd_core::raft::ControlRecord;
+use kraftd_core::types::ids::is_reserved;
+use kraftd_core::types::{NodeId, Offset, Uuid};
+
 use super::{contents, fixture};
-use crate::disk::Command;
-use crate::raft::ControlRecord;
 use crate::storage::directory::*;
 use crate::storage::fault::FaultKind;
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::fs::lock::DirLock;
 use crate::storage::listing::PARTITION_DIR;
 use crate::storage::snapshot::bootstrap;
-use crate::types::ids::is_reserved;
-use crate::types::{NodeId, Offset, Uuid};
 
 fn options(dirs: &[&Path]) -> DirectoryOptions {
     DirectoryOptions {
@@ -236,7 +237,7 @@ fn java_formatted_directories_have_bootstrap_records() {
         );
         assert_eq!(
             opened.recovered.quorum_state.as_ref().unwrap().loss,
-            Some(crate::raft::Loss::Empty)
+            Some(kraftd_core::raft::Loss::Empty)
         );
         close(opened);
         assert!(!dir.path().join(".lock").exists());

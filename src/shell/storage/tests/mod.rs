@@ -6,6 +6,11 @@ mod replaced;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::disk::Recovered;
+use kraftd_core::raft::QuorumState;
+use kraftd_core::records::batch::{Batch, BatchBuilder};
+use kraftd_core::records::control::LeaderChange;
+use kraftd_core::types::{Epoch, Offset, Timestamp};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 use tempfile::TempDir;
 
@@ -14,11 +19,6 @@ use super::formats::quorum_state;
 use super::fs::File;
 use super::log::{Limits, Log};
 use super::recovery::OpenOptions;
-use crate::disk::Recovered;
-use crate::raft::QuorumState;
-use crate::records::batch::{Batch, BatchBuilder};
-use crate::records::control::LeaderChange;
-use crate::types::{Epoch, Offset, Timestamp};
 
 /// Creates something at a path that is not a regular file.
 type Create = fn(&Path);
@@ -129,7 +129,7 @@ pub(super) fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 /// Copies a directory that Java wrote.
 pub(super) fn fixture(name: &str) -> TempDir {
     let from = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("fixtures")
+        .join("../../fixtures")
         .join(name);
     let to = tempfile::tempdir().unwrap();
     copy(&from, to.path());

@@ -1,9 +1,10 @@
 //! A directory that an operator replaces while it is open.
 
+use kraftd_core::disk::Command;
+use kraftd_core::types::{Instant, Token};
+
 use super::*;
-use crate::disk::Command;
 use crate::storage::store::Store;
-use crate::types::{Instant, Token};
 
 /// A new `kraftd-vote` would hide that the files are a copy, and the mark of a clean stop would
 /// make an older log look damaged.

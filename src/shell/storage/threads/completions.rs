@@ -3,7 +3,8 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::disk::Completion;
+use kraftd_core::disk::Completion;
+
 use crate::storage::store::Job;
 
 type Callback = Box<dyn FnMut(Completion) + Send>;

@@ -11,14 +11,15 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use kraftd_core::disk::{Command, Completion, Recovered};
+use kraftd_core::types::Instant;
+
 use self::completions::{Completions, PanicGuard};
 use self::spawn::{JoinOnDrop, spawn};
 use super::fault::Result;
 use super::fs::lock::DirLock;
 use super::recovery::OpenOptions;
 use super::store::{Job, JobKind, Reader, Store};
-use crate::disk::{Command, Completion, Recovered};
-use crate::types::Instant;
 
 /// Queued commands after which [`Disk::submit`] blocks.
 const COMMANDS_MAX: usize = 4096;

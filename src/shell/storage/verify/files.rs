@@ -3,9 +3,12 @@
 
 use std::path::Path;
 
+use kraftd_core::raft::{ControlRecord, QuorumState};
+use kraftd_core::records::batch::{BatchHeader, HEADER_BYTES};
+use kraftd_core::types::ids::{base64url, is_reserved};
+use kraftd_core::types::{Epoch, Offset, quote};
+
 use super::{Finding, Report, Severity};
-use crate::raft::{ControlRecord, QuorumState};
-use crate::records::batch::{BatchHeader, HEADER_BYTES};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
@@ -19,8 +22,6 @@ use crate::storage::reader::MetadataFile;
 use crate::storage::reader::scan::read_at;
 use crate::storage::recovery::Plan;
 use crate::storage::recovery::log::FoundLog;
-use crate::types::ids::{base64url, is_reserved};
-use crate::types::{Epoch, Offset, quote};
 
 pub(super) fn check(
     report: &mut Report,

@@ -1,13 +1,14 @@
 //! The image as the state that `fsck` replays and compares.
 
-use crate::image::replayer::{OnFault, Replayer};
-use crate::records::{Record, VersionedRecord};
+use kraftd_core::image::replayer::{OnFault, Replayer};
+use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::{Failure, FailureKind, Offset};
+
 use crate::storage::verify::State;
-use crate::types::{Failure, FailureKind, Offset};
 
 /// The image that the records lead to.
 #[derive(Debug)]
-pub(crate) struct Metadata(Replayer);
+pub struct Metadata(Replayer);
 
 impl Default for Metadata {
     fn default() -> Self {
@@ -87,10 +88,10 @@ mod tests {
         let image = |names: &[&str]| {
             let mut metadata = Metadata::default();
             for (at, name) in names.iter().enumerate() {
-                let record = crate::records::TopicRecord {
+                let record = kraftd_core::records::TopicRecord {
                     name: (*name).to_owned(),
-                    topic_id: crate::types::Uuid::from_u128(1000 + at as u128),
-                    ..crate::records::TopicRecord::default()
+                    topic_id: kraftd_core::types::Uuid::from_u128(1000 + at as u128),
+                    ..kraftd_core::records::TopicRecord::default()
                 };
                 metadata.replay(&Record::from(record), Offset(0)).unwrap();
             }

@@ -5,14 +5,17 @@
 //! every checkpoint, `files` compares the small files with the log and with each other.
 
 mod files;
+pub mod metadata;
 mod report;
 mod state;
 #[cfg(test)]
 mod tests;
 
-pub use self::report::{CheckedCheckpoint, CheckedLog, Report, State};
 use std::path::Path;
 
+use kraftd_core::types::Offset;
+
+pub use self::report::{CheckedCheckpoint, CheckedLog, Report, State};
 use super::fault::{FaultKind, Result, StorageFault};
 use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::formats::vote_file::VOTE_FILE;
@@ -25,7 +28,6 @@ use super::recovery::recorded_loss::RecordedLoss;
 use super::recovery::snapshots::check_bootstrap;
 use super::recovery::{self, Context, Plan, presence};
 use super::snapshot::bootstrap::BOOTSTRAP_FILE;
-use crate::types::Offset;
 
 /// Verifies the log directory, or the directory `__cluster_metadata-0`, at `path`. `progress`
 /// receives the total bytes and the bytes read.

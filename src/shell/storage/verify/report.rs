@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::records::Record;
+use kraftd_core::records::Record;
+use kraftd_core::types::Failure;
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
+
 use crate::storage::recovery::finding::{Finding, Severity};
-use crate::types::Failure;
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The state that records lead to. This module may not import the image.
 pub trait State: Default {

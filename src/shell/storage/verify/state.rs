@@ -6,19 +6,20 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::control::ControlRecord;
+use kraftd_core::records::{RecordFault, VersionedRecord};
+use kraftd_core::types::FailureKind;
+use kraftd_core::types::{Offset, OffsetAndEpoch};
+
 use super::report::NEWER;
 use super::{CheckedCheckpoint, Report, State};
-use crate::records::batch::Batch;
-use crate::records::control::ControlRecord;
-use crate::records::{RecordFault, VersionedRecord};
 use crate::storage::fault::Result;
 use crate::storage::reader::scan::wire_records;
 use crate::storage::reader::{Item, MetadataFile};
 use crate::storage::recovery::Plan;
 use crate::storage::recovery::finding::{AS_WRITTEN, Finding, Severity};
 use crate::storage::recovery::log::misplaced;
-use crate::types::FailureKind;
-use crate::types::{Offset, OffsetAndEpoch};
 
 struct StateCheck<'a, S> {
     plan: &'a Plan,

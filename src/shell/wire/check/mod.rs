@@ -509,10 +509,10 @@ pub(crate) mod tests {
     use bytes::{Bytes, BytesMut};
     use kafka_protocol::messages as m;
     use kafka_protocol::protocol::{Decodable, Encodable};
+    use kraftd_core::types::SplitMix;
     use proptest::prelude::*;
 
     use super::*;
-    use crate::types::SplitMix;
     use crate::wire::shapes;
 
     fn check(shape: &Shape, body: &[u8], version: i16) -> Result<usize, ShapeFault> {

@@ -3,12 +3,12 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey, BrokerId};
 use kafka_protocol::protocol::{Encodable, StrBytes};
+use kraftd_core::raft::{self, CallFault, PeerRequest, Request};
+use kraftd_core::records::rpc::{self, Message};
+use kraftd_core::types::Uuid;
+use kraftd_core::types::ids::METADATA_TOPIC_ID;
 
 use super::{metadata_topic, own_view, text};
-use crate::raft::{self, CallFault, PeerRequest, Request};
-use crate::records::rpc::{self, Message};
-use crate::types::Uuid;
-use crate::types::ids::METADATA_TOPIC_ID;
 
 /// The first ApiVersions on a connection. All releases with a quorum know it, and it reports
 /// features whose lowest level is 0 (KIP-584).

@@ -5,15 +5,15 @@
 use bytes::Bytes;
 use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::Decodable;
+use kraftd_core::node::PeerAnswer;
+use kraftd_core::raft::{self, LeaderHint, RaftError, Response};
+use kraftd_core::records::rpc::{self, Message};
+use kraftd_core::types::features::KRAFT_VERSION;
+use kraftd_core::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 use super::client_requests::{self as apis, Api};
 use super::{only, own_view};
-use crate::node::PeerAnswer;
-use crate::raft::{self, LeaderHint, RaftError, Response};
-use crate::records::rpc::{self, Message};
-use crate::types::features::KRAFT_VERSION;
-use crate::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
-use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 use crate::wire::check::Shape;
 use crate::wire::shapes;
 

@@ -17,8 +17,7 @@ pub(crate) mod voters;
 
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
-
-use crate::types::ids::METADATA_TOPIC;
+use kraftd_core::types::ids::METADATA_TOPIC;
 
 fn text(value: &str) -> StrBytes {
     StrBytes::from_string(value.to_owned())

@@ -1,6 +1,6 @@
 //! The text of a note in a node's own view. Older releases parse it, so it must not change.
 
-use crate::types::{Illness, NodeId, Note, NoteKind, PartitionId};
+use kraftd_core::types::{Illness, NodeId, Note, NoteKind, PartitionId};
 
 pub(super) fn encode(note: &Note) -> String {
     match note {

@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use kraftd_core::raft::{LeaderHint, LeaderNote, Mark, OwnView, RoleName, VoterView};
+use kraftd_core::records::rpc;
+use kraftd_core::records::wire::{Format, Reader, Wire as _};
+use kraftd_core::types::{
+    BrokerNote, Epoch, NodeId, NoteKind, Offset, ReplicaKey, Timestamp, Uuid,
+};
 
 use super::{notes, report, split};
-use crate::raft::{LeaderHint, LeaderNote, Mark, OwnView, RoleName, VoterView};
-use crate::records::rpc;
-use crate::records::wire::{Format, Reader, Wire as _};
-use crate::types::{BrokerNote, Epoch, NodeId, NoteKind, Offset, ReplicaKey, Timestamp, Uuid};
 
 /// "kr" in ASCII. Kafka numbers its tags from 0.
 pub(super) const TAG: i32 = 0x6b72;
@@ -134,7 +136,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
 }
 
 /// `None` if the bytes are not a valid view: another product may use the same tag.
-fn decode(bytes: &[u8]) -> Option<OwnView> {
+pub(super) fn decode(bytes: &[u8]) -> Option<OwnView> {
     let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
     let message = rpc::OwnView::take(&mut reader, FORMAT).ok()?;
     let (report, members) = (report::decode(&message), split::decode_members(&message));
@@ -197,16 +199,22 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use kraftd_core::types::SplitMix;
+
     use super::*;
-    use crate::types::SplitMix;
+
+    pub(crate) fn random_view(seed: u64) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let message = rpc::OwnView::arbitrary(&mut SplitMix::new(seed), FORMAT);
+        message.put(&mut bytes, FORMAT).unwrap();
+        bytes
+    }
 
     #[test]
     fn view_is_read_back_unless_truncated() {
         for seed in 0..50 {
-            let mut bytes = Vec::new();
-            let message = rpc::OwnView::arbitrary(&mut SplitMix::new(seed), FORMAT);
-            message.put(&mut bytes, FORMAT).unwrap();
+            let bytes = random_view(seed);
             let view = decode(&bytes).unwrap();
             assert_eq!(decode(&encode(&view).unwrap()), Some(view));
             assert_eq!(decode(&bytes[..bytes.len() - 1]), None);

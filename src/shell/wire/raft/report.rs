@@ -1,10 +1,12 @@
 //! The refusals, findings and protections in a node's own view.
 
-use crate::records::readings::Setting;
-use crate::records::rpc;
-use crate::types::protection::{Force, Protection, Standing};
-use crate::types::report::{Attempt, NodeReport, OwnFinding, Refusal, Stage, TopicDigest, Volume};
-use crate::types::{NodeId, Offset, Timestamp};
+use kraftd_core::records::readings::Setting;
+use kraftd_core::records::rpc;
+use kraftd_core::types::protection::{Force, Protection, Standing};
+use kraftd_core::types::report::{
+    Attempt, NodeReport, OwnFinding, Refusal, Stage, TopicDigest, Volume,
+};
+use kraftd_core::types::{NodeId, Offset, Timestamp};
 
 /// A view with only these fields.
 pub(super) fn encode(report: NodeReport) -> rpc::OwnView {

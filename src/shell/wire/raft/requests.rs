@@ -2,11 +2,11 @@
 
 use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::StrBytes;
+use kraftd_core::raft;
+use kraftd_core::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
 use super::{only, own_view, text};
-use crate::raft;
-use crate::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
-use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
 /// A request for the consensus core, or the response to one for another partition.
 pub(crate) type Decoded<R> = Result<raft::Request, R>;

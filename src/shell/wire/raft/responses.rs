@@ -2,11 +2,11 @@
 
 use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::StrBytes;
+use kraftd_core::raft::{self, LeaderHint, RaftError, VoterNode};
+use kraftd_core::types::NodeId;
+use kraftd_core::types::ids::METADATA_TOPIC_ID;
 
 use super::{metadata_topic, own_view, text};
-use crate::raft::{self, LeaderHint, RaftError, VoterNode};
-use crate::types::NodeId;
-use crate::types::ids::METADATA_TOPIC_ID;
 
 /// Since this version Fetch names the leader's endpoint. The schema allows it one version earlier,
 /// but Java does not send it there.

@@ -1,9 +1,9 @@
 //! The parts of a node's own view that concern two histories.
 
-use crate::raft::OwnView;
-use crate::records::rpc;
-use crate::types::split::{Member, Reach, Registration, Split};
-use crate::types::{Epoch, NodeId, Timestamp};
+use kraftd_core::raft::OwnView;
+use kraftd_core::records::rpc;
+use kraftd_core::types::split::{Member, Reach, Registration, Split};
+use kraftd_core::types::{Epoch, NodeId, Timestamp};
 
 pub(super) fn encode(view: &OwnView) -> Vec<rpc::ViewedSplit> {
     let topics = view.topics.and_then(|count| count.try_into().ok());

@@ -1,11 +1,11 @@
 //! Requests that change the voters, and their responses (KIP-853).
 
 use kafka_protocol::messages::{self as m, BrokerId};
+use kraftd_core::raft;
+use kraftd_core::records::rpc;
+use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
 
 use super::text;
-use crate::raft;
-use crate::records::rpc;
-use crate::types::{NodeId, ReplicaKey, Uuid};
 
 const fn key(id: i32, directory: Uuid) -> ReplicaKey {
     ReplicaKey {

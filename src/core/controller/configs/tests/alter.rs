@@ -440,7 +440,7 @@ fn invalid_dynamic_value_falls_back_to_the_next_layer() {
 
 #[test]
 fn topic_defaults_equal_those_of_java() {
-    let text = include_str!("../../../../fixtures/4.4.0/config/decisions.txt");
+    let text = include_str!("../../../../../fixtures/4.4.0/config/decisions.txt");
     let mut compared = 0;
     for block in text.split("\n\n") {
         let mut file = BTreeMap::new();

@@ -16,14 +16,17 @@ use crate::types::{ApiError, ErrorCode, OneLine, Principal};
 use cidr::Block;
 
 pub use crate::controller::settings::AuthorizerRules;
-pub(crate) use names::{operation_name, pattern_name, permission_name, resource_name};
+pub use names::operation_name;
+pub use names::pattern_name;
+pub use names::permission_name;
+pub use names::resource_name;
 
 /// The target of the audit log.
 const AUDIT: &str = "kafka.authorizer.logger";
 /// In an entry: every principal, or every address.
-pub(crate) const WILDCARD: &str = "*";
+pub const WILDCARD: &str = "*";
 /// A permission type.
-pub(crate) const ALLOW: i8 = 3;
+pub const ALLOW: i8 = 3;
 /// In an entry: every operation.
 const ALL: i8 = 2;
 
@@ -194,7 +197,7 @@ impl AuthorizerRules {
 
 /// An authorization error with Kafka's message.
 #[must_use]
-pub(crate) fn denied(code: ErrorCode) -> ApiError {
+pub fn denied(code: ErrorCode) -> ApiError {
     let what = match code {
         ErrorCode::TopicAuthorizationFailed => "Topic",
         ErrorCode::GroupAuthorizationFailed => "Group",
@@ -205,7 +208,7 @@ pub(crate) fn denied(code: ErrorCode) -> ApiError {
 
 /// The rule that decided.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Reason<'a> {
+pub enum Reason<'a> {
     SuperUser,
     Entry(&'a Acl),
     /// No entry matches; whether that allows the operation.
@@ -213,7 +216,7 @@ pub(crate) enum Reason<'a> {
 }
 
 impl Reason<'_> {
-    pub(crate) const fn allows(self) -> bool {
+    pub const fn allows(self) -> bool {
         match self {
             Self::SuperUser => true,
             Self::Entry(acl) => acl.permission_type == ALLOW,
@@ -224,7 +227,7 @@ impl Reason<'_> {
 
 /// The decision by the `entries` of one resource. `is_from` tells whether the host of an entry is
 /// the client's.
-pub(crate) fn decide<'a>(
+pub fn decide<'a>(
     rules: &AuthorizerRules,
     entries: impl Iterator<Item = &'a Acl>,
     principal: &Principal,
@@ -252,7 +255,7 @@ pub(crate) fn decide<'a>(
     }
 }
 
-pub(crate) fn is_for(acl: &Acl, principal: &Principal) -> bool {
+pub fn is_for(acl: &Acl, principal: &Principal) -> bool {
     // The name may contain more colons.
     acl.principal.split_once(':').is_some_and(|(kind, name)| {
         (kind == principal.kind && name == principal.name) || (kind == "User" && name == WILDCARD)
@@ -260,16 +263,16 @@ pub(crate) fn is_for(acl: &Acl, principal: &Principal) -> bool {
 }
 
 /// The address of a client, also in the form of entries.
-pub(crate) struct Host(IpAddr, String);
+pub struct Host(IpAddr, String);
 
 impl Host {
-    pub(crate) fn new(address: IpAddr) -> Self {
+    pub fn new(address: IpAddr) -> Self {
         // An IPv6 socket shows IPv4 clients with mapped addresses.
         let address = address.to_canonical();
         Self(address, host_text(address))
     }
 
-    pub(crate) fn is_in(&self, acl: &Acl) -> bool {
+    pub fn is_in(&self, acl: &Acl) -> bool {
         let pattern = acl.host.as_str();
         pattern == WILDCARD
             || pattern == self.1
@@ -277,7 +280,7 @@ impl Host {
     }
 }
 
-pub(crate) fn is_to(acl: &Acl, operation: Operation) -> bool {
+pub fn is_to(acl: &Acl, operation: Operation) -> bool {
     acl.operation == ALL
         || acl.operation == operation.code()
         || (acl.permission_type == ALLOW && operation.is_implied_by(acl.operation))
@@ -427,7 +430,7 @@ mod tests {
 
     #[test]
     fn decisions_equal_those_of_the_java_authorizer() {
-        let table = include_str!("../../../../fixtures/4.4.0/authorizer/decisions.tsv");
+        let table = include_str!("../../../../../fixtures/4.4.0/authorizer/decisions.tsv");
         let mut rules = AuthorizerRules::default();
         let mut acls = crate::image::Image::empty();
         let mut count = [0, 0];

@@ -8,7 +8,7 @@ fn known(names: &[&'static str], number: i8) -> &'static str {
 const UNKNOWN: &str = "UNKNOWN";
 
 /// The name of a resource type.
-pub(crate) fn resource_name(number: i8) -> &'static str {
+pub fn resource_name(number: i8) -> &'static str {
     const NAMES: [&str; 8] = [
         UNKNOWN,
         "ANY",
@@ -38,12 +38,12 @@ pub(super) fn resource_word(number: i8) -> &'static str {
 }
 
 /// The name of a pattern type.
-pub(crate) fn pattern_name(number: i8) -> &'static str {
+pub fn pattern_name(number: i8) -> &'static str {
     known(&[UNKNOWN, "ANY", "MATCH", "LITERAL", "PREFIXED"], number)
 }
 
 /// The name of an operation.
-pub(crate) fn operation_name(number: i8) -> &'static str {
+pub fn operation_name(number: i8) -> &'static str {
     const NAMES: [&str; 16] = [
         UNKNOWN,
         "ANY",
@@ -66,6 +66,6 @@ pub(crate) fn operation_name(number: i8) -> &'static str {
 }
 
 /// The name of a permission type.
-pub(crate) fn permission_name(number: i8) -> &'static str {
+pub fn permission_name(number: i8) -> &'static str {
     known(&[UNKNOWN, "ANY", "DENY", "ALLOW"], number)
 }

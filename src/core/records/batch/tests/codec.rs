@@ -88,7 +88,7 @@ fn all_java_codecs_have_the_same_records() {
         ("zstd", Codec::Zstd),
     ] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("fixtures/4.4.0/batches")
+            .join("../../fixtures/4.4.0/batches")
             .join(name)
             .join("00000000000000000000.log");
         let mut bytes = Bytes::from(std::fs::read(path).unwrap());

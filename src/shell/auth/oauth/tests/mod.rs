@@ -7,13 +7,13 @@ mod requests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kraftd_core::types::Timestamp;
 use serde_json::Value;
 
 use super::claims::Jwt;
 use super::{KeySet, Origin, TokenSource, Validator};
 use crate::auth::tests::{entry, oauth};
 use crate::auth::{Login, LoginError, ServerStep};
-use crate::types::Timestamp;
 
 type Texts = BTreeMap<String, String>;
 
@@ -45,7 +45,7 @@ const HANDLER_SIGNED: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 
 fn fixture(name: &str) -> String {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/4.4.0/oauth");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/4.4.0/oauth");
     std::fs::read_to_string(format!("{folder}/{name}")).unwrap()
 }
 

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use kraftd_core::types::Timestamp;
+
 use super::{HANDLER, HANDLER_SIGNED, Texts, fixture};
 use crate::auth::ServerStep;
 use crate::auth::oauth::{KeySet, Validator, message};
 use crate::auth::tests::{entry, oauth};
-use crate::types::Timestamp;
 
 /// Only Kafka accepts these, each with words of kraftd's reason.
 const STRICTER: [(&str, &str); 5] = [

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use kraftd_core::keys;
+use kraftd_core::types::Timestamp;
 use serde_json::{Value, json};
 
 use super::{HANDLER, HANDLER_SIGNED, Texts, fixture, texts};
@@ -9,8 +11,6 @@ use crate::auth::oauth::claims::Jwt;
 use crate::auth::oauth::{HttpUrl, KeySet, Origin, Proxies, TokenSource, Trust, Validator};
 use crate::auth::tests::{entry, oauth};
 use crate::config::jvm::Options;
-use crate::keys;
-use crate::types::Timestamp;
 
 const URL: &str = "https://idp.invalid/token";
 
@@ -99,7 +99,10 @@ fn settings_yield_the_requests_of_kafka() {
 
 #[test]
 fn encrypted_key_needs_its_passphrase() {
-    let key = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/tls/key-pbes2.pem");
+    let key = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../fixtures/tls/key-pbes2.pem"
+    );
     for (passphrase, words) in [
         ("secret", "&client_assertion=ey"),
         ("wrong", "the configured passphrase"),
@@ -124,7 +127,10 @@ fn assertion_key_is_read_in_each_form_of_kafka() {
         ("key-3des", "secret"),
         ("key-pbes2", "secret"),
     ] {
-        let path = format!("{}/fixtures/tls/{name}.pem", env!("CARGO_MANIFEST_DIR"));
+        let path = format!(
+            "{}/../../fixtures/tls/{name}.pem",
+            env!("CARGO_MANIFEST_DIR")
+        );
         let pem = std::fs::read_to_string(path).unwrap();
         let bare = pem.split("PRIVATE KEY-----").nth(1).unwrap();
         let bare = bare.split_once("-----").unwrap().0;

@@ -5,6 +5,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kraftd_core::image::ScramCredential;
+use kraftd_core::types::scram::ScramMechanism;
+use kraftd_core::types::{Principal, Timestamp};
 use proptest::prelude::*;
 
 use super::messages::{ClientFinal, ClientFirst, ServerFinal, ServerFirst};
@@ -12,9 +15,6 @@ use super::*;
 use crate::auth::{
     ClientExchange, Credentials, LoginError, ServerExchange, ServerStep, TokenCredential,
 };
-use crate::image::ScramCredential;
-use crate::types::scram::ScramMechanism;
-use crate::types::{Principal, Timestamp};
 
 const NOW: Timestamp = Timestamp(1_000);
 

@@ -1,10 +1,11 @@
 //! Three combined nodes move to controllers, and back.
 
+use kraftd_core::keys;
+use kraftd_core::types::NodeId;
+
 use super::derive::DEFAULT_DIRECTORY;
 use super::names::ADVERTISED;
 use super::*;
-use crate::keys;
-use crate::types::NodeId;
 
 const COMBINED: &str = "\
 # Node ID

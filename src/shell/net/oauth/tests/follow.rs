@@ -8,6 +8,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyper::header::HeaderValue;
+use kraftd_core::types::Timestamp;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -20,7 +21,6 @@ use crate::config::{Scope, SecurityProtocol};
 use crate::net::oauth::http::{Call, Client};
 use crate::net::oauth::{follow_keys, follow_tokens, load_keys, load_token};
 use crate::net::{Tls, wall_clock};
-use crate::types::Timestamp;
 
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
 /// Much longer than any of these tests takes.
@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 fn recorded() -> (Value, String, Timestamp) {
     let path = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/fixtures/4.4.0/oauth/bearer.tsv"
+        "/../../fixtures/4.4.0/oauth/bearer.tsv"
     );
     let text = std::fs::read_to_string(path).unwrap();
     let line = |start: &str| {
@@ -299,7 +299,7 @@ async fn caller_selects_redirects_and_limit() {
 
 #[tokio::test]
 async fn https_server_must_be_trusted() {
-    let file = |name: &str| format!("{}/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"));
+    let file = |name: &str| format!("{}/../../fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"));
     let texts = [
         ("ssl.keystore.type", "PEM".to_owned()),
         ("ssl.keystore.location", file("server.pem")),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::types::Timestamp;
 use tokio::time::timeout;
 
 use super::{Mock, answer};
@@ -12,7 +13,6 @@ use crate::auth::oauth::{Origin, TokenSource, Validator};
 use crate::auth::tests::{entry, oauth};
 use crate::config::Finding;
 use crate::net::oauth::{load_keys, tokens};
-use crate::types::Timestamp;
 
 type Texts = BTreeMap<String, String>;
 
@@ -21,7 +21,7 @@ const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
 fn recorded() -> String {
     let path = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/fixtures/4.4.0/oauth/bearer.tsv"
+        "/../../fixtures/4.4.0/oauth/bearer.tsv"
     );
     std::fs::read_to_string(path).unwrap()
 }

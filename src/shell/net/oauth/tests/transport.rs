@@ -12,7 +12,7 @@ use crate::config::{Scope, SecurityProtocol};
 use crate::net::oauth::{keys, tokens};
 use crate::net::{Stream, Tls};
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures");
 
 fn rows(kind: &str) -> Vec<Vec<String>> {
     let text = std::fs::read_to_string(format!("{FIXTURES}/4.4.0/oauth/endpoints.tsv")).unwrap();

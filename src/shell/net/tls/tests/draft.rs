@@ -75,7 +75,7 @@ pub(super) struct Key {
 
 /// Two of RSA, one of P-256 and one of Ed25519.
 pub(super) static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/jdks/keys.pem");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/jdks/keys.pem");
     let text = std::fs::read_to_string(path).unwrap();
     let key = |section: pem::Section<'_>| {
         let signing = any_supported_type(&PrivatePkcs8KeyDer::from(&*section.bytes).into());

@@ -16,15 +16,15 @@ mod variants;
 use std::io::Write as _;
 use std::sync::LazyLock;
 
+use kraftd_core::types::Principal;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{SelfTest, Tls};
 use crate::config::{self, Finding, Purpose, Scope, SecurityProtocol};
 use crate::net::Stream;
-use crate::types::Principal;
 
 fn fixture(name: &str) -> String {
-    format!("{}/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/../../fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 static NO_TLS: LazyLock<Scope> = LazyLock::new(|| {

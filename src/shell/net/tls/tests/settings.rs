@@ -251,7 +251,7 @@ async fn client_checks_server_without_own_key_store() {
 async fn client_without_trust_store_rejects_unknown_cas() {
     // On a system without public CAs, such a client cannot be created.
     let Ok(client) = Tls::client(&options(&[])) else {
-        return crate::skip_test("system CAs");
+        return crate::tests::skip_test("system CAs");
     };
     let server = load(&pem("server.pem", "ca.pem", &[]));
     let (_, connected) = shake(&server, &client, "localhost").await;

@@ -61,7 +61,10 @@ const LENIENT_STORES: [&str; 10] = [
 ];
 
 fn table<const COLUMNS: usize>(name: &str) -> Vec<[String; COLUMNS]> {
-    let path = format!("{}/fixtures/4.4.0/tls/{name}", env!("CARGO_MANIFEST_DIR"));
+    let path = format!(
+        "{}/../../fixtures/4.4.0/tls/{name}",
+        env!("CARGO_MANIFEST_DIR")
+    );
     java::rows(&path)
 }
 

@@ -3,13 +3,16 @@
 //! Two ListOffsets give the start and the end of each log. For the partitions with questions, a few
 //! Fetch requests follow, which return no messages.
 
+use kraftd_core::types::cleanup::Cleanup;
+use kraftd_core::types::log_end::{
+    Details, EpochEnd, LogEnd, NoLogEnd, QueriedPartition, Questions,
+};
+
 use super::identity::Identified;
 use super::search::{Progress, Search};
 use crate::net::wall_clock;
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
-use crate::types::cleanup::Cleanup;
-use crate::types::log_end::{Details, EpochEnd, LogEnd, NoLogEnd, QueriedPartition, Questions};
 use crate::wire::log_ends::{self as wire, Edge, Fetched, Listed};
 use crate::wire::raft::client_requests as apis;
 use crate::wire::shapes;

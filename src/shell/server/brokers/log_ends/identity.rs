@@ -4,16 +4,16 @@
 //! then be judged by the log of another one.
 
 use bytes::BytesMut;
+use kraftd_core::image::Broker;
+use kraftd_core::records::rpc::{self, Message as _};
+use kraftd_core::types::cleanup::{BROKER_KEYS, Cleanup};
+use kraftd_core::types::log_end::{QueryFailure, Responder};
+use kraftd_core::types::{ErrorCode, NodeId};
 
 use crate::config::HostPort;
-use crate::image::Broker;
-use crate::records::rpc::{self, Message as _};
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
-use crate::types::cleanup::{BROKER_KEYS, Cleanup};
-use crate::types::log_end::{QueryFailure, Responder};
-use crate::types::{ErrorCode, NodeId};
 use crate::wire::raft::client_requests as apis;
 use crate::wire::raft::client_responses::{self as responses, Garbage};
 use crate::wire::shapes;

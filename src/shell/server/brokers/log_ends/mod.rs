@@ -6,22 +6,22 @@ mod search;
 
 use std::time::Duration;
 
+use kraftd_core::raft::CallFault;
+use kraftd_core::types::certificate::Handshake;
+use kraftd_core::types::layers::Layers;
+use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
+use kraftd_core::types::quote;
+use kraftd_core::types::reason::CHANGE_PROTOCOL;
+use kraftd_core::types::reason::{CallStep, FailedCall, Reason, Right};
 use tokio::time::Instant;
 
 pub(super) use self::extents::{read, sample};
 pub use self::identity::{Identified, Recipient};
 use crate::config::HostPort;
-use crate::raft::CallFault;
 use crate::server::peer::Port;
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
-use crate::types::certificate::Handshake;
-use crate::types::layers::Layers;
-use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
-use crate::types::quote;
-use crate::types::reason::CHANGE_PROTOCOL;
-use crate::types::reason::{CallStep, FailedCall, Reason, Right};
 use crate::wire::log_ends::Edge;
 
 /// A broker handles a request on one thread, which its clients need too.

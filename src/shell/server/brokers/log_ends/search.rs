@@ -3,7 +3,8 @@
 //! A broker only answers where a given epoch ends. The last record has the lowest epoch that
 //! reaches the end of the log. A higher one belongs to a leader that wrote nothing.
 
-use crate::types::log_end::NoLogEnd;
+use kraftd_core::types::log_end::NoLogEnd;
+
 use crate::wire::log_ends::{Fetched, Listed};
 
 /// The last record is mostly of a recent epoch. After so many single steps, the search bisects.

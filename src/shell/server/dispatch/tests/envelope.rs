@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::{Decodable, StrBytes};
+use kraftd_core::raft;
 
 use super::{completed, delete, encoded, frame, harness, recorded_image};
-use crate::raft;
 use crate::server::core::Answer;
 use crate::server::dispatch::*;
 

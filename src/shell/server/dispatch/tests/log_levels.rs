@@ -9,12 +9,12 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::protocol::Decodable;
+use kraftd_core::controller::Reply;
+use kraftd_core::keys::loggers::{Level, Loggers};
+use kraftd_core::types::{ApiError, ErrorCode};
 
 use super::{completed, encoded, frame, harness, recorded, recorded_image};
-use crate::controller::Reply;
-use crate::keys::loggers::{Level, Loggers};
 use crate::server::core::{Answer, Request};
-use crate::types::{ApiError, ErrorCode};
 
 const ALTER: i16 = 44;
 const DESCRIBE: i16 = 32;
@@ -206,7 +206,7 @@ async fn loggers_are_removed_from_requests_with_other_resources() {
     let (Request::Controller { request, .. }, reply) = at.request() else {
         panic!("for the controller");
     };
-    let crate::controller::Request::IncrementalAlterConfigs(rest) = request else {
+    let kraftd_core::controller::Request::IncrementalAlterConfigs(rest) = request else {
         panic!("the same request");
     };
     assert_eq!(rest.resources.len(), 1);

@@ -12,16 +12,18 @@ use std::sync::Mutex;
 use std::task::{Context, Poll, Waker};
 
 use kafka_protocol::protocol::StrBytes;
+use kraftd_core::image::Image;
+use kraftd_core::keys::loggers::Loggers;
+use kraftd_core::raft::RoleName;
+use kraftd_core::records::Record;
+use kraftd_core::records::metadata::{
+    ControllerEndpoint, FeatureLevelRecord, RegisterControllerRecord,
+};
+use kraftd_core::types::{Epoch, NodeId, Offset, SecurityProtocol};
 use tokio::sync::oneshot;
 
 use super::super::core::{Answer, Busy, Published};
 use super::*;
-use crate::image::Image;
-use crate::keys::loggers::Loggers;
-use crate::raft::RoleName;
-use crate::records::Record;
-use crate::records::metadata::{ControllerEndpoint, FeatureLevelRecord, RegisterControllerRecord};
-use crate::types::{Epoch, NodeId, Offset, SecurityProtocol};
 use crate::wire::check::tests::Writer;
 use crate::wire::frame::LENGTH_BYTES;
 
@@ -82,7 +84,7 @@ fn recorded_port() -> u16 {
 }
 
 fn answers(file: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/4.4.0/answers");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fixtures/4.4.0/answers");
     std::fs::read_to_string(path.join(file)).unwrap()
 }
 

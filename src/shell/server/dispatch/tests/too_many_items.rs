@@ -1,8 +1,9 @@
 //! Requests with so many items that they are not decoded.
 
+use kraftd_core::controller::security::authorize::AuthorizerRules;
+
 use super::envelope::ANONYMOUS;
 use super::{completed, encoded, frame, harness, ready, recorded_image};
-use crate::controller::security::authorize::AuthorizerRules;
 use crate::server::core::Answer;
 use crate::server::dispatch::*;
 use crate::wire::api_table::TABLE;

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use crate::tests::hex;
 use kafka_protocol::protocol::Decodable as _;
+use kraftd_core::types::PartitionId;
+use kraftd_core::types::cleanup::Cleanup;
+use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Questions};
 
 use super::*;
 use crate::config::HostPort;
-use crate::records::testing::hex;
 use crate::server::brokers::log_ends::{self, Recipient};
-use crate::types::PartitionId;
-use crate::types::cleanup::Cleanup;
-use crate::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Questions};
 
 const BROKER: [(i16, i16, i16); 3] = [(1, 4, 17), (2, 1, 9), (18, 0, 5)];
 
@@ -76,7 +76,7 @@ fn recorded_partition(fields: &[&str]) -> QueriedPartition {
 async fn recorded_brokers_report_what_their_files_had() {
     for release in ["3.9.2", "4.4.0"] {
         let root = env!("CARGO_MANIFEST_DIR");
-        let text = std::fs::read_to_string(format!("{root}/fixtures/{release}/log-ends.tsv"));
+        let text = std::fs::read_to_string(format!("{root}/../../fixtures/{release}/log-ends.tsv"));
         for scene in text.unwrap().split("\n#") {
             let lines = |kind| scene.lines().filter_map(move |it| it.strip_prefix(kind));
             let logs = Vec::from_iter(lines("log\t").map(|it| Vec::from_iter(it.split('\t'))));

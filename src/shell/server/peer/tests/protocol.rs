@@ -1,14 +1,14 @@
 //! Requests and responses without a connection.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kraftd_core::node::PeerAnswer;
+use kraftd_core::raft::{self, Request};
+use kraftd_core::types::NodeId;
 use proptest::prelude::*;
 use tokio::time::Instant;
 
-use crate::node::PeerAnswer;
-use crate::raft::{self, Request};
 pub(super) use crate::server::peer::protocol::{FRAME_BYTES_MAX, Protocol, Received, frame_length};
 use crate::server::peer::*;
-use crate::types::NodeId;
 use crate::wire::raft::client_requests;
 use crate::wire::raft::client_responses::Garbage;
 
@@ -63,7 +63,7 @@ fn end_quorum_epoch() -> PeerRequest {
     PeerRequest::Raft(Request::EndQuorumEpoch(raft::EndQuorumEpochRequest {
         cluster_id: None,
         leader_id: NodeId(1),
-        epoch: crate::types::Epoch(3),
+        epoch: kraftd_core::types::Epoch(3),
         preferred: Vec::new(),
     }))
 }

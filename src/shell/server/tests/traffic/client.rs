@@ -1,10 +1,11 @@
 //! The client side: this node encodes the recorded requests as Java did, and decodes the responses.
 
+use kraftd_core::node::{Answer, PeerAnswer};
+use kraftd_core::raft::PeerRequest;
+use kraftd_core::types::SplitMix;
+
 use super::*;
-use crate::node::{Answer, PeerAnswer};
-use crate::raft::PeerRequest;
 use crate::server::peer::tests::protocol::exchanged;
-use crate::types::SplitMix;
 use crate::wire::raft::client_requests::{self as apis, APIS, Api};
 use crate::wire::raft::client_responses::{self, Versions};
 use crate::wire::responses;

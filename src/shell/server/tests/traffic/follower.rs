@@ -1,14 +1,17 @@
 //! A follower gets the recorded responses of Java leaders, and its next request has to be the one
 //! that the Java replica sent next.
 
+use kraftd_core::node::validate;
+use kraftd_core::raft::{
+    Boot, FetchRequest, Input, LeaderHint, LoadedSnapshot, Output, PeerRequest, PeerResponse,
+    QuorumState, Raft, RaftConfig, RaftError, Request, Response, VoterNode,
+};
+use kraftd_core::types::{
+    CallId, Epoch, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
+};
+
 use super::client::{api, peer_request};
 use super::*;
-use crate::node::validate;
-use crate::raft::{
-    Boot, FetchRequest, Input, LeaderHint, LoadedSnapshot, Output, PeerRequest, PeerResponse,
-    QuorumState, Raft, RaftConfig, RaftError, Request, Response,
-};
-use crate::types::{CallId, Epoch, Instant, NodeId, Now, Offset, OffsetAndEpoch};
 use crate::wire::raft::client_responses;
 
 /// A request of a replica with its response.
@@ -71,10 +74,30 @@ fn hint(response: &PeerResponse) -> Option<&LeaderHint> {
 
 /// A replica in the state in which it sent this request.
 fn replica(fetch: &FetchRequest, leader: NodeId, epochs: &[(Epoch, Offset)]) -> Raft {
+    let voter = |id| VoterNode {
+        key: ReplicaKey {
+            id: NodeId(id),
+            directory: Uuid::nil(),
+        },
+        endpoints: vec![("CONTROLLER".to_owned(), "localhost".to_owned(), 9093)],
+        kraft_versions: (0, 1),
+    };
     let config = RaftConfig {
         node: fetch.replica,
         cluster_id: fetch.cluster_id.clone().unwrap_or_default(),
-        ..crate::raft::tests::config(&[1, 2, 3])
+        endpoints: voter(1).endpoints,
+        static_voters: [1, 2, 3].map(voter).to_vec(),
+        election_timeout_ms: 1_000,
+        fetch_timeout_ms: 2_000,
+        election_backoff_ms_max: 1_000,
+        bootstrap: Vec::new(),
+        request_timeout_ms: 2_000,
+        retry_backoff_ms: 20,
+        fetch_bytes_max: 1 << 20,
+        snapshot_bytes_max: 1 << 20,
+        auto_join: false,
+        kraft_versions: (0, 1),
+        seed: 1,
     };
     let end = Offset(fetch.fetch_offset);
     let last = Epoch(fetch.last_fetched_epoch);

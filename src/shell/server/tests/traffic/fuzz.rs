@@ -1,9 +1,10 @@
 //! Recorded requests with a few changed bytes never cause a panic, and cost no more than their
 //! bytes.
 
+use kraftd_core::types::SplitMix;
+
 use super::*;
 use crate::server::closing::Closing;
-use crate::types::SplitMix;
 
 /// Changed copies of each recorded request.
 const COPIES: u64 = 200;

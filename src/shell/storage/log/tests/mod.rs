@@ -125,10 +125,10 @@ fn read_starts_with_batch_of_offset() {
     let (mut log, _) = open(&options(dir.path())).unwrap();
     let mut offsets = Vec::new();
     for n in 0..200 {
-        let mut builder = crate::records::batch::BatchBuilder::data(
+        let mut builder = kraftd_core::records::batch::BatchBuilder::data(
             Offset(n * 3),
             Epoch(1),
-            crate::types::Timestamp(1),
+            kraftd_core::types::Timestamp(1),
         );
         for _ in 0..3 {
             builder.push(None, Some(&[1; 100]));
@@ -209,8 +209,11 @@ fn append_in_wrong_place_changes_nothing() {
 fn truncation_inside_batch_fails() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = open(&options(dir.path())).unwrap();
-    let mut builder =
-        crate::records::batch::BatchBuilder::data(Offset(0), Epoch(1), crate::types::Timestamp(1));
+    let mut builder = kraftd_core::records::batch::BatchBuilder::data(
+        Offset(0),
+        Epoch(1),
+        kraftd_core::types::Timestamp(1),
+    );
     builder.push(None, Some(b"a"));
     builder.push(None, Some(b"b"));
     log.append(builder.build().into_bytes()).unwrap();

@@ -3,16 +3,16 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::records::batch::{Batch, BatchBuilder};
+use kraftd_core::records::{NoOpRecord, Record};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 use tempfile::TempDir;
 
 use super::*;
-use crate::records::batch::{Batch, BatchBuilder};
-use crate::records::{NoOpRecord, Record};
 use crate::storage::fault::Result;
 use crate::storage::listing::PARTITION_DIR;
 use crate::storage::snapshot::{SnapshotWriter, path as checkpoint_path};
 use crate::storage::tests::{contents, fixture};
-use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
     OffsetAndEpoch {

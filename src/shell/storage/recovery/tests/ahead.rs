@@ -1,7 +1,8 @@
 //! Snapshots that are renamed, copied or ahead of the log.
 
+use kraftd_core::records::control::{KRaftVersion, KRaftVoter, KRaftVoters};
+
 use super::*;
-use crate::records::control::{KRaftVersion, KRaftVoter, KRaftVoters};
 use crate::storage::reader::Source;
 use crate::storage::reader::frame::OFFSET_MAX;
 
@@ -99,7 +100,7 @@ fn snapshot_with_time_of_next_batch_is_accepted() {
 #[test]
 fn snapshots_of_all_releases_are_accepted() {
     let mut compared = 0;
-    for dir in metadata_directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")) {
+    for dir in metadata_directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fixtures")) {
         let source = Source::open_partition(&dir).unwrap();
         let log = FoundLog::read(&source, false).unwrap();
         for file in &source.checkpoints {

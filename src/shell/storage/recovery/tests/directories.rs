@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::disk::Recovered;
+use kraftd_core::records::batch::Batch;
 use proptest::prelude::*;
 
 use super::super::*;
-use crate::disk::Recovered;
-use crate::records::batch::Batch;
 use crate::storage::log::Log;
 use crate::storage::reader::Target;
 use crate::storage::tests::{batch, contents, copy, first_of_epoch, fixture, open, options, vote};
+use crate::storage::verify::metadata::Metadata;
 use crate::storage::{listing, verify};
-use crate::tools::metadata::Metadata;
 
 /// The end of the last batch of the newest segment.
 fn end_of_log(dir: &Path) -> Offset {
@@ -32,7 +32,7 @@ fn java_directories_of_all_releases_are_recovered() {
     for release in ["3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"] {
         for kind in ["lived", "full"] {
             let group = Path::new(env!("CARGO_MANIFEST_DIR"))
-                .join("fixtures")
+                .join("../../fixtures")
                 .join(release)
                 .join(kind);
             for life in fs::read_dir(group).unwrap() {
@@ -254,7 +254,7 @@ fn compressed_batches_are_recovered_and_replayed() {
         let options = options(dir.path());
         copy(
             &PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-                .join("fixtures/4.4.0/batches")
+                .join("../../fixtures/4.4.0/batches")
                 .join(codec),
             &options.dir,
         );
@@ -265,7 +265,7 @@ fn compressed_batches_are_recovered_and_replayed() {
         drop(log);
         let source = Source::open(&options.dir).unwrap();
         let replay = source.replay(Target::Newest);
-        let mut image = crate::image::Image::empty();
+        let mut image = kraftd_core::image::Image::empty();
         for step in replay.unwrap() {
             let step = step.unwrap();
             image.replay(&step.record.record, step.offset).unwrap();

@@ -11,7 +11,7 @@ fn missing_directory_is_created_with_empty_log() {
     assert_eq!(recovered.log_end, Offset(0));
     assert_eq!(
         recovered.quorum_state.unwrap().loss,
-        Some(crate::raft::Loss::Empty)
+        Some(kraftd_core::raft::Loss::Empty)
     );
     assert_eq!(recovered.commit, None);
     let names = listing::names(&options(dir.path()).dir).unwrap();
@@ -160,7 +160,7 @@ fn sector_of_zeros_is_damage_if_java_wrote_the_log() {
     refused(&options, FaultKind::Damaged, &["complete batches follow"]);
     // Java leaves the commit offset of an earlier kraftd as it is.
     committed(&options, 5, 1);
-    VoteFile::create(&options.dir, &crate::raft::QuorumState::default()).unwrap();
+    VoteFile::create(&options.dir, &kraftd_core::raft::QuorumState::default()).unwrap();
     assert!(options.plan(false).unwrap().log.cut.is_some());
     fs::remove_file(options.dir.join(GUARD_FILE)).unwrap();
     refused(&options, FaultKind::Damaged, &["complete batches follow"]);
@@ -442,7 +442,7 @@ fn batch_without_records_is_refused() {
         0000018bcfe56800 ffffffffffffffff ffff ffffffff 00000000";
     let before = fs::metadata(log_file(&options)).unwrap().len();
     damage(&log_file(&options), |bytes| {
-        bytes.extend_from_slice(&crate::records::testing::hex(header));
+        bytes.extend_from_slice(&crate::tests::hex(header));
     });
     let fault = open(&options).unwrap_err();
     assert_eq!(fault.kind, FaultKind::Unsupported, "{fault}");

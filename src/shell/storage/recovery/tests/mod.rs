@@ -9,17 +9,17 @@ mod repair;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::disk::Recovered;
+use kraftd_core::types::{Epoch, Timestamp};
 use tempfile::TempDir;
 
 use super::*;
-use crate::disk::Recovered;
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::listing;
 use crate::storage::snapshot::{self, SnapshotWriter};
 use crate::storage::tests::{
     NOT_FILES, batch, contents, copy, first_of_epoch, fixture, open, options, vote,
 };
-use crate::types::{Epoch, Timestamp};
 
 /// A directory after a crash: 30 batches of one record in epochs 1 to 3.
 fn crashed() -> (TempDir, OpenOptions) {

@@ -1,11 +1,12 @@
 //! A damaged log whose start names this node as the only voter.
 
+use kraftd_core::disk::control::to_wire;
+use kraftd_core::raft::{Loss, QuorumState};
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::types::{ReplicaKey, Uuid};
+
 use super::*;
-use crate::disk::control::to_wire;
-use crate::raft::{Loss, QuorumState};
-use crate::records::batch::BatchBuilder;
 use crate::storage::formats::quorum_state;
-use crate::types::{ReplicaKey, Uuid};
 
 fn voter_set(ids: &[i32]) -> ControlRecord {
     let voter = |id: &i32| VoterNode {

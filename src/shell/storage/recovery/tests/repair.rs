@@ -1,7 +1,8 @@
 //! The loss that a start reports, and what it keeps when other voters can replace the rest.
 
+use kraftd_core::raft::{Loss, QuorumState};
+
 use super::*;
-use crate::raft::{Loss, QuorumState};
 use crate::storage::formats::vote_file::{self, GUARD_FILE, VOTE_FILE, VoteFile};
 
 const END_LOST: Option<Loss> = Some(Loss::Records(Epoch(1000), Loss::END_UNKNOWN));
@@ -142,7 +143,7 @@ fn recorded_mark_of_one_voter_opens_and_accepts_no_choice() {
     let mut options = options(dir.path());
     let before = open(&options).unwrap().1;
     let split = before.quorum_state.unwrap().split.unwrap();
-    assert_eq!(split.reach, crate::types::split::Reach::Voter);
+    assert_eq!(split.reach, kraftd_core::types::split::Reach::Voter);
     options.repair.keep_history = Some(split.choices()[1]);
     let after = open(&options).unwrap().1;
     assert_eq!(after.log_end, before.log_end);

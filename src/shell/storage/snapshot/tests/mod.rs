@@ -2,9 +2,10 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
+use kraftd_core::records::{FeatureLevelRecord, Record};
+use kraftd_core::types::Epoch;
+
 use super::*;
-use crate::records::{FeatureLevelRecord, Record};
-use crate::types::Epoch;
 
 const ID: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(773),

@@ -5,13 +5,14 @@ mod unwritten;
 
 use std::sync::{Mutex, mpsc};
 
+use kraftd_core::disk::{ReceiveError, SnapshotChunk, SnapshotOrder, SnapshotPart, StoredSnapshot};
+use kraftd_core::raft::QuorumState;
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Token};
+
 use super::*;
-use crate::disk::{ReceiveError, SnapshotChunk, SnapshotOrder, SnapshotPart, StoredSnapshot};
-use crate::raft::QuorumState;
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::snapshot;
 use crate::storage::tests::{batch, options};
-use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Token};
 
 struct Running {
     disk: Disk,
@@ -94,15 +95,15 @@ enum State {
     Panics,
 }
 
-impl crate::disk::Content for State {
-    fn records(&self, sink: &mut dyn FnMut(crate::records::VersionedRecord)) {
+impl kraftd_core::disk::Content for State {
+    fn records(&self, sink: &mut dyn FnMut(kraftd_core::records::VersionedRecord)) {
         let Self::Waits(end, began) = self else {
             panic!("a bug of the state machine");
         };
         began.send(()).unwrap();
         end.lock().unwrap().recv().unwrap();
-        let record = crate::records::NoOpRecord::default().into();
-        sink(crate::records::VersionedRecord { version: 0, record });
+        let record = kraftd_core::records::NoOpRecord::default().into();
+        sink(kraftd_core::records::VersionedRecord { version: 0, record });
     }
 }
 
@@ -123,8 +124,8 @@ fn order(content: State) -> Command {
 fn written(running: &Running, offset: i64) {
     #[derive(Debug)]
     struct Nothing;
-    impl crate::disk::Content for Nothing {
-        fn records(&self, _sink: &mut dyn FnMut(crate::records::VersionedRecord)) {}
+    impl kraftd_core::disk::Content for Nothing {
+        fn records(&self, _sink: &mut dyn FnMut(kraftd_core::records::VersionedRecord)) {}
     }
     let id = OffsetAndEpoch {
         offset: Offset(offset),

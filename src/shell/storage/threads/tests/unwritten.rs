@@ -4,10 +4,10 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
+use kraftd_core::disk::Content;
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
 use super::*;
-use crate::disk::Content;
 use crate::storage::fault::FaultKind;
 use crate::storage::snapshot::pace::pace;
 use crate::storage::snapshot::{Outcome, path};
@@ -32,7 +32,7 @@ fn order(content: impl Content + 'static) -> SnapshotOrder {
 struct Nothing;
 
 impl Content for Nothing {
-    fn records(&self, _sink: &mut dyn FnMut(crate::records::VersionedRecord)) {}
+    fn records(&self, _sink: &mut dyn FnMut(kraftd_core::records::VersionedRecord)) {}
 }
 
 /// Makes the directory unreadable while a snapshot is written, so that it cannot be synced.
@@ -40,7 +40,7 @@ impl Content for Nothing {
 struct Closes(PathBuf);
 
 impl Content for Closes {
-    fn records(&self, _sink: &mut dyn FnMut(crate::records::VersionedRecord)) {
+    fn records(&self, _sink: &mut dyn FnMut(kraftd_core::records::VersionedRecord)) {
         // Root can open everything. Only this thread drops its capabilities, and it ends soon.
         let mut own = capabilities(None).unwrap();
         own.effective = CapabilitySet::empty();

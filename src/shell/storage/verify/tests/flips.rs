@@ -1,11 +1,11 @@
 //! Flips and cuts every byte of a small directory.
 
 use bytes::Bytes;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::{Epoch, OffsetAndEpoch};
 
 use super::*;
-use crate::records::batch::Batch;
 use crate::storage::formats::commit_file::{CommitFile, CommitMark};
-use crate::types::{Epoch, OffsetAndEpoch};
 
 /// One bit, the sign, all bits.
 const MASKS: [u8; 3] = [0x01, 0x80, 0xff];

@@ -7,16 +7,16 @@ mod table;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::disk::Command;
+use kraftd_core::types::NodeId;
 use tempfile::TempDir;
 
 use super::*;
-use crate::disk::Command;
 use crate::storage::directory::{self, DirectoryOptions, PARTITION_DIR};
 use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::tests::{contents, copy, fixture};
-use crate::tools::metadata::Metadata;
-use crate::types::NodeId;
+use crate::storage::verify::metadata::Metadata;
 
 fn report(path: &Path) -> Report {
     verify::<Metadata>(path, &mut |_, _| ()).unwrap()
@@ -81,7 +81,7 @@ fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 
 /// The recorded log directories of all releases.
 fn recorded() -> Vec<String> {
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fixtures");
     let (mut found, mut waiting) = (Vec::new(), vec![fixtures.clone()]);
     while let Some(path) = waiting.pop() {
         if path.join(META_PROPERTIES_FILE).is_file() {

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::{Decodable, Encodable};
+use kraftd_core::raft::{self, LeaderHint, RaftError};
+use kraftd_core::types::ids::METADATA_TOPIC_ID;
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
 use super::*;
-use crate::raft::{self, LeaderHint, RaftError};
-use crate::types::ids::METADATA_TOPIC_ID;
-use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
 const CLUSTER: &str = "Wzcj35nCRX2Fr9sV_scdUw";
 
@@ -268,13 +268,24 @@ fn snapshot_response_has_bytes_size_and_position() {
     }
 }
 
+fn pre_vote() -> raft::VoteRequest {
+    raft::VoteRequest {
+        cluster_id: None,
+        voter: None,
+        candidate: ReplicaKey {
+            id: NodeId(2),
+            directory: Uuid::from_u128(1_002),
+        },
+        epoch: Epoch(4),
+        last_epoch: Epoch(3),
+        last_offset: Offset(1_000),
+        pre_vote: true,
+    }
+}
+
 #[test]
 fn only_a_tagged_pre_vote_arrives_as_a_survey() {
-    let raft::Request::Vote(mut vote) = raft::tests::vote(2, 4) else {
-        unreachable!()
-    };
-    vote.pre_vote = true;
-    for request in [raft::Request::Survey, raft::Request::Vote].map(|kind| kind(vote.clone())) {
+    for request in [raft::Request::Survey, raft::Request::Vote].map(|kind| kind(pre_vote())) {
         let (sent, mut bytes) = (request.clone().into(), bytes::BytesMut::new());
         let old = client_requests::encode(&sent, 1, &mut bytes);
         assert_eq!(old, Err(raft::CallFault::Unsupported));
@@ -290,7 +301,9 @@ fn view_in_a_vote_response_arrives_in_every_version() {
     use raft::Mark;
     let views = [Mark::None, Mark::Vote, Mark::Copy, Mark::Lost].map(|mark| raft::OwnView {
         is_unproven: mark == Mark::Copy,
-        ..raft::tests::view(2, mark, 12)
+        is_recovering: mark != Mark::None,
+        mark,
+        ..own_view::decode(&own_view::tests::random_view(1)).unwrap()
     });
     for own in views.map(|it| Some(Box::new(it))).into_iter().chain([None]) {
         let response = raft::VoteResponse {
@@ -303,9 +316,10 @@ fn view_in_a_vote_response_arrives_in_every_version() {
             let mut bytes = bytes::BytesMut::new();
             let message = responses::vote(&response, version);
             message.encode(&mut bytes, version).unwrap();
-            let api = client_requests::api_of(&raft::tests::vote(2, 4).into());
+            let api = client_requests::api_of(&raft::Request::Vote(pre_vote()).into());
             let answer = client_responses::decode(api, version, bytes.freeze());
-            let Ok(crate::node::PeerAnswer::Raft(raft::Response::Vote(found))) = answer else {
+            let Ok(kraftd_core::node::PeerAnswer::Raft(raft::Response::Vote(found))) = answer
+            else {
                 panic!("v{version} is no vote");
             };
             assert_eq!((found.granted, &found.own), (true, &response.own));

@@ -1,9 +1,10 @@
 //! Random chains. A seed gives the same signed bytes each time; signatures may differ.
 
+use kraftd_core::types::SplitMix;
+
 use super::mutate::{mutate, pick};
 use crate::auth::pkcs::der::{SET, wrap};
 use crate::net::tls::tests::draft::*;
-use crate::types::SplitMix;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {

@@ -30,7 +30,10 @@ use generate::{Case, Kind, generate};
 
 const ADDRESS: &str = "10.1.2.3";
 const ROLES: [&str; 3] = ["client", "server by name", "server by address"];
-const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/jdks/verdicts.tsv");
+const RECORDED: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../fixtures/jdks/verdicts.tsv"
+);
 const RECORDED_COUNT: u64 = 900;
 
 /// The answer of one JDK.
@@ -82,7 +85,7 @@ fn run_jdk(release: &str, cases: &[Case]) -> Vec<Verdict> {
         .for_each(|it| writeln!(input, "{}", line(it)).unwrap());
     let source = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/compat/java/src/tls/Judge.java"
+        "/../../compat/java/src/tls/Judge.java"
     );
     let output = Command::new(format!("{home}/bin/java"))
         .args([

@@ -1,0 +1,28 @@
+//! The controller's files, sockets and logins.
+//!
+//! The shell turns bytes into the events of `kraftd-core`, and carries out the core's effects. It
+//! decides nothing about the metadata. The program's `runtime` connects the two.
+//!
+//! | module | has |
+//! |---|---|
+//! | [`server`] | listeners, limits and dispatch; connections to controllers and brokers |
+//! | [`wire`] | Kafka's requests and responses as bytes, and the table of APIs |
+//! | [`net`] | plain and TLS streams, certificates, identity providers, Kubernetes' API |
+//! | [`auth`] | SASL mechanisms and principals |
+//! | [`storage`] | the directory: segments, snapshots, syncs, checks at a start, backups |
+//! | [`config`] | reads and checks `server.properties`, providers and JAAS |
+//!
+//! A module imports only modules below it in this table. Start with [`server`] for the way of a
+//! request, and with `storage/recovery/mod.rs` for what a start reads.
+
+// `println!` panics if stdout is closed or full; only `cli` prints, and handles these errors.
+#![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
+
+pub mod auth;
+pub mod config;
+pub mod net;
+pub mod server;
+pub mod storage;
+#[cfg(test)]
+mod tests;
+pub mod wire;
