@@ -15,7 +15,7 @@ use crate::types::features::{ELR_VERSION, METADATA_VERSION, MetadataVersion};
 /// # Errors
 /// The reason why this controller must not lead: the log contains a transaction at a level without
 /// transactions, or there are no bootstrap records.
-pub fn records(
+pub(crate) fn records(
     view: &View<'_>,
     bootstrap: &[VersionedRecord],
 ) -> Result<(Vec<VersionedRecord>, bool), String> {

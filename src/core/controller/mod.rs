@@ -9,7 +9,7 @@
 //! [`SoftState`] is the state that is not replicated: heartbeat times, deadlines, the placement
 //! seed. It is created anew whenever this node becomes the active controller.
 
-pub mod activation;
+pub(crate) mod activation;
 pub mod audit;
 pub mod brokers;
 pub mod configs;
@@ -26,7 +26,7 @@ pub mod security;
 mod settings;
 #[cfg(test)]
 pub(crate) mod tests;
-pub mod topics;
+pub(crate) mod topics;
 mod unfinished;
 mod view;
 pub mod works;

@@ -5,7 +5,7 @@ use super::row::Kind::{Boolean, Int, Long, String};
 use super::row::{Key, Rule, key};
 
 #[rustfmt::skip]
-pub const TOPIC_KEYS: &[Key] = &[
+pub(crate) const TOPIC_KEYS: &[Key] = &[
     key("segment.bytes", Int, "1073741824").min(14).falls_back_to(&["log.segment.bytes"]),
     key("message.format.version", String, "3.0-IV1").rule(Rule::FormatVersion),
     key("message.timestamp.difference.max.ms", Long, "9223372036854775807").min(0),

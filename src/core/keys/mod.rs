@@ -5,7 +5,7 @@
 
 mod broker;
 mod controller;
-pub mod former;
+pub(crate) mod former;
 pub mod loggers;
 pub mod pattern;
 pub mod policy;

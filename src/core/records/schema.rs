@@ -25,7 +25,7 @@ use crate::types::SplitMix;
 
 /// The declaration of a field.
 #[derive(Clone, Copy, Debug)]
-pub struct Field {
+pub(crate) struct Field {
     /// The name in snake case, as in the struct.
     pub name: &'static str,
     /// The first version that has the field.
@@ -41,25 +41,25 @@ pub struct Field {
 impl Field {
     /// Whether `version` has the field.
     #[must_use]
-    pub const fn in_version(&self, version: i16) -> bool {
+    pub(crate) const fn in_version(&self, version: i16) -> bool {
         self.since <= version && version <= self.until
     }
 
     /// Whether the field is in the body and not tagged.
     #[must_use]
-    pub const fn in_body(&self, version: i16) -> bool {
+    pub(crate) const fn in_body(&self, version: i16) -> bool {
         self.tag.is_none() && self.in_version(version)
     }
 
     /// Whether a value can be written: only the flexible encoding has tagged fields.
     #[must_use]
-    pub const fn has_place(&self, format: Format) -> bool {
+    pub(crate) const fn has_place(&self, format: Format) -> bool {
         self.in_version(format.version) && (self.tag.is_none() || format.flexible)
     }
 
     /// The name in JSON: lower camel case.
     #[must_use]
-    pub fn json_name(&self) -> String {
+    pub(crate) fn json_name(&self) -> String {
         let mut upper = false;
         let mut text = String::with_capacity(self.name.len());
         for letter in self.name.chars() {
@@ -118,7 +118,7 @@ const TAGS_BYTES: usize = 64;
 
 /// Writes the tagged fields of a structure in order of their tags.
 #[derive(Debug, Default)]
-pub struct TagWriter {
+pub(crate) struct TagWriter {
     scratch: Vec<u8>,
     fields: SmallVec<[(u32, std::ops::Range<usize>); 4]>,
 }
@@ -128,7 +128,7 @@ impl TagWriter {
     ///
     /// # Errors
     /// The fault of `put`.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         tag: u32,
         put: impl FnOnce(&mut Vec<u8>) -> Result<(), RecordFault>,
@@ -146,7 +146,11 @@ impl TagWriter {
     ///
     /// # Errors
     /// If an unknown tag is also a known one.
-    pub fn finish(mut self, unknown: &UnknownTags, out: &mut Vec<u8>) -> Result<(), RecordFault> {
+    pub(crate) fn finish(
+        mut self,
+        unknown: &UnknownTags,
+        out: &mut Vec<u8>,
+    ) -> Result<(), RecordFault> {
         for (tag, data) in unknown.as_slice() {
             self.add(*tag, |out| {
                 out.extend_from_slice(data);
@@ -178,7 +182,7 @@ impl TagWriter {
 ///
 /// # Errors
 /// If the section is malformed, or the fault of `known`.
-pub fn take_tags(
+pub(crate) fn take_tags(
     input: &mut Reader<'_>,
     unknown: &mut UnknownTags,
     mut known: impl FnMut(u32, &mut Reader<'_>) -> Result<bool, RecordFault>,

@@ -14,7 +14,7 @@ pub(super) mod moves;
 pub mod node;
 pub(super) mod outages;
 pub mod quorum;
-pub mod refusals;
+pub(crate) mod refusals;
 pub(super) mod rules;
 pub(super) mod second_process;
 pub mod settings;

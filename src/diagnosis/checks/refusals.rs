@@ -14,7 +14,7 @@ use crate::facts::timeline::Since;
 use crate::finding::{Finding, Severity};
 
 /// A client that several controllers refuse for the same reason is one finding.
-pub fn findings(all: &[Refusal], quorum: &QuorumView, now: Timestamp) -> Vec<Finding> {
+pub(crate) fn findings(all: &[Refusal], quorum: &QuorumView, now: Timestamp) -> Vec<Finding> {
     let mut merged: Vec<(Refusal, BTreeSet<NodeId>)> = Vec::new();
     for it in all {
         let is_same = |other: &Refusal| match (it.is_rest, other.is_rest) {

@@ -25,5 +25,5 @@ pub mod settings;
 pub mod source;
 pub(super) mod subject;
 pub(super) mod survey;
-pub mod timeline;
+pub(crate) mod timeline;
 pub mod voter;

@@ -34,7 +34,7 @@ const EVENTS_MAX: usize = 16;
 const EXIT_MS: i64 = 30_000;
 
 /// A topic id and a partition index.
-pub type PartitionKey = (Uuid, i32);
+pub(crate) type PartitionKey = (Uuid, i32);
 
 /// When a state began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

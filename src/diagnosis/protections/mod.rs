@@ -2,7 +2,7 @@
 
 pub mod exemption;
 pub mod judge;
-pub mod mode;
+pub(crate) mod mode;
 pub mod rights;
 
 use std::collections::BTreeMap;

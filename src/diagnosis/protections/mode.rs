@@ -9,14 +9,14 @@ use kraftd_core::types::quote;
 
 use crate::facts::subject::Subject;
 
-pub struct JavaMode {
+pub(crate) struct JavaMode {
     /// The keys that override the mode, with their values.
     exceptions: Vec<(&'static str, String)>,
 }
 
 impl JavaMode {
     /// `None` with the default protections.
-    pub fn of(subject: &Subject<'_>) -> Option<Self> {
+    pub(crate) fn of(subject: &Subject<'_>) -> Option<Self> {
         let (policy, quorum) = (subject.policy(), subject.quorum());
         let reported = quorum
             .leader

@@ -4,7 +4,7 @@ mod bootstrap;
 pub(super) mod candidates;
 mod commands;
 pub mod explain;
-pub mod premise;
+pub(crate) mod premise;
 mod shared;
 
 use kraftd_core::image::{Acl, ConfigResource, QuotaEntity};

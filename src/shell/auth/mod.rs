@@ -1,11 +1,11 @@
 //! Authentication: SASL mechanisms for both sides of a connection, and JAAS entries. No IO: the
 //! exchanges take and return tokens of bytes.
 
-pub mod client;
+pub(crate) mod client;
 #[cfg(feature = "gssapi")]
 pub mod gssapi;
 pub mod jaas;
-pub mod mechanisms;
+pub(crate) mod mechanisms;
 pub mod oauth;
 pub(crate) mod pkcs;
 mod plain;

@@ -7,7 +7,7 @@ pub(super) mod register_broker;
 pub mod register_controller;
 mod registration;
 pub(super) mod rejection_log;
-pub mod sessions;
+pub(crate) mod sessions;
 pub mod signs;
 #[cfg(test)]
 mod tests;

@@ -18,7 +18,7 @@ use crate::types::{ApiError, ErrorCode};
 
 /// The change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Operation {
+pub(crate) enum Operation {
     /// Replaces the value; `None` deletes it, as in Java.
     Set(Option<String>),
     /// Deletes the value.
@@ -31,7 +31,7 @@ pub enum Operation {
 
 /// The resource whose configuration changes.
 #[derive(Clone, Copy, Debug)]
-pub enum Subject<'a> {
+pub(crate) enum Subject<'a> {
     /// A resource that must exist.
     Known(&'a ConfigResource),
     /// A topic that the same request creates.
@@ -47,7 +47,7 @@ impl<'a> Subject<'a> {
 }
 
 /// Operations by key.
-pub type Operations = IndexMap<String, Operation>;
+pub(crate) type Operations = IndexMap<String, Operation>;
 
 /// Handles IncrementalAlterConfigs v0 and v1: each resource succeeds or fails as a whole. Loggers
 /// were handled before; see [`super::loggers`].

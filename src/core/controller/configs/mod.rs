@@ -11,7 +11,7 @@ mod client_metrics;
 pub mod describe;
 mod dynamic;
 mod group;
-pub mod incremental;
+pub(crate) mod incremental;
 pub(super) mod legacy;
 pub mod loggers;
 pub mod min_isr;

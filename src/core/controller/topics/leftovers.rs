@@ -26,7 +26,7 @@ pub(super) fn removals(image: &Image, topic: &str) -> impl Iterator<Item = Versi
 }
 
 /// Whether the record removes a setting of a topic that `image` lacks.
-pub fn is_removal(image: &Image, record: &Record) -> bool {
+pub(crate) fn is_removal(image: &Image, record: &Record) -> bool {
     matches!(record, Record::Config(setting)
         if setting.resource_type == configs::TOPIC
             && setting.value.is_none()

@@ -4,10 +4,10 @@ pub(super) mod create_partitions;
 pub(super) mod create_topics;
 pub(super) mod delete_topics;
 mod growth;
-pub mod leftovers;
-pub mod mutation_quota;
+pub(crate) mod leftovers;
+pub(crate) mod mutation_quota;
 pub(super) mod new_partitions;
-pub mod placement;
+pub(crate) mod placement;
 pub(super) mod protection;
 #[cfg(test)]
 mod tests;

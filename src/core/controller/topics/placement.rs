@@ -12,7 +12,7 @@ use crate::types::SplitMix;
 
 /// A broker that can get replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UsableBroker<'a> {
+pub(crate) struct UsableBroker<'a> {
     /// The node id.
     pub id: i32,
     /// The rack; brokers without one form a rack of their own.
@@ -26,7 +26,7 @@ pub struct UsableBroker<'a> {
 /// # Errors
 /// The message for `INVALID_REPLICATION_FACTOR` when `replicas` is not positive, no broker is
 /// unfenced, or there are fewer brokers than replicas.
-pub fn place(
+pub(crate) fn place(
     rng: &mut SplitMix,
     brokers: &[UsableBroker<'_>],
     partitions: usize,

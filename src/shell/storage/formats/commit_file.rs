@@ -22,8 +22,8 @@ pub const COMMIT_FILE: &str = "kraftd-commit";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommitMark {
     /// Counts writes; the slot with the higher number is newer.
-    pub(crate) sequence: u64,
-    pub(crate) cluster_id: String,
+    pub sequence: u64,
+    pub cluster_id: String,
     /// Everything below is committed.
     pub commit: OffsetAndEpoch,
 }

@@ -20,7 +20,7 @@ use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, atomic};
 
 /// Its name in the partition's directory.
-pub(crate) const VOTE_FILE: &str = "kraftd-vote";
+pub const VOTE_FILE: &str = "kraftd-vote";
 
 /// An empty file that shows that no other program has voted since. Java, and a kraftd that does not
 /// update `kraftd-vote`, delete files with such a name when they start.
@@ -60,7 +60,7 @@ pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
 
 /// The open file.
 #[derive(Debug)]
-pub(crate) struct VoteFile {
+pub struct VoteFile {
     path: PathBuf,
     file: File,
     identity: String,
@@ -69,7 +69,7 @@ pub(crate) struct VoteFile {
 
 impl VoteFile {
     /// Replaces the file durably.
-    pub(crate) fn create(dir: &Path, state: &QuorumState) -> Result<Self> {
+    pub fn create(dir: &Path, state: &QuorumState) -> Result<Self> {
         let path = dir.join(VOTE_FILE);
         let guard = dir.join(GUARD_FILE);
         let create_guard = || match fs::exists(&guard) {

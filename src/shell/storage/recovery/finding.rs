@@ -49,9 +49,9 @@ pub struct Finding {
     pub what: String,
     pub advice: String,
     /// The kind of error if a start refuses the directory because of this.
-    pub(crate) refusal: Option<FaultKind>,
+    pub refusal: Option<FaultKind>,
     /// The leader can replace what is damaged, so only a node without other voters refuses it.
-    pub(crate) is_repairable: bool,
+    pub is_repairable: bool,
 }
 
 impl Finding {
