@@ -11,8 +11,14 @@ REFERENCE := 4.4.0
 export KAFKA ?= $(REFERENCE)
 # `make test` compiles with clippy as the compiler, so that linting needs no pass of its own.
 LINTING := $(CURDIR)/target/clippy-rustc
-# The one optimised build of all long tests. It keeps the debug assertions and the libraries.
-OPTIMISING := RUSTC_WORKSPACE_WRAPPER= cargo --config profile.dev.package.kraftd.opt-level=2
+# Cargo with this level of optimisation for the project's own crates, and the debug assertions.
+at_level = env RUSTC_WORKSPACE_WRAPPER= cargo \
+  $(foreach crate,kraftd kraftd-core kraftd-diagnosis kraftd-shell,--config profile.dev.package.$(crate).opt-level=$(1))
+# The one optimised build of all long tests.
+OPTIMISING := $(call at_level,2)
+# The programs in protocol-tests/tasks.
+TASKS := target/tasks
+export MAKE
 
 .PHONY: help
 help:
@@ -33,22 +39,24 @@ demo: cargo java ## kraftd and real Kafka brokers with the status page: a failov
 .PHONY: check
 check: cargo ## type-check all targets
 	cargo check --all-targets
+	cargo check --test compat
+
+# The crate with the module that T begins with, as src/core/raft for T=raft::log.
+MODULE = $(firstword $(subst ::, ,$(T)))
+PART ?= $(if $(T),$(foreach part,core diagnosis shell,$(if $(wildcard src/$(part)/$(MODULE)),$(part))))
 
 .PHONY: unit
-unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
-	cargo test --lib -- $(T)
-
-# Too slow for every day; `make power` runs them, and fails if this filter selects nothing.
-SYNC_TESTS := power::syncs::
+unit: cargo ## only the unit tests: the fastest result after an edit (T=raft:: or PART=core|diagnosis|shell builds only that crate)
+	cargo test $(addprefix --package kraftd-,$(PART)) --lib -- $(T)
 
 .PHONY: quick
 quick: cargo ## unit tests, protocol-tests, a part of the model twins and 30 seeds of the simulation: no Java, no network (T=filter)
-	cargo test --lib --test protocol --test twins --example release-diff -- --test-threads=4 $(if $(T),$(T),--skip $(SYNC_TESTS))
-	$(if $(T)$(ALL_SEEDS_FOLLOW),,cargo test --test sim -- --seeds 30)
+	cargo test --lib --test protocol --test twins --example release-diff -- --test-threads=4 $(T)
+	$(if $(T)$(ALL_SEEDS_FOLLOW),,cargo test --test sim)
 
 .PHONY: test
 test test-all: export RUSTC_WORKSPACE_WRAPPER := $(LINTING)
-test: cargo java python $(LINTING) ## lint, quick, compat, sim-short and suite-quick: what CI runs (T=filter)
+test: cargo java python $(LINTING) $(TASKS) ## lint, quick, compat, sim-short and suite-quick: what CI runs (T=filter)
 	@$(MAKE) --no-print-directory -j2 building $(if $(T),compat-jars,suite-jars)
 	@$(MAKE) --no-print-directory -j2 running $(if $(T),,sim-short)
 
@@ -62,17 +70,19 @@ SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick o
   watched:COMPAT=full watched:KAFKA=3.9.2 slips:KAFKA=3.9.2 power-cuts power-cuts:CUTS=3:KAFKA=3.9.2
 
 .PHONY: test-all
-test-all: $(LINTING) ## make test, then each other test once; continues where it stopped (FRESH=1 starts anew)
-	@$(call in_turn,$(ALL))
+test-all: $(LINTING) $(TASKS) ## make test, then each other test once; continues where it stopped (FRESH=1 starts anew)
+	+@$(TASKS) in-turn $@ $(ALL)
 
 .PHONY: soak
-soak: ## the long durations and counts, and Kafka 3.9; takes hours, and continues like test-all
-	@$(call in_turn,$(SOAK))
+soak: $(TASKS) ## the long durations and counts, and Kafka 3.9; takes hours, and continues like test-all
+	+@$(TASKS) in-turn $@ $(SOAK)
 
 .PHONY: fix
 fix: cargo ## apply clippy's suggestions and rustfmt
 	cargo clippy --fix --allow-dirty --allow-staged --all-targets
-	cargo fmt
+	cargo clippy --fix --allow-dirty --allow-staged --test compat
+	cargo fmt --all
+	rustfmt --edition 2024 $(WITHOUT_CARGO)
 
 .PHONY: golden
 golden: cargo ## rewrite the scripted traces, tables and recorded outputs; review them with `git diff`
@@ -83,16 +93,11 @@ golden: cargo ## rewrite the scripted traces, tables and recorded outputs; revie
 .PHONY: lint
 lint: lint-rest ## format and clippy
 	cargo clippy --all-targets -- -D warnings
-
-OWN_TARGETS := $(addprefix agreement::,brokers cures rolling) sick::chaos sick::scenes twins:: outages:: watched:: power_cuts:: slips::table log_ends::bench $(addprefix failures::,drills crashes undo access unseen disks settings)
-# Only the full form has time for these; other tests of the short form cover most of their behaviour.
-REPEATED := $(if $(COMPAT)$(T),,secure::mistakes wait_outlasts quorum::rolling log_ends::files state_matches_metadata_shell state_at_offset_matches_java \
-  commands_answer_with_what scripted_restarts quorum::takeover files::snapshots \
-  rejoins_kraftd_voters each_kind_leads_on_sasl controller_joins_kraftd_voters brokers::ladder)
+	cargo clippy --test compat -- -D warnings
 
 .PHONY: compat
 compat: cargo space compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
-	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(addprefix --skip ,$(OWN_TARGETS) $(REPEATED)) $(T)
+	cargo test --no-fail-fast --test compat $(if $(COMPAT)$(T),--test compat-long) -- --test-threads=$(COMPAT_THREADS) $(T)
 
 # `make test` runs it in the time that the other tests leave while they wait.
 .PHONY: sim-short
@@ -117,24 +122,24 @@ model-twins: cargo ## all scenes of up to STEPS=5 failures of model brokers, und
 
 .PHONY: agreement
 agreement: cargo java ## whether Kafka's image classes and real brokers end up with the controller's metadata (T=images SEED=1 SEEDS=20 COUNT=2000 KAFKA=3.9.2 PREVIOUS=older binary)
-	SEEDS=$(or $(SEEDS),20) cargo test --test compat -- --test-threads=1 --nocapture agreement::$(T)
+	SEEDS=$(or $(SEEDS),20) cargo test --no-fail-fast --test compat --test compat-suites -- --test-threads=1 --nocapture agreement::$(T)
 
 .PHONY: twins
 twins: cargo java $(if $(T),,quorum-twins) ## quorum-twins, then failures and everyday operations of Java brokers, under both controllers (T=part of a name)
-	cargo test --test compat -- --test-threads=1 --nocapture --skip mistakes::twins twins::$(T)
+	cargo test --test compat-suites -- --test-threads=1 --nocapture twins::$(T)
 
 .PHONY: quorum-twins
 quorum-twins: cargo java ## mistakes on a voter and in the files, beside Java's recorded outcomes, and their remedies (SCENES="parts of names" KAFKA=3.9.2 JOBS=6)
 	@unshare --map-root-user --net ip link add switch type bridge 2>/dev/null \
 	  || { echo "This target needs Linux with user namespaces, 'unshare' and iproute2." >&2; exit 1; }
 	compat/classes.sh $(KAFKA)
-	cargo test --test compat --no-run
+	cargo test --test compat-suites --no-run
 	unshare --map-root-user --mount sh -ec 'mount --bind compat/mistakes/hosts.txt /etc/hosts; \
-	  cargo test --test compat -- --nocapture mistakes::twins'
+	  cargo test --test compat-suites -- --nocapture mistakes::table'
 
 .PHONY: sim-fixed
 sim-fixed: cargo ## the simulation: 240 seeds and each script twice, which must show every expected event (HASHES=1)
-	$(FAST_SIM) $(if $(HASHES),--hashes)
+	$(FAST_SIM) --fixed $(if $(HASHES),--hashes)
 
 .PHONY: sim
 sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed; the trace of SEED=n or SCRIPT=n (0: list)
@@ -144,47 +149,12 @@ sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed
 
 .PHONY: power
 power: cargo ## storage with a power cut at every call of 30 random lives, and of each recovery; then without each sync
-	cargo test --test protocol -- $(SYNC_TESTS) | awk '1; /^running 0 tests/ { exit 1 }'
-	POWER=0..30 cargo test --test protocol -- --nocapture any_cut
-
-# The bugs that change the records of an election, and logs of Java with such elections.
-ELECTION_BUGS := 10 11 47 51 52 61
-REHEARSED := $(addprefix fixtures/$(REFERENCE)/,full/dynamic-killed answers/elections.log answers/disks.log)
-
-# The patch puts each bug behind a switch, so one build serves all. That build shares the libraries,
-# and its own level of optimisation keeps its files apart from those of the other builds.
-PLANTING := cd target/planted && RUSTC_WORKSPACE_WRAPPER= CARGO_TARGET_DIR=$(or $(CARGO_TARGET_DIR),..) \
-  cargo --config profile.dev.package.kraftd.opt-level=1
-BUGS ?= $(shell grep -oE 'bug.[0-9]+' protocol-tests/sim/planted.patch | tr -cd '0-9\n' | sort -nu)
+	cargo test --test protocol-long
+	POWER=0..30 cargo test --test protocol-long -- --nocapture any_cut
 
 .PHONY: planted
-planted: cargo planted-programs ## the seeds of sim-fixed must find each bug in protocol-tests/sim/planted.patch (BUGS="n m")
-	@PLANTED=0 target/planted/sim --first | tail -1 | sed 's/^/no bug: /'
-	@differences() { for log in $(REHEARSED); do \
-	  PLANTED=$$1 target/planted/kraftd rehearse --json $$log || (($$? == 2)); \
-	done | grep -oE '"different":[0-9]+' | paste -s; }; \
-	missed=; without=$$(differences 0); echo "no bug: $$without"; \
-	for bug in $(filter $(BUGS),$(ELECTION_BUGS)); do \
-	  with=$$(differences $$bug); echo "bug $$bug: $$with"; \
-	  [[ $$with != "$$without" ]] || missed+=" $$bug (by the rehearsal)"; \
-	done; \
-	for bug in $(BUGS); do \
-	  known=$$(sed -nE "/^. $$bug /{s/.* ([0-9]+) of script ([0-9]+) .$$/--script \2 --from \1 --seeds 1/p; \
-	    s/.* script ([0-9]+) .$$/--script \1 --seeds 30/p; s/.* ([0-9]+) .$$/--from \1 --seeds 1/p}" \
-	    protocol-tests/sim/BUGS.md); \
-	  (export PLANTED=$$bug; target/planted/sim --first $$known && target/planted/sim --first) &>target/planted/output || true; \
-	  grep -m1 -oE 'SEED=[0-9]+( SCRIPT=[0-9]+)? fails:( law broken: [a-z_:]+)?' target/planted/output \
-	    | sed "s/^/bug $$bug: /" || missed+=" $$bug"; \
-	done; \
-	[[ -z $$missed ]] || { echo "These bugs are not found:$$missed" >&2; exit 1; }
-
-.PHONY: planted-programs
-planted-programs: cargo
-	rm -rf target/planted && mkdir -p target/planted/compat
-	cp -R Cargo.* src protocol-tests packaging target/planted && cp -R compat/{main.rs,bench,kerberos,release} target/planted/compat
-	patch --quiet -d target/planted -p1 <protocol-tests/sim/planted.patch
-	$(PLANTING) test --no-run --test sim --message-format json-render-diagnostics \
-	  | sed -nE 's/.*"executable":"([^"]+)".*/\1/p' | while read -r it; do cp "$$it" .; done && mv sim-* sim
+planted: cargo $(TASKS) ## the tests must find each bug in protocol-tests/sim/planted.patch (BUGS="n m")
+	@PLANTING="$(call at_level,1)" $(TASKS) planted $(BUGS)
 
 .PHONY: observer
 observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=full adds 3.9); the slow way to switch, 30 minutes
@@ -201,40 +171,40 @@ chaos: cargo java preload ## voters and Java brokers on sick machines, in random
 	@command -v openssl >/dev/null || { echo "This target needs OpenSSL: 'openssl' is not in PATH." >&2; exit 1; }
 	rm -rf target/chaos && mkdir -p target/chaos
 	CHAOS_TIME=$(or $(TIME),900) CHAOS_SEED=$(SEED) CHAOS_JAVA=$(JAVA_VOTER) COMPAT_LOGS=$(CURDIR)/target/chaos \
-	  cargo test --test compat -- --nocapture sick::chaos
+	  cargo test --test compat-suites -- --nocapture sick::chaos
 
 .PHONY: drills
 drills: cargo java preload ## advice followed with Java brokers; true and false signs of crashes (KILLS=200 KAFKA=3.9.2 COMPAT_CONTROLLER=java)
-	COMPAT=full KILLS=$(or $(KILLS),200) cargo test --test compat -- --test-threads=1 --nocapture failures::drills \
+	COMPAT=full KILLS=$(or $(KILLS),200) cargo test --test compat-suites -- --test-threads=1 --nocapture failures::drills \
 	  $(if $(COMPAT_CONTROLLER),,$(addprefix failures::,undo access settings disks unseen) looks_like_a_crash)
 
 .PHONY: outages
 outages: cargo java preload ## sick Java brokers: failover, advice and false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names" BURNERS=n)
 	rm -rf target/outages && mkdir -p target/outages
-	COMPAT_LOGS=$(CURDIR)/target/outages cargo test --test compat -- --test-threads=2 --nocapture \
+	COMPAT_LOGS=$(CURDIR)/target/outages cargo test --test compat-suites -- --test-threads=2 --nocapture \
 	  outages::cures outages::false_alarms | awk '1; /, load / { n++ } END { if (!n) { print "No scene has passed."; exit 1 } }'
 
 .PHONY: watched
 watched: cargo java preload ## full disks, slow brokers, floods and mistakes: named, remedied, and no false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names")
 	@unshare --map-root-user --mount true 2>/dev/null \
 	  || { echo "This target needs Linux with user namespaces, and 'unshare'." >&2; exit 1; }
-	cargo test --test compat --no-run
-	unshare --map-root-user --mount cargo test --test compat -- --test-threads=2 --nocapture watched:: \
+	cargo test --test compat-suites --no-run
+	unshare --map-root-user --mount cargo test --test compat-suites -- --test-threads=2 --nocapture watched:: \
 	  | awk '1; /, load / { n++ } END { if (!n) { print "No scene has passed."; exit 1 } }'
 
 .PHONY: slips
 slips: cargo java ## the guide's procedures with one step skipped, repeated or half done (SCENES="parts of names" KAFKA=3.9.2 JOBS=3)
-	cargo test --test compat -- --nocapture slips::table
+	cargo test --test compat-suites -- --nocapture slips::table
 
 .PHONY: power-cuts
 power-cuts: cargo java ## power cuts of a secured cluster, and the guide for hanging transactions (CUTS=10 BURNERS=2 KAFKA=3.9.2 T=series COMPAT_CONTROLLER=java)
 	rm -rf target/power-cuts && mkdir -p target/power-cuts
 	CUTS=$(or $(CUTS),10) BURNERS=$(or $(BURNERS),2) COMPAT_LOGS=$(CURDIR)/target/power-cuts \
-	  cargo test --test compat -- --test-threads=1 --nocapture power_cuts::$(T)
+	  cargo test --test compat-suites -- --test-threads=1 --nocapture power_cuts::$(T)
 
 .PHONY: bench-sick
 bench-sick: cargo java preload ## the time to the next write with a hung disk, slow disks and a slow link, beside Java (ROUNDS=3 T=part of a name)
-	SICK_ROUNDS=$(ROUNDS) SICK_SCENE="$(T)" cargo test --test compat -- --nocapture sick::scenes
+	SICK_ROUNDS=$(ROUNDS) SCENES="$(T)" cargo test --test compat-benchmarks -- --nocapture sick::scenes
 
 .PHONY: diff-java
 diff-java: cargo java ## random requests to Java's controller and kraftd, responses and records compared (SEED=n COUNT=5000)
@@ -309,14 +279,14 @@ package: cargo python ## static binary, Debian package and container image in ta
 .PHONY: bench
 bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins handshakes http pages answers", "crash", "outages" or "elections", SCALE=partitions)
 ifeq ($(WHAT),crash)
-	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") KILLS=$(KILLS) SCENES="$(SCENES)" cargo test --test compat -- --nocapture crashes::bench
+	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") KILLS=$(KILLS) SCENES="$(SCENES)" cargo test --test compat-benchmarks -- --nocapture crashes::bench
 else ifeq ($(WHAT),outages)
 	@$(MAKE) --no-print-directory preload
 	$(if $(KRAFTD),,cargo build --release --bin kraftd)
-	COMPAT_KRAFTD="$(or $(KRAFTD),target/release/kraftd)" cargo test --test compat -- --nocapture outages::bench
+	COMPAT_KRAFTD="$(or $(KRAFTD),target/release/kraftd)" cargo test --test compat-benchmarks -- --nocapture outages::bench
 else ifeq ($(WHAT),elections)
 	$(if $(KRAFTD),,cargo build --release --bin kraftd)
-	KRAFTD="$(or $(KRAFTD),target/release/kraftd)" SCALE=$(SCALE) cargo test --test compat -- \
+	KRAFTD="$(or $(KRAFTD),target/release/kraftd)" SCALE=$(SCALE) cargo test --test compat-benchmarks -- \
 	  --test-threads=1 --nocapture log_ends::bench::$(T)
 else
 	cargo build --release --bin kraftd --example generate
@@ -327,7 +297,7 @@ endif
 steps: cargo ## the longest step of the core for each event of a large cluster (SCALE=1000000)
 	cargo run --release --example steps -- $(or $(SCALE),1000000)
 
-# Cargo calls the wrapper only for this package, so the dependencies of the debug build serve as they are.
+# Cargo calls the wrapper only for the own crates, so the dependencies of the debug build serve as they are.
 FUZZ_FLAGS := --cfg fuzzing -Cpasses=sancov-module \
   $(addprefix -Cllvm-args=-sanitizer-coverage-,level=3 inline-8bit-counters pc-table trace-compares)
 
@@ -340,38 +310,9 @@ fuzz: cargo ## libFuzzer on one parser, with seeds from fixtures/ (T=certificate
 	name=$(or $(T),certificates); FUZZ=$$name CORPUS=target/fuzz/$$name target/fuzz/fuzzer target/fuzz/$$name \
 	  -max_total_time=$(or $(SECS),60) -timeout=10 -artifact_prefix=target/fuzz/$$name-
 
-# cargo-mutants has no seed, so `--iterate` skips all but the next mutants of a shuffled list, until
-# COUNT of them have compiled. A timeout counts as caught. `tidy` would catch the length of a line.
-MUTANTS := $(CURDIR)/target/mutants
-MUTATE := cargo mutants $(foreach module,raft node controller image,--file 'src/$(module)/**')
-MUTANT_TESTS := ulimit -v 8000000; case $$0 in */deps/sim-*) exec $$0 --seeds 40;; \
-  *) exec $$0 --skip tidy::;; esac
-
 .PHONY: mutants
-mutants: cargo cargo-mutants python ## the share of random mutants that tests without Java catch; takes hours (COUNT=150 SEED=n)
-	@rm -rf $(MUTANTS)/{tree,*.txt}; mkdir -p $(MUTANTS)/{tree/.cargo,mutants.out}
-	@tar -c --exclude=target --exclude=jars --exclude=./data --exclude=.git . | tar -xm -C $(MUTANTS)/tree
-	@printf '%s\n' '[target."cfg(all())"]' 'runner = ["bash", "-c", "$(MUTANT_TESTS)"]' \
-	  >$(MUTANTS)/tree/.cargo/config.toml
-	@cd $(MUTANTS); seed=$(or $(SEED),$$RANDOM); echo "make mutants: SEED=$$seed"; drawn=0; \
-	export CARGO_TARGET_DIR=$(MUTANTS)/build; touch {caught,missed,timeout,unviable}.txt; \
-	$(MUTATE) --dir tree --list | python3 -c "import random, sys; names = sorted(sys.stdin); \
-	  random.Random($$seed).shuffle(names); sys.stdout.writelines(names)" >all.txt; \
-	while more=$$(($(or $(COUNT),150) - $$(cat {caught,missed,timeout}.txt | wc -l))); \
-	  ((more > 0 && drawn < $$(wc -l <all.txt))); do \
-	  rm -f mutants.out/*.txt; \
-	  sed "$$((drawn + 1)),$$((drawn + more))d" all.txt >mutants.out/previously_caught.txt; \
-	  $(MUTATE) --dir tree --in-place --output . --iterate --timeout-multiplier 3 \
-	    -C--lib -C--test=protocol -C--test=sim || [[ $$? == [23] ]]; \
-	  for it in {caught,missed,timeout,unviable}.txt; do cat mutants.out/$$it >>$$it; done; \
-	  drawn=$$((drawn + more)); \
-	done
-	@cd $(MUTANTS); awk '{ n[FILENAME]++ } END { hit = n["caught.txt"] + n["timeout.txt"]; \
-	  share = hit ? 100 * hit / (hit + n["missed.txt"]) : 0; \
-	  printf "%d caught, %d timeouts, %d missed (target/mutants/missed.txt), %d unviable: %.1f %%\n", \
-	    n["caught.txt"], n["timeout.txt"], n["missed.txt"], n["unviable.txt"], share; \
-	  if (share < 85) { print "The tests must catch at least 85 %."; exit 1 } }' \
-	  {caught,missed,timeout,unviable}.txt
+mutants: cargo cargo-mutants $(TASKS) ## the share of random mutants that tests without Java catch; takes hours (COUNT=150 SEED=n)
+	@$(TASKS) mutants $(or $(COUNT),150) $(SEED)
 
 .PHONY: fixtures
 fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|mistakes|manifest)
@@ -383,14 +324,11 @@ release-diff: cargo java ## the schemas, keys and levels in which a Kafka releas
 	cargo run --example release-diff -- $(REFERENCE) $(KAFKA)
 
 # The two halves of `make test`. Each has a job beside it, so that no core is idle.
-stages = for stage in $(1); do \
-  SECONDS=0; $(MAKE) --no-print-directory -j1 $$stage; echo "make test: $$stage took $$SECONDS s"; done
-
 .PHONY: building running
-building:
-	@$(call stages,lint-rest test-programs)
-running:
-	@$(call stages,'quick ALL_SEEDS_FOLLOW=1' compat $(if $(T),,suite-quick))
+building: $(TASKS)
+	+@$(TASKS) stages lint-rest test-programs
+running: $(TASKS)
+	+@$(TASKS) stages quick:ALL_SEEDS_FOLLOW=1 compat $(if $(T),,suite-quick)
 
 .PHONY: compat-jars
 compat-jars: java
@@ -401,19 +339,25 @@ compat-jars: java
 suite-jars: compat-jars python
 	compat/kafka-suite/run-suite --prepare
 
-# All test programs in one build, which keeps every core busy. It includes the debug binary, which
+# CI's test programs in one build, which keeps every core busy. It includes the debug binary, which
 # `cargo build` would compile again: the dependencies of tests change the features of libraries.
 .PHONY: test-programs
 test-programs: cargo
-	cargo test --no-run --all-targets
+	cargo test --no-run --lib --examples $(addprefix --test ,protocol sim twins compat)
 
 $(LINTING):
 	@mkdir -p target && printf '#!/bin/sh\nexec clippy-driver "$$@" -D warnings\n' >$@ && chmod +x $@
 
+$(TASKS): $(wildcard protocol-tests/tasks/*.rs) | cargo
+	@mkdir -p target && rustc --edition 2024 -o $@ protocol-tests/tasks/main.rs
+
+WITHOUT_CARGO := compat/preload/lib.rs protocol-tests/tasks/main.rs
+
 .PHONY: lint-rest
 lint-rest: cargo
-	cargo fmt --check
-	rustfmt --check --edition 2024 compat/preload/lib.rs
+	cargo fmt --all --check
+	rustfmt --check --edition 2024 $(WITHOUT_CARGO)
+	clippy-driver --edition 2024 --emit metadata --out-dir target -D warnings protocol-tests/tasks/main.rs
 	clippy-driver --edition 2024 --crate-type cdylib --emit metadata --out-dir target -D warnings compat/preload/lib.rs
 
 # The copies stay optimised when the next debug build replaces the originals.
@@ -422,15 +366,6 @@ optimised: cargo
 	$(OPTIMISING) build --bin kraftd --example generate
 	mkdir -p target/optimised/examples
 	cp -f target/debug/kraftd target/optimised && cp -f target/debug/examples/generate target/optimised/examples
-
-# Runs each target that has not passed yet, and prints a table. The results stay until all have passed.
-in_turn = results=target/$@; $(if $(FRESH),rm -rf $$results;) mkdir -p $$results; \
-  commit=$$(git describe --always --dirty 2>/dev/null || true); \
-  for it in $(1); do grep -qsw passed $$results/$$it && continue; \
-    SECONDS=0; $(MAKE) --no-print-directory $${it//:/ } && result=passed || result=FAILED; \
-    printf '%-32s %s %5d s  %s\n' "$${it//:/ }" $$result $$SECONDS "$$commit" >$$results/$$it; \
-  done; \
-  echo; cat $(addprefix $$results/,$(1)); ! grep -qw FAILED $(addprefix $$results/,$(1)) && rm -r $$results
 
 .PHONY: long-sim
 long-sim: cargo

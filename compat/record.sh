@@ -116,7 +116,7 @@ if [ "$what" = all ] || [ "$what" = secure ]; then
 fi
 
 if [ "$what" = all ] || [ "$what" = log-ends ]; then
-  COMPAT=full LOG_ENDS=record cargo test --test compat -- log_ends::files
+  COMPAT=full LOG_ENDS=record cargo test --test compat-long -- log_ends::files
 fi
 
 if [ "$what" = all ] || [ "$what" = mistakes ]; then

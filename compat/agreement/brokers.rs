@@ -91,7 +91,7 @@ fn is_listed(disagreement: &Disagreement) -> bool {
     disagreement.subject == Subject::User && disagreement.at_broker.is_none()
 }
 
-#[test]
+#[runs::in_own_target]
 fn brokers_agree_with_kraftd_and_keep_all_messages() {
     let (mut found, lost) = play(Kind::Kraftd);
     found.retain(|disagreement| !is_listed(disagreement));
@@ -99,7 +99,7 @@ fn brokers_agree_with_kraftd_and_keep_all_messages() {
 }
 
 /// Shows that the judge can fail, and that kraftd's further records are still needed.
-#[test]
+#[runs::in_own_target]
 fn brokers_inherit_settings_under_java() {
     let (found, _) = play(Kind::Java(release()));
     assert!(found.iter().any(|one| one.subject == Subject::TopicSetting));

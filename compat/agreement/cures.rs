@@ -56,7 +56,7 @@ fn until_found(site: &Site, topics: &[&str]) {
     });
 }
 
-#[test]
+#[runs::in_own_target]
 fn guide_finds_and_removes_an_inherited_setting() {
     let mut site = Site::start(&[Kind::Java(release())], &[BROKER]);
     let mut java = site.controller();
@@ -98,7 +98,7 @@ fn guide_finds_and_removes_an_inherited_setting() {
 }
 
 /// KAFKA-20890
-#[test]
+#[runs::in_own_target]
 fn step_back_restores_the_cluster_wide_settings() {
     let mut site = Site::start(&[Kind::under_test()], &[BROKER]);
     let (threads, (other, _)) = ("num.replica.fetchers", BROKER_KEYS[0]);
@@ -117,7 +117,7 @@ fn step_back_restores_the_cluster_wide_settings() {
     set(&mut site, threads, "2");
 }
 
-#[test]
+#[runs::in_own_target]
 fn restart_reports_the_disk_of_a_replica_that_java_has_added() {
     let both = [12, BROKER];
     let mut site = Site::start(&[Kind::Java(release())], &both);
@@ -138,7 +138,7 @@ fn restart_reports_the_disk_of_a_replica_that_java_has_added() {
     });
 }
 
-#[test]
+#[runs::in_own_target]
 fn change_of_min_isr_keeps_an_offline_partition_offline() {
     for kind in [Kind::Java(release()), Kind::Kraftd] {
         let (mut site, topic) = (

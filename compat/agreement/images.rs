@@ -155,7 +155,7 @@ fn judge(seed: u64, release: Release, missing: &mut BTreeSet<String>) -> Vec<Str
     reports.collect()
 }
 
-#[test]
+#[runs::in_ci]
 fn image_does_not_depend_on_the_grouping_of_batches() {
     let (first, mut reports) = (number("SEED", 1), Vec::new());
     for release in [OLDEST, "4.4.0"] {

@@ -126,7 +126,7 @@ impl Roll {
     }
 }
 
-#[test]
+#[runs::in_own_target]
 fn deletions_survive_an_upgrade_and_the_way_back() {
     let voters = [Kind::Java(release()); 3];
     let mut roll = Roll {

@@ -26,7 +26,7 @@ const OLD_BROKER_MAX: u16 = 21;
 /// directories, and the newest.
 const TAKEOVER_LEVELS: [u16; 3] = [7, 17, 33];
 
-#[test]
+#[runs::in_long_form]
 fn cluster_upgraded_level_by_level_with_java_takeovers() {
     let kind = Kind::under_test();
     let setup = Setup::static_quorum();

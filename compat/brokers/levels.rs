@@ -153,19 +153,19 @@ fn sort(value: &mut Value) {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn responses_and_records_match_java_at_every_level() {
     compare(OUTCOMES, LEVELS.collect());
 }
 
-#[test]
+#[runs::in_ci]
 fn expired_brokers_return_like_with_java() {
     // Without and with eligible leader replicas in records, and with the feature enabled.
     compare(SESSIONS, rows(&[33], &[22, 25]));
 }
 
 /// kraftd follows Java 3.9 here, and the recording is of Java 4.4.
-#[test]
+#[runs::in_ci]
 fn expired_brokers_return_like_with_java_except_for_quick_restarts_before_4_0() {
     let differences = differences(SESSIONS, 7, &mut Driver::start()).join("\n");
     let [case, java, kraftd] = differences.lines().collect::<Vec<_>>()[..] else {
@@ -179,12 +179,12 @@ fn expired_brokers_return_like_with_java_except_for_quick_restarts_before_4_0() 
     assert!(kraftd.contains(r#""errorCode":0,"#), "{kraftd}");
 }
 
-#[test]
+#[runs::in_ci]
 fn records_after_elr_downgrade_match_java() {
     compare(DOWNGRADE, LEVELS_OF_DOWNGRADE.to_vec());
 }
 
-#[test]
+#[runs::in_ci]
 fn directories_match_java_except_where_java_elects_an_offline_replica() {
     let mut driver = Driver::start();
     // Without and with eligible leader replicas.

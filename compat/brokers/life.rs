@@ -6,7 +6,7 @@ use crate::harness::{Driver, Kind, Release, SHUTDOWN_GRANTED, Setup, is_full, ro
 
 const RECORDS: usize = 10_000;
 
-#[test]
+#[runs::in_ci]
 fn broker_works_through_restarts() {
     let old = ("3.9.2", &["--release-version", "3.9"][..]);
     for (release, format) in rows(&[("4.4.0", &[][..])], &[old]) {

@@ -249,7 +249,7 @@ impl Site {
     }
 }
 
-#[test]
+#[runs::in_long_form]
 fn commands_answer_with_what_the_brokers_tell() {
     let mut site = Site::start();
     let (one, pairs) = (

@@ -8,7 +8,7 @@ use crate::harness::{
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
-#[test]
+#[runs::in_ci]
 fn readme_commands_read_the_recorded_directory() {
     let mut lines = include_str!("../../README.md").lines();
     let dir = lines.find_map(|line| line.strip_prefix("D=")?.split(' ').next());
@@ -23,7 +23,7 @@ fn readme_commands_read_the_recorded_directory() {
     assert_eq!(Vec::from_iter(codes), [0, 2, 0].map(Some));
 }
 
-#[test]
+#[runs::in_ci]
 fn make_run_works_with_each_invited_release() {
     for release in rows(&[OLDEST], &["4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"]) {
         let (dir, broker_port) = (tempfile::tempdir().expect("a directory"), free_port());

@@ -210,14 +210,14 @@ fn read_shortened_log(kind: Kind) {
     });
 }
 
-#[test]
+#[runs::in_ci]
 fn undo_restores_what_was_changed_two_snapshots_ago() {
     for (release, is_static) in rows(&[("4.4.0", false)], &[("3.9.2", true)]) {
         undo(release, is_static);
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn starts_with_the_oldest_snapshot_of_the_leader() {
     for kind in rows(&[Kind::Java("4.4.0")], &[Kind::Kraftd]) {
         read_shortened_log(kind);

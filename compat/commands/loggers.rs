@@ -79,7 +79,7 @@ impl World {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn log_level_changed_at_runtime() {
     let mut world = World::new();
     world.alter_broker();
@@ -111,7 +111,7 @@ fn log_level_changed_at_runtime() {
     assert_eq!(world.level("root"), "INFO");
 }
 
-#[test]
+#[runs::in_ci]
 fn levels_of_root_and_modules_changed_by_name() {
     let mut world = World::new();
     if world.kind != Kind::Kraftd {
@@ -153,7 +153,7 @@ fn levels_of_root_and_modules_changed_by_name() {
     assert_eq!(ended(&world), before);
 }
 
-#[test]
+#[runs::in_ci]
 fn connection_limit_of_0_ignored_with_a_warning() {
     let mut world = World::new();
     let all = ["--entity-type", "brokers", "--entity-default", "--alter"];

@@ -312,7 +312,7 @@ fn observe_java(release: Release, voters: Voters) {
     );
 }
 
-#[test]
+#[runs::in_ci]
 fn follows_quorum_of_java() {
     let old = ("3.9.2", Voters::Static);
     for (release, voters) in rows(&[("4.4.0", Voters::Dynamic)], &[old]) {
@@ -321,7 +321,7 @@ fn follows_quorum_of_java() {
 }
 
 /// The files are those that Java's clients and controllers use in the other scenarios.
-#[test]
+#[runs::in_ci]
 fn logs_in_with_the_file_of_a_client_or_a_controller() {
     for protocol in [Protocol::Plain, Protocol::Scram, Protocol::OAuth] {
         let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd], &[]).secured(protocol);

@@ -55,7 +55,7 @@ fn has_three_views(report: &Value) -> bool {
     report["clusterId"] == CLUSTER_ID && agree.count() == 3
 }
 
-#[test]
+#[runs::in_ci]
 fn java_voters_are_read_with_and_without_a_leader() {
     let kinds = [Kind::Java("4.4.0"), Kind::Java("3.9.2"), Kind::Kraftd];
     let mut quorum = Quorum::new(Voters::Static, &kinds, &[]);
@@ -80,7 +80,7 @@ fn java_voters_are_read_with_and_without_a_leader() {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn watch_names_missing_voters_after_its_bootstrap_node_stopped() {
     let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &[]);
     quorum.start_all(&[]);
@@ -119,7 +119,7 @@ fn repair(quorum: &Quorum, driver: &mut Driver, report: &Value) {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn printed_commands_repair_a_wiped_voter_and_a_ghost() {
     let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &[]);
     let mut driver = Driver::start();
@@ -148,7 +148,7 @@ fn printed_commands_repair_a_wiped_voter_and_a_ghost() {
     until_report(&mut first, &[], has_three_views);
 }
 
-#[test]
+#[runs::in_ci]
 fn secure_quorum_needs_a_login_with_permissions() {
     let quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &[]);
     let mut quorum = quorum.secured(Protocol::Scram);
@@ -169,7 +169,7 @@ fn secure_quorum_needs_a_login_with_permissions() {
     assert!(ended.out.contains("in --command-config"), "{ended:?}");
 }
 
-#[test]
+#[runs::in_ci]
 fn silent_address_ends_with_exit_code_3() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();

@@ -184,7 +184,7 @@ fn play(kinds: [Kind; 3]) -> Vec<String> {
     transcript.lines
 }
 
-#[test]
+#[runs::in_ci]
 fn tools_print_the_same_as_with_java_controllers() {
     let (java, kraftd) = (play([JAVA; 3]), Kind::under_test());
     let long = [[kraftd, JAVA, JAVA], [JAVA, kraftd, kraftd]];
@@ -231,12 +231,12 @@ fn joins(voters: Kind, newcomer: Kind) {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn kraftd_joins_java_voters_and_again_after_disk_loss() {
     joins(JAVA, Kind::under_test());
 }
 
-#[test]
+#[runs::in_long_form]
 fn controller_joins_kraftd_voters_and_again_after_disk_loss() {
     for newcomer in rows(&[JAVA], &[Kind::under_test()]) {
         joins(Kind::under_test(), newcomer);
@@ -244,7 +244,7 @@ fn controller_joins_kraftd_voters_and_again_after_disk_loss() {
 }
 
 /// Java accepts both requests. The broker would be one of two voters, and no election could end.
-#[test]
+#[runs::in_ci]
 fn broker_is_rejected_as_a_voter() {
     let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd], &[]);
     quorum.start_all(&[]);

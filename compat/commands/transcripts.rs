@@ -33,7 +33,7 @@ fn class(tool: &str) -> String {
     format!("org.apache.kafka.tools.{name}")
 }
 
-#[test]
+#[runs::in_ci]
 fn tools_print_the_same_as_with_java() {
     // Without an authorizer, the ACL tool fails.
     let acls = ACLS.lines().take(7);
@@ -41,7 +41,7 @@ fn tools_print_the_same_as_with_java() {
     compare(commands, &[]);
 }
 
-#[test]
+#[runs::in_ci]
 fn acl_tool_prints_the_same_as_with_java() {
     compare(ACLS.lines(), &AUTHORIZER);
 }

@@ -344,7 +344,7 @@ mod tests {
 
     use super::*;
 
-    #[test]
+    #[runs::in_ci]
     fn ids_paired_when_first_seen() {
         let mut bindings = Bindings::default();
         let (a, b) = (Uuid::from_u128(0xA), Uuid::from_u128(0xB));
@@ -360,7 +360,7 @@ mod tests {
         assert!(bindings.differences(&text(a), &text(b)).is_empty());
     }
 
-    #[test]
+    #[runs::in_ci]
     fn epochs_paired_and_replaced_in_texts() {
         let mut bindings = Bindings::default();
         let response = |epoch| json!({"broker_epoch": epoch});
@@ -375,7 +375,7 @@ mod tests {
         assert_eq!(bindings.text("directory a09b"), "directory a09b");
     }
 
-    #[test]
+    #[runs::in_ci]
     fn order_ignored_only_for_lists_of_structures() {
         let mut bindings = Bindings::default();
         let (java, kraftd) = (

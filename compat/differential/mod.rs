@@ -60,7 +60,7 @@ fn run(seed: u64, count: usize, allowed: &mut Allowed) -> Outcome {
     outcome
 }
 
-#[test]
+#[runs::in_ci]
 fn random_requests_have_the_same_results_as_in_java() {
     let mut allowed = Allowed::random();
     let chosen = number("DIFF_SEED");
@@ -89,7 +89,7 @@ fn random_requests_have_the_same_results_as_in_java() {
 }
 
 /// Only with a chosen seed, as in `make diff-java`.
-#[test]
+#[runs::in_ci]
 fn random_requests_with_default_settings_differ_only_from_a_listed_exception_on() {
     if let Some((seed, count)) = number("DIFF_SEED").zip(number("DIFF_COUNT")) {
         let outcome = Run::with_defaults(seed).go(count as usize, &mut Allowed::random());
@@ -102,7 +102,7 @@ fn random_requests_with_default_settings_differ_only_from_a_listed_exception_on(
 }
 
 /// Both share one pair of controllers, which saves a start of Java.
-#[test]
+#[runs::in_ci]
 fn scripted_reassignments_and_unusual_values_have_the_same_results_as_in_java() {
     let mut run = Run::start(5);
     scripts::reassignments(&mut run);
@@ -116,7 +116,7 @@ fn scripted_reassignments_and_unusual_values_have_the_same_results_as_in_java() 
 }
 
 /// Only in the long form: it needs controllers of its own, whose sessions expire.
-#[test]
+#[runs::in_long_form]
 fn scripted_restarts_have_the_same_results_as_in_java() {
     scripts::restarts(&mut Run::with_session_timeout(5, scripts::SESSION));
 }

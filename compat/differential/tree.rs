@@ -150,7 +150,7 @@ impl Reader<'_> {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn debug_text_of_all_kinds_parsed() {
     use bytes::Bytes;
     #[derive(Debug)]

@@ -141,7 +141,7 @@ fn row(line: &str) -> Option<Row> {
     Some((offset, kind, version, value["data"].take()))
 }
 
-#[test]
+#[runs::in_ci]
 fn dump_matches_dump_tool_of_each_release() {
     let (mut compared, mut types) = (0, BTreeSet::new());
     for release in super::releases() {

@@ -117,7 +117,7 @@ fn read_all(dir: &Path, value: &str, at_least: i64) -> i64 {
     offset
 }
 
-#[test]
+#[runs::in_ci]
 fn directory_of_running_java_controller_read_without_changes() {
     let java = Kind::Java("4.4.0");
     let setup = Setup::small_log();

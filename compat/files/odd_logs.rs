@@ -233,7 +233,7 @@ fn log(good: &[u8], odd: &[Odd]) -> Vec<u8> {
     bytes
 }
 
-#[test]
+#[runs::in_ci]
 fn unusual_logs_read_like_java() {
     let mut driver = Driver::start();
     let dir = tempfile::tempdir().expect("a temporary directory");

@@ -190,7 +190,7 @@ fn token(value: &Value) -> String {
 mod tests {
     use super::{java_double, java_time};
 
-    #[test]
+    #[runs::in_ci]
     fn numbers_and_times_formatted_like_java() {
         for (value, text) in [
             (0.0, "0.0"),

@@ -12,7 +12,7 @@ const BROKER: &str = "4.4.0";
 /// Includes the minute between two checks of the retention.
 const TIMEOUT: Duration = Duration::from_secs(150);
 
-#[test]
+#[runs::in_long_form]
 fn each_kind_continues_on_log_truncated_by_the_other() {
     let (kraftd, java) = (Kind::under_test(), Kind::Java("4.4.0"));
     for kinds in rows(&[[kraftd, java, kraftd]], &[[java, kraftd, java]]) {

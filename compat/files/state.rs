@@ -180,7 +180,7 @@ pub(crate) fn assert_javas_image(driver: &mut Driver, dir: &Path) {
     assert_same_noted(dir, java, java_tree(&document), &notes, &mut Met::new());
 }
 
-#[test]
+#[runs::in_ci]
 fn state_matches_java_image_of_every_fixture() {
     let mut driver = Driver::start();
     let (mut compared, mut met) = (0, Met::new());
@@ -224,7 +224,7 @@ fn state_matches_java_image_of_every_fixture() {
     assert_eq!(met, Met::from(IN_IMAGE), "differences that were met");
 }
 
-#[test]
+#[runs::in_long_form]
 fn state_at_offset_matches_java() {
     let mut driver = Driver::start();
     let (mut compared, per_log) = (0, if is_full() { 20 } else { 5 });
@@ -262,7 +262,7 @@ fn state_at_offset_matches_java() {
     assert!(compared >= 6 * per_log, "only {compared} states");
 }
 
-#[test]
+#[runs::in_long_form]
 fn state_matches_metadata_shell() {
     let mut shell = Driver::start_on(SHELL, "");
     let scratch = tempfile::tempdir().expect("a temporary directory");
@@ -319,7 +319,7 @@ fn state_matches_metadata_shell() {
     assert_eq!(beyond, ["4.4.0"], "releases that the shell cannot read");
 }
 
-#[test]
+#[runs::in_ci]
 fn directory_of_running_controller_read_and_locked() {
     let kind = Kind::under_test();
     let setup = Setup::new();

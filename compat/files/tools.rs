@@ -74,7 +74,7 @@ fn checkpoint_after(setup: &Setup, offset: u64) -> PathBuf {
     files(setup, ".checkpoint").pop().expect("there was one")
 }
 
-#[test]
+#[runs::in_ci]
 fn dump_tool_reads_all_files() {
     let kind = Kind::under_test();
     let mut setup = Setup::new();
@@ -131,7 +131,7 @@ fn dump_tool_reads_all_files() {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn metadata_shell_shows_the_same_as_with_java() {
     let java = lived(Kind::Java("4.4.0"));
     let kraftd = lived(Kind::under_test());

@@ -92,7 +92,7 @@ fn served(setup: &Setup) -> Value {
     ended.out.parse().unwrap_or_else(|_| panic!("{ended:?}"))
 }
 
-#[test]
+#[runs::in_ci]
 fn java_leads_on_kraftds_directory_with_the_same_metadata() {
     let mut setup = Setup::new();
     setup.add_controller_line("broker.session.timeout.ms=600000");

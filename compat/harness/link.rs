@@ -71,7 +71,7 @@ pub(super) fn transmit<L: AsRef<Link>>(
 mod tests {
     use super::*;
 
-    #[test]
+    #[runs::in_ci]
     fn connections_share_the_rate_and_idle_time_is_not_saved() {
         let link = Link::new(Duration::ZERO, Some(200_000));
         let start = now();

@@ -117,7 +117,7 @@ impl Machine {
 mod tests {
     use super::*;
 
-    #[test]
+    #[runs::in_ci]
     fn process_sees_the_step_of_its_clock() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let machine = Machine::new(dir.path().join("machine"));

@@ -408,7 +408,7 @@ mod tests {
 
     use super::*;
 
-    #[test]
+    #[runs::in_ci]
     fn the_sender_of_a_request_is_the_node_that_its_client_id_names() {
         let frame = |api: i16, client: &str| {
             let mut frame = vec![0, 0, 0, 0];
@@ -424,7 +424,7 @@ mod tests {
         assert_eq!(sender(&[0, 0]), (-1, OUTSIDE));
     }
 
-    #[test]
+    #[runs::in_ci]
     fn the_owner_of_a_socket_is_found_by_its_local_port() {
         let client = TcpStream::connect((Ipv4Addr::LOCALHOST, echo())).expect("it listens");
         let port = client.local_addr().expect("connected").port();
@@ -453,7 +453,7 @@ mod tests {
         port
     }
 
-    #[test]
+    #[runs::in_ci]
     fn cut_delays_data_until_it_heals() {
         let network = Network::default();
         let port = network.guard(1, echo());

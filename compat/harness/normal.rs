@@ -86,7 +86,7 @@ pub(crate) fn difference(expected: &[String], found: &[String]) -> String {
 mod tests {
     use super::difference;
 
-    #[test]
+    #[runs::in_ci]
     fn difference_contains_only_differing_lines() {
         let lines = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(difference(&lines("a\nb\nc"), &lines("a\nb\nc")), "");

@@ -9,7 +9,7 @@ mod remedies;
 mod requests;
 mod scene;
 mod site;
-mod twins;
+mod table;
 
 use self::hosts::{Hosts, ODD};
 use self::outcome::{Outcome, WATCH, recorded};
@@ -41,7 +41,7 @@ fn play(voters: Voters, mistake: Mistake, logged: &str) -> Vec<Remedy> {
     Vec::from_iter(operator.done.iter().map(|(remedy, _)| *remedy))
 }
 
-#[test]
+#[runs::in_ci]
 fn old_volume_stops_only_its_voter() {
     let done = play(
         Voters::Static,
@@ -51,7 +51,7 @@ fn old_volume_stops_only_its_voter() {
     assert_eq!(done, [Remedy::MoveLogAway]);
 }
 
-#[test]
+#[runs::in_ci]
 fn standalone_voter_yields_and_is_replaced() {
     let done = play(
         Voters::Dynamic,

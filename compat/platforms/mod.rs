@@ -20,7 +20,7 @@ pub(crate) fn strimzi(kinds: &[Kind]) -> Quorum {
 }
 
 /// Strimzi restarts a pod whose described configuration differs from the desired one.
-#[test]
+#[runs::in_ci]
 fn java_home_alone_switches_a_controller_of_strimzi() {
     let mut quorum = strimzi(&[JAVA]);
     let mut driver = quorum.start_driver();
@@ -96,7 +96,7 @@ fn expect_renewal(quorum: &Quorum) {
     });
 }
 
-#[test]
+#[runs::in_ci]
 fn each_failure_of_the_secret_provider_is_one_sentence() {
     let quorum = strimzi(&[Kind::Kraftd]);
     let Some(Platform::Strimzi(api)) = &quorum.platform else {

@@ -242,7 +242,7 @@ impl Cluster {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn steps_lead_from_a_directory_to_a_leader_and_back() {
     let seconds = std::env::var("ADOPTION_SECONDS").map_or(0, |it| it.parse().expect("a number"));
     let start = now();

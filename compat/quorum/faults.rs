@@ -32,7 +32,7 @@ const HEAD_START: Duration = Duration::from_secs(5);
 /// For everything that follows a fault, on a machine that is busy with other tests.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-#[test]
+#[runs::in_ci]
 fn quorum_survives_leader_faults() {
     let kraftd = Kind::under_test();
     let plan: [(Kind, &[Fault]); 2] = [(kraftd, &[Killed, Paused, Mute, Deaf]), (JAVA, &[CutOff])];
@@ -47,7 +47,7 @@ fn quorum_survives_leader_faults() {
 }
 
 /// 3.9 knows no pre-vote.
-#[test]
+#[runs::in_ci]
 fn quorum_with_java_3_9_survives_leader_faults() {
     let (kraftd, java) = (Kind::under_test(), Kind::Java("3.9.2"));
     let plan: [(Kind, &[Fault]); 2] = [(kraftd, &[Killed]), (java, &[Stopped])];

@@ -10,7 +10,7 @@ use crate::harness::{Kind, Quorum, Voters};
 
 const EPOCHS: &str = "leader-epoch-checkpoint";
 
-#[test]
+#[runs::in_ci]
 fn java_takes_over_after_a_power_cut_during_a_failover() {
     let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::under_test(); 3], &[]);
     // All Java controllers start at once, and refuse clients until they know of a commit.

@@ -27,7 +27,7 @@ pub(super) enum Damage {
 
 use Damage::{BitsFlipped, BothVotesDeleted, DirectoryDeleted, Formatted, Moved, OldCopyRestored};
 
-#[test]
+#[runs::in_long_form]
 fn damaged_voter_rejoins_kraftd_voters() {
     let mut cluster = start(Voters::Dynamic, Kind::Kraftd);
     // By default, the other damages are only in the scenario with Java.
@@ -49,7 +49,7 @@ fn damaged_voter_rejoins_kraftd_voters() {
     cluster.verify();
 }
 
-#[test]
+#[runs::in_ci]
 fn damaged_voter_rejoins_java_leader() {
     let mut cluster = start(Voters::Static, JAVA);
     for damage in rows(&[BothVotesDeleted, Formatted], &[BitsFlipped]) {

@@ -5,7 +5,7 @@ use super::{Cluster, JAVA};
 use crate::harness::security::Protocol;
 use crate::harness::{Kind, Platform, Quorum, Voters, rows};
 
-#[test]
+#[runs::in_long_form]
 fn quorum_survives_rolling_replacement_and_rollback() {
     for voters in rows(&[Voters::Dynamic], &[Voters::Static]) {
         let mut quorum = Quorum::new(voters, &[JAVA; 3], &[]).secured(Protocol::Plain);

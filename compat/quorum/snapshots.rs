@@ -16,7 +16,7 @@ const FETCH_SNAPSHOT: i16 = 59;
 /// Includes Java's retention check.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-#[test]
+#[runs::in_ci]
 fn lagging_wiped_and_new_controllers_catch_up_by_snapshot() {
     let scenarios = rows(&[in_mixed_quorum as fn()], &[observers_of_kraftd]);
     scenarios.iter().for_each(|scenario| scenario());

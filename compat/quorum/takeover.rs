@@ -45,7 +45,7 @@ fn write(port: u16, results: &Sender<Option<(Instant, u16)>>) {
     }
 }
 
-#[test]
+#[runs::in_long_form]
 fn preferred_voter_takes_over_from_java_under_writes() {
     for (release, voters) in [(OLDEST, Voters::Static), ("4.4.0", Voters::Dynamic)] {
         let (java, http) = (Kind::Java(release), format!("127.0.0.1:{}", free_port()));

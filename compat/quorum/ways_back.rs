@@ -40,7 +40,7 @@ enum Way {
     Recover,
 }
 
-#[test]
+#[runs::in_ci]
 fn acknowledged_messages_can_be_read_after_a_way_back() {
     for way in rows(&[Way::AllRestored], &[Way::AcceptedLoss, Way::Recover]) {
         let start = now();

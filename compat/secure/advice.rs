@@ -96,7 +96,7 @@ impl Operator {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn printed_commands_log_in() {
     let quorum = Quorum::new(Voters::Dynamic, &[Kind::under_test()], &[]);
     let mut quorum = quorum.secured(Protocol::Ssl(Store::Pem));

@@ -88,7 +88,7 @@ impl Mistake {
     }
 }
 
-#[test]
+#[runs::in_long_form]
 fn status_names_the_mistake_of_a_broker() {
     for (mistake, cause) in rows(&ALL[..1], &ALL[1..]) {
         let protocol = if mistake == NeedlessTls {

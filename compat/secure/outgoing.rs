@@ -102,7 +102,7 @@ const MISFITS: [Misfit; 7] = [
     },
 ];
 
-#[test]
+#[runs::in_ci]
 fn controller_that_cannot_connect_logs_the_reason() {
     let kind = Kind::under_test();
     let node = Node::start(kind);

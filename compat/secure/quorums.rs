@@ -14,14 +14,14 @@ use crate::quorum::{Cluster, JAVA};
 /// The timeout for logins between nodes.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-#[test]
+#[runs::in_ci]
 fn each_kind_leads_on_ssl_listeners_with_certificates_of_both_sides() {
     for store in rows(&[Store::Jks], &[Store::Pkcs12, Store::Pem]) {
         run(Protocol::Ssl(store));
     }
 }
 
-#[test]
+#[runs::in_long_form]
 fn each_kind_leads_on_sasl_listeners() {
     let long = [Protocol::Plain, Protocol::OAuth, Protocol::ScramAndPlain];
     for protocol in rows(&[Protocol::Scram], &long) {

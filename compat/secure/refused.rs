@@ -79,7 +79,7 @@ const REFUSED: [Refused; 7] = [
     },
 ];
 
-#[test]
+#[runs::in_ci]
 fn refused_client_and_log_name_the_reason() {
     let kind = Kind::under_test();
     let node = Node::start(kind);

@@ -14,7 +14,7 @@ const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 /// kraftd checks the files every few seconds.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-#[test]
+#[runs::in_ci]
 fn outgoing_connections_use_a_new_certificate() {
     if Kind::under_test() != Kind::Kraftd {
         // Java controllers use the old certificate until they restart.

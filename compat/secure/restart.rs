@@ -23,7 +23,7 @@ const DENIED: i16 = 31;
 const ALTER: i8 = 7;
 const CLUSTER_ACTION: i8 = 9;
 
-#[test]
+#[runs::in_ci]
 fn votes_of_a_voter_with_an_acl_are_never_denied_after_a_restart() {
     let kind = Kind::under_test();
     let mut quorum = Quorum::new(Voters::Dynamic, &[kind], &[]).secured(Protocol::Plain);

@@ -88,7 +88,7 @@ const STEPS: [(&str, &[Tool]); 6] = [
     ),
 ];
 
-#[test]
+#[runs::in_ci]
 fn tools_are_served_with_rights_and_with_a_token_of_their_owner() {
     let kinds = [Kind::under_test()];
     let mut quorum = Quorum::new(Voters::Dynamic, &kinds, &[]).secured(Protocol::Scram);

@@ -41,7 +41,7 @@ struct Totals {
     violations: Vec<String>,
 }
 
-#[test]
+#[runs::in_own_target]
 fn nothing_is_lost_and_no_answer_is_wrong() {
     let time = Duration::from_secs(number("CHAOS_TIME", 60));
     let has_java = number("CHAOS_JAVA", 0) > 0;

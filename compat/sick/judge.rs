@@ -148,7 +148,7 @@ mod tests {
         Vec::from_iter(truth(&voters).violations(&history, &(start..at(50)))).join("; ")
     }
 
-    #[test]
+    #[runs::in_ci]
     fn each_wrong_history_is_found() {
         let steady = [10, 20, 30, 40];
         assert_eq!(judge([Healthy, Healthy, Out], &steady, 1), "");
@@ -164,7 +164,7 @@ mod tests {
         );
     }
 
-    #[test]
+    #[runs::in_ci]
     fn node_is_needed_if_its_stop_ends_writes() {
         let needed = |voters: &[Health]| {
             let nodes = [1, 2, 3, 100, 101].into_iter();

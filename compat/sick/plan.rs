@@ -155,7 +155,7 @@ mod tests {
 
     use super::*;
 
-    #[test]
+    #[runs::in_ci]
     fn rounds_have_every_fault_with_and_without_a_majority() {
         let mut plan = Plan::new(1, false);
         let (mut faults, mut outages) = (HashSet::new(), BTreeSet::new());

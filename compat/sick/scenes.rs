@@ -102,7 +102,7 @@ fn seconds(time: Option<Duration>) -> String {
     )
 }
 
-#[test]
+#[runs::as_benchmark]
 fn writes_resume_in_each_scene() {
     let rounds = number("SICK_ROUNDS", 3).max(1);
     let mut rows = Vec::new();

@@ -107,7 +107,7 @@ impl Slip {
 }
 
 /// For `make slips`.
-#[test]
+#[runs::in_own_target]
 fn table_has_the_expected_outcomes() {
     let parts = env::var("SCENES").unwrap_or_default();
     let mut slips = slips();
@@ -135,7 +135,7 @@ fn table_has_the_expected_outcomes() {
     assert!(rows.iter().all(|(_, row)| row.is_ok()), "see FAILED above");
 }
 
-#[test]
+#[runs::in_ci]
 fn combined_node_moves_and_goes_back_with_its_old_file() {
     let record = moves::back_with_old_file(Static).conclude();
     assert_eq!(record.outcome(), Harmless, "{}", record.journal.join("\n"));

@@ -29,13 +29,13 @@ enum Fencing {
     Late,
 }
 
-#[test]
+#[runs::in_own_target]
 fn unclean_election_loses_the_writes_after_an_early_fencing() {
     let site = start(Kind::Kraftd, &[EARLY_FENCING]);
     assert!(lost_messages(site, Fencing::Early, EARLY_FENCING) > 0);
 }
 
-#[test]
+#[runs::in_own_target]
 fn advised_default_prevents_the_loss() {
     let mut site = start(Kind::Kraftd, &[]);
     let is_advised = |site: &Site| command(site, &["status", "--json"]).out.contains(KEY);
@@ -50,7 +50,7 @@ fn advised_default_prevents_the_loss() {
     assert_eq!(lost_messages(site, Fencing::Late, "defaults"), 0);
 }
 
-#[test]
+#[runs::in_own_target]
 fn java_loses_them_only_with_a_short_session() {
     let java = Kind::Java(release());
     assert_eq!(

@@ -47,19 +47,19 @@ fn check_table(release: Release, column: usize) {
     }
 }
 
-#[test]
+#[runs::in_own_target]
 fn best_copy_wins_with_elr() {
     check_table(NEWEST, 2);
 }
 
-#[test]
+#[runs::in_own_target]
 fn best_copy_wins_without_elr() {
     check_table(OLDEST, 4);
 }
 
 /// A loading broker of Kafka 3.9 sends heartbeats. One of 4.4 mostly sends none: its heartbeat
 /// fails if it needs the `metadata.version` before the broker has published its first metadata.
-#[test]
+#[runs::in_own_target]
 #[rustfmt::skip]
 fn power_cut_waits_for_brokers_that_load_their_logs() {
     for release in [NEWEST, OLDEST] {
@@ -73,7 +73,7 @@ fn power_cut_waits_for_brokers_that_load_their_logs() {
 }
 
 /// The former leader has the longer logs, but one lacks its start and one has missed a purge.
-#[test]
+#[runs::in_own_target]
 #[rustfmt::skip]
 fn longer_log_without_a_proof_does_not_lead() {
     for release in [NEWEST, OLDEST] {

@@ -9,7 +9,7 @@ use crate::platforms::strimzi;
 const ROUNDS: usize = 5;
 const CLIENTS: &str = "20";
 
-#[test]
+#[runs::in_own_target]
 fn admin_clients_that_start_during_an_election_get_an_answer() {
     println!();
     let mut driver = Driver::start_on(NEWEST, "");
@@ -43,7 +43,7 @@ fn admin_clients_that_start_during_an_election_get_an_answer() {
     }
 }
 
-#[test]
+#[runs::in_own_target]
 fn broker_leaves_a_leader_before_the_address_of_its_pod_vanishes() {
     println!();
     // Kafka's defaults, in place of the short ones of the harness.

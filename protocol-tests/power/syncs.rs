@@ -97,7 +97,7 @@ fn violation_in_rare_life(site: Site) -> Option<String> {
     })
 }
 
-#[test]
+#[runs::in_long_form]
 fn each_sync_is_needed() {
     let call = Regex::new(r"\b(sync|sync_all|sync_data|sync_dir|sync_parent|fsync|fdatasync)\(");
     let mut open = BTreeSet::new();

@@ -2,7 +2,8 @@
 //! model brokers, clients and an operator. A seed determines the whole run.
 //!
 //! ```text
-//! cargo test --test sim                      the fixed seeds and the scripts
+//! cargo test --test sim                      30 seeds
+//! cargo test --test sim -- --fixed           the fixed seeds and the scripts
 //! cargo test --test sim -- --seed 7          one seed with its full trace
 //! cargo test --test sim -- --script 3        one script with its full trace (with --seed N)
 //! cargo test --test sim -- --seconds 60      random seeds for a while; --from N: these on from N
@@ -68,7 +69,10 @@ use scenarios::Scenario;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Number of seeds in a default run, from 1.
+/// Number of seeds without an option, as in plain `cargo test`.
+const QUICK_SEEDS: u64 = 30;
+
+/// Number of seeds in the fixed run, from 1.
 const SEEDS: u64 = 200;
 
 /// Number of further seeds, with audit records and the shutdown guard.
@@ -95,13 +99,14 @@ struct Args {
     ends_at_failure: bool,
     is_short: bool,
     prints_hashes: bool,
-    /// A name filter of `cargo test` for another test.
+    /// `cargo test` only lists the tests, or has a filter for another one.
     is_other_test: bool,
 }
 
 impl Args {
     fn parse() -> Result<Self, String> {
         let mut args = Self::default();
+        let mut is_fixed = false;
         let mut words = std::env::args().skip(1);
         while let Some(word) = words.next() {
             let mut number = || {
@@ -120,6 +125,8 @@ impl Args {
                 }
                 "--from" => args.from = Some(number()?),
                 "--per-script" => args.per_script = Some(number()?),
+                "--fixed" => is_fixed = true,
+                "--list" => args.is_other_test = true,
                 "--short" => args.is_short = true,
                 "--hashes" => args.prints_hashes = true,
                 "--first" => args.ends_at_failure = true,
@@ -127,6 +134,10 @@ impl Args {
                 // Options of `cargo test` for all test binaries.
                 _ => {}
             }
+        }
+        let has_extent = args.seconds.or(args.per_script).is_some() || args.script.is_some();
+        if !(has_extent || is_fixed || args.is_short) {
+            args.seeds.get_or_insert(QUICK_SEEDS);
         }
         Ok(args)
     }

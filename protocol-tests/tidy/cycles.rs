@@ -10,7 +10,8 @@ use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
 /// The folders of the crates.
-const ROOTS: [&str; 9] = [
+const ROOTS: [&str; 10] = [
+    "protocol-tests/tasks/",
     "protocol-tests/fuzz/",
     "protocol-tests/sim/",
     "protocol-tests/twins/",

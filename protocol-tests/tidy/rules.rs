@@ -215,9 +215,15 @@ fn contains_word(text: &str, word: &str) -> bool {
 /// Tests run always, and follow one convention for their place.
 pub(crate) fn tests(source: &Source) -> Vec<Finding> {
     static OWN_PATH: LazyLock<Regex> = LazyLock::new(|| regex(r#"^#\[path = "[^/]*"\]"#));
+    let folder = source
+        .path
+        .strip_prefix("compat/")
+        .and_then(|path| path.split('/').next());
+    let has_four_programs = folder.is_some_and(|name| !["kerberos", "release"].contains(&name));
     let mut found = Vec::new();
     for (line, text) in (1..).zip(source.text.lines()) {
         let advice = match text.trim() {
+            "#[test]" if has_four_programs => "name the test's program, as in `#[runs::in_ci]`",
             it if it.starts_with("#[ignore") => "make the test fast and reliable, or delete it",
             it if OWN_PATH.is_match(it) => "`#[path]` is for a harness of two test programs",
             _ => continue,
@@ -268,8 +274,10 @@ pub(crate) fn sizes(source: &Source) -> Vec<Finding> {
 /// The first line describes the file.
 pub(crate) fn first_line(source: &Source) -> Vec<Finding> {
     let first = source.text.lines().next().unwrap_or_default();
+    // Other files include this one, which an inner comment would prevent.
+    let is_included = source.path == "compat/main.rs";
     let words = first
-        .strip_prefix("//! ")
+        .strip_prefix(if is_included { "// " } else { "//! " })
         .map_or(0, |rest| rest.split_whitespace().count());
     if words < 2 {
         let text = "the first line is not a `//!` sentence: describe the file".to_owned();

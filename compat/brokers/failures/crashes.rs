@@ -123,7 +123,7 @@ impl Cluster {
 }
 
 /// `SCENES` selects rows. In the floor, this test fences the broker at the moment of the kill.
-#[test]
+#[runs::as_benchmark]
 fn bench_waits_of_a_producer() {
     let variable = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
     let kills = variable("KILLS").map_or(20, |it| it.parse().expect("a number"));
@@ -202,7 +202,7 @@ fn kill(cluster: &mut Cluster, id: i32, fences: bool) -> Option<u128> {
     epoch.map(|_| ms)
 }
 
-#[test]
+#[runs::in_own_target]
 fn only_a_firewall_for_one_broker_looks_like_a_crash() {
     let mut cluster = prepare(Kind::Kraftd);
     let mut front = Gate::new(cluster.setup.controller_port);

@@ -40,7 +40,7 @@ impl Cluster {
     }
 }
 
-#[test]
+#[runs::in_ci]
 fn crash_new_disk_demotion_and_limits() {
     let mut cluster = Cluster::new(Kind::Kraftd, &[2, 3, 4]);
     // Only the crash detection can fence in time.
@@ -90,7 +90,7 @@ fn crash_new_disk_demotion_and_limits() {
 }
 
 /// The last replica in sync returns on an empty disk.
-#[test]
+#[runs::in_ci]
 fn replaced_disk_erases_no_other_replica() {
     let long = [
         (Kind::Kraftd, "3.9"),

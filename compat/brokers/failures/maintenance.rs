@@ -27,7 +27,7 @@ const PARTITIONS: usize = 4;
 /// Each partition by name, with the `min.insync.replicas` of its topic.
 type Rows = BTreeMap<String, (Row, usize)>;
 
-#[test]
+#[runs::in_ci]
 fn stops_end_as_forecast_and_plans_execute() {
     let (brokers, rounds, formats): (&[i32], _, &[&[&str]]) = match is_full() {
         true => (&[2, 3, 4, 5, 6], 12, &[&[], &["--release-version", "3.9"]]),
@@ -60,7 +60,7 @@ fn stops_end_as_forecast_and_plans_execute() {
 }
 
 /// The session is so long that the broker would give up if it had to wait for it.
-#[test]
+#[runs::in_long_form]
 fn wait_outlasts_a_quick_restart_of_the_bootstrap_broker() {
     let mut cluster = Cluster::new(Kind::Kraftd, &[2, 3]);
     // Without the controller's queries, the command has to look for sick brokers itself.

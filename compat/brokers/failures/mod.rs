@@ -30,7 +30,7 @@ const RECORDS: &str = "600";
 /// Replicas of six partitions; each broker is the preferred leader of two.
 const MOVES: &str = "2,3,4;3,4,2;4,2,3;2,4,3;3,2,4;4,3,2";
 
-#[test]
+#[runs::in_ci]
 fn leaders_move_when_brokers_fail_and_return() {
     let mut cluster = Cluster::start();
     elect_from_elr_or_uncleanly(&mut cluster);

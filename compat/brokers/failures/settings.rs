@@ -17,7 +17,7 @@ const DEFAULTS: &str = "--alter --entity-type brokers --entity-default";
 
 struct Scene(Cluster);
 
-#[test]
+#[runs::in_own_target]
 fn settings_work_with_the_tools_of_the_release() {
     let mut scene = Scene(Cluster::new(Kind::Java(release()), &[2]));
     scene.0.launch(&[]);

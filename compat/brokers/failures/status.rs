@@ -27,7 +27,7 @@ const TOPICS: [[&str; 3]; 6] = [
     ["lost", "4,3", "min.insync.replicas=1"],
 ];
 
-#[test]
+#[runs::in_ci]
 fn status_agrees_with_brokers_and_its_commands_work() {
     let mut cluster = Cluster::start_as(&["--release-version", "4.2"]);
     let address = cluster.address();

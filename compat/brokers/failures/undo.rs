@@ -78,7 +78,7 @@ fn values(state: &Value, kept: &[&str]) -> Vec<String> {
     values
 }
 
-#[test]
+#[runs::in_own_target]
 fn undo_restores_the_old_image() {
     let mut cluster = Cluster::new(Kind::under_test(), &[2]);
     cluster.add_to_all(super::AUTHORIZER);

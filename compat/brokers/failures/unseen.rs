@@ -30,7 +30,7 @@ const SCENES: [(Scene, &[i32]); 4] = [
     (Scene::TwoOfFiveCrash, &[101, 102]),
 ];
 
-#[test]
+#[runs::in_own_target]
 fn each_crash_is_fenced_before_its_session_ends() {
     let lines = [
         "leader.imbalance.check.interval.seconds=1",

@@ -29,7 +29,7 @@ fn memory_kb(server: &Server, name: &str) -> i32 {
 }
 
 /// `KRAFTD` is the binary, and `SCALE` the number of partitions.
-#[test]
+#[runs::as_benchmark]
 fn mock_brokers() {
     let partitions = variable("SCALE").map_or(100_000, |it| it.parse().expect("a number"));
     let topics = (partitions / TOPIC_PARTITIONS).max(1);
@@ -94,12 +94,12 @@ fn crash_all(port: u16, http: u16, topics: i32) -> [Arc<Mock>; 3] {
     brokers
 }
 
-#[test]
+#[runs::as_benchmark]
 fn ordinary_topics() {
     super::ordinary::measure();
 }
 
-#[test]
+#[runs::as_benchmark]
 fn java_brokers() {
     const COUNT: usize = 2_000;
     let http = free_port();

@@ -42,7 +42,7 @@ const BROKER_LINES: [&str; 5] = [
     "broker.heartbeat.interval.ms=500",
 ];
 
-#[test]
+#[runs::in_long_form]
 fn answers_agree_with_the_files() {
     for release in rows(&[release()], &[OLDEST]) {
         let mut pair = Pair::start(release, &[], &BROKER_LINES);

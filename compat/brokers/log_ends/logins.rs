@@ -20,7 +20,7 @@ struct Site {
     ports: [u16; 3],
 }
 
-#[test]
+#[runs::in_ci]
 fn documented_access_works_and_each_mistake_is_recognised() {
     for release in rows(&[release()], &[OLDEST]) {
         let mut site = Site {

@@ -10,7 +10,7 @@ use crate::harness::{Kind, hold, now, release, within};
 /// The test ends a fault after this time: twice what a leader needs to drop a follower.
 const LIMIT: Duration = Duration::from_secs(90);
 
-#[test]
+#[runs::as_benchmark]
 fn waits_and_losses_of_producers() {
     println!(
         "| fault | controller | kraftd.sick.broker.action | leaders moved | longest wait \

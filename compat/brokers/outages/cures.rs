@@ -19,7 +19,7 @@ const SHORT: [&str; 4] = [
     "blind/hung-files",
 ];
 
-#[test]
+#[runs::in_own_target]
 fn each_outage_ends() {
     let mut scenes = Vec::new();
     for (group, access, producers) in [

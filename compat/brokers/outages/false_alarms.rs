@@ -13,7 +13,7 @@ use crate::harness::{hold, until};
 /// About 9 MB. A follower fetches 1 MB at a time.
 const BACKLOG: &str = "300000";
 
-#[test]
+#[runs::in_own_target]
 fn no_broker_is_removed_wrongly() {
     let under_load = |name, steps: fn(&mut Site)| {
         Scene::new(name, Access::Login, move |site| {

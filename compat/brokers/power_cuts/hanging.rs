@@ -142,7 +142,7 @@ fn restart_the_producers(site: &mut Site) {
     }
 }
 
-#[test]
+#[runs::in_own_target]
 fn guide_frees_hanging_transactions_and_ends_the_wait() {
     let site = &mut lose_the_coordinator();
     // The page warns of this harm.

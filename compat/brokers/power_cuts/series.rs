@@ -108,7 +108,7 @@ fn play(site: &mut Site, number: u32) -> Vec<String> {
     faults
 }
 
-#[test]
+#[runs::in_own_target]
 fn cuts_in_a_row_lose_nothing_to_a_late_answer() {
     let count = std::env::var("CUTS").map_or(2, |text| text.parse().expect("a number"));
     let mut site = Site::start(Kind::under_test(), &[]);

@@ -48,18 +48,18 @@ const MEASURES: [Scene; 2] = [
     ("measure/sizes", outages::cost_of_sizes),
 ];
 
-#[test]
+#[runs::in_own_target]
 fn under_kraftd() {
     let scenes = [&OUTAGES[..], &CALM, &CAUSES, &CURES, &MEASURES].concat();
     play("kraftd", Controllers::Kraftd, &scenes);
 }
 
-#[test]
+#[runs::in_own_target]
 fn beside_java() {
     play("java", Controllers::Java, &OUTAGES);
 }
 
-#[test]
+#[runs::in_own_target]
 fn on_combined_nodes() {
     play("combined", Controllers::Combined, &OUTAGES);
 }

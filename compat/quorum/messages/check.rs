@@ -53,7 +53,7 @@ mod tests {
     use super::Violation::{Doubled, Lost, Moved, Reordered, Unknown};
     use super::*;
 
-    #[test]
+    #[runs::in_ci]
     fn lost_doubled_and_reordered_messages_rejected() {
         let at = |partition, offset, number| Message {
             partition,

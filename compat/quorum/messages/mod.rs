@@ -41,7 +41,7 @@ const ALWAYS: [(Voter, Broker); 3] = [
     (Voter::Killed, Broker::KilledBesideStaleReplica),
 ];
 
-#[test]
+#[runs::in_ci]
 fn acknowledged_messages_survive_faults_of_voters_and_brokers() {
     let start = now();
     let mut site = Site::start();

@@ -44,7 +44,7 @@ const ALLOWED: [(&str, &str); 7] = [
     ("request without TLS", "none; closed"),
 ];
 
-#[test]
+#[runs::in_ci]
 fn logins_are_answered_as_by_javas_controller() {
     let kind = Kind::under_test();
     let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/4.4.0/secure/cases.tsv");

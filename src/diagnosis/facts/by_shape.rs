@@ -12,11 +12,13 @@ pub(super) const SHAPES_MAX: usize = 20_000;
 /// Results for the partitions of one image. `Settings` is what the rule reads of their topic.
 pub struct ByShape<Settings, T>(IndexMap<([u32; 4], Settings), T, FixedState>);
 
-impl<Settings: Hash + Eq, T> ByShape<Settings, T> {
-    pub fn new() -> Self {
+impl<Settings, T> Default for ByShape<Settings, T> {
+    fn default() -> Self {
         Self(IndexMap::default())
     }
+}
 
+impl<Settings: Hash + Eq, T> ByShape<Settings, T> {
     #[inline]
     pub fn get(
         &mut self,

@@ -59,7 +59,7 @@ impl Survey {
         scope: Scope<'_>,
         limit: usize,
     ) -> Self {
-        let (mut survey, mut troubles) = (Self::default(), ByShape::new());
+        let (mut survey, mut troubles) = (Self::default(), ByShape::default());
         partitions
             .filter(|found| !found.state.is_whole())
             .for_each(|found| {

@@ -73,7 +73,7 @@ impl Forecast {
             min_isr: defaults.with_config(topic.config()),
             allows_unclean: allows_unclean(topic.config()),
         };
-        let (mut forecast, mut shares) = (Self::default(), ByShape::new());
+        let (mut forecast, mut shares) = (Self::default(), ByShape::default());
         for found in rules.image.partitions_possibly_on(&ids) {
             forecast.add(
                 Share::cached(&mut shares, &stop_of(found.topic), found),

@@ -29,7 +29,7 @@ fn until_protections(cluster: &Cluster, code: i32, text: &str) {
     });
 }
 
-#[test]
+#[runs::in_own_target]
 fn each_kind_of_acl_turns_best_copy_off_until_its_removal() {
     let mut cluster = Cluster::new(Kind::Kraftd, &[2]);
     cluster.use_default_session();

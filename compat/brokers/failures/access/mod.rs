@@ -43,7 +43,7 @@ fn draw(rng: &mut SplitMix, set: usize) -> AclCreation {
         .with_permission_type(pick(&[2, 3, 3, 3, 3]))
 }
 
-#[test]
+#[runs::in_own_target]
 fn answers_agree_with_clients() {
     let (sets, port) = (if is_full() { 500 } else { 16 }, free_port());
     let mut cluster = Cluster::new(Kind::Kraftd, &[2]);

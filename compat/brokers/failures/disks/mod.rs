@@ -20,7 +20,7 @@ impl Cluster {
     }
 }
 
-#[test]
+#[runs::in_own_target]
 fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
     let mut cluster = Cluster::new(Kind::Kraftd, &[2, 3]);
     let only = |cluster: &Cluster, id, which| {

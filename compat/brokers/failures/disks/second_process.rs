@@ -7,7 +7,7 @@ use crate::harness::Kind;
 const CAN_STOP: [&str; 4] = ["can-stop", "--node=2", "--min-isr=1", "--allow-unavoidable"];
 const ROUTE: &str = "/api/v1/can-stop?node=2&min-isr=1&allow-unavoidable=true";
 
-#[test]
+#[runs::in_own_target]
 fn refused_process_changes_nothing_and_joins_with_its_own_id() {
     let mut cluster = Cluster::new(Kind::Kraftd, &[2, 3]);
     cluster.use_default_session();

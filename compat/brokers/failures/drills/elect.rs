@@ -24,7 +24,7 @@ fn size_of(topic: &str) -> (usize, String) {
 }
 
 /// Broker 2 is dead, broker 3 has no message, and broker 4 has all.
-#[test]
+#[runs::in_own_target]
 fn best_replicas_lead_with_their_lists_as_before() {
     let controllers = [("java", Kind::Java(release())), ("kraftd", Kind::Kraftd)];
     let mut cluster = Cluster::new(controllers[0].1, &[2, 3, 4]);
@@ -87,7 +87,7 @@ fn best_replicas_lead_with_their_lists_as_before() {
 
 /// The brokers crash in the order of their ids, and broker 4 never returns. Broker 3 has all
 /// messages, but its stored watermarks prove nothing. Of the topic `cut`, it has lost its tail.
-#[test]
+#[runs::in_own_target]
 fn printed_commands_keep_the_writes_after_an_early_fencing() {
     let (topics, messages) = (["compacted", "cut", "orders"], ["a", "b", "c", "d"]);
     let mut cluster = Cluster::new(Kind::under_test(), &[2, 3, 4]);

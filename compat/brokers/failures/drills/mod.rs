@@ -35,7 +35,7 @@ struct Drill {
     done: BTreeSet<String>,
 }
 
-#[test]
+#[runs::in_own_target]
 fn each_kind_of_remedy_ends_its_finding() {
     let mut cluster = Cluster::new(Kind::under_test(), &[2, 3, 4, 5]);
     let before_newest = if release() == OLDEST { "3.8" } else { "4.2" };
@@ -64,7 +64,7 @@ fn each_kind_of_remedy_ends_its_finding() {
     );
 }
 
-#[test]
+#[runs::in_own_target]
 fn one_command_serves_all_partitions_or_throttles() {
     let mut cluster = Cluster::new(Kind::under_test(), &[2, 3, 4]);
     cluster.launch(&["--release-version", "3.9"]);
@@ -346,7 +346,7 @@ impl Drill {
 }
 
 /// `KILLS` times. kraftd does not fence at once here, which would hide a wrong yes.
-#[test]
+#[runs::in_own_target]
 fn no_yes_after_a_kill() {
     let kills = std::env::var("KILLS")
         .ok()

@@ -25,7 +25,7 @@ impl Drill {
     }
 }
 
-#[test]
+#[runs::in_own_target]
 fn extended_wait_outlasts_the_restart_of_a_stuck_broker() {
     let mut cluster = Cluster::new(Kind::Kraftd, &[3, 4]);
     cluster.add_to_all("broker.session.timeout.ms=9000");

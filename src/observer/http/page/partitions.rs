@@ -64,7 +64,10 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
 /// Those in trouble first, the worst first.
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     let matches = page.matcher();
-    let (defaults, mut ranks) = (&page.facts.metadata.counts.default_min_isr, ByShape::new());
+    let (defaults, mut ranks) = (
+        &page.facts.metadata.counts.default_min_isr,
+        ByShape::default(),
+    );
     let mut lists = <[Listed; Condition::ALL.len() + 1]>::default();
     let limit = page.rows(Size::Full).end;
     for found in page.image.partitions_possibly_on(&[id]) {

@@ -125,7 +125,7 @@ fn compare(follows_remedies: bool) -> Vec<String> {
     failed
 }
 
-#[test]
+#[runs::in_own_target]
 fn quorum_is_never_worse_than_javas() {
     println!("{HEADER}");
     let failed = match &*env::var("MISTAKES").unwrap_or_default() {

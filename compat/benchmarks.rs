@@ -1,0 +1,3 @@
+//! The measurements beside real brokers: `make bench` and `make bench-sick`.
+
+include!("main.rs");

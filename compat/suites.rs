@@ -1,0 +1,3 @@
+//! The suites with a target of their own, such as `make chaos` and `make twins`.
+
+include!("main.rs");

@@ -1,0 +1,5 @@
+//! The power cuts, with the tests for which CI has no time: `make power`.
+
+#![allow(clippy::unwrap_used, reason = "a test's helpers unwrap as tests do")]
+
+mod power;
