@@ -1,14 +1,14 @@
 //! The attributes that give each slow test its program, in place of `#[test]`.
 //!
 //! A short and a long test of one subject share most of their code, so the programs share their
-//! sources. Every program compiles and lints every test, and exactly one program has it.
+//! sources. Every program compiles and lints every test, but runs only its own.
 
 use proc_macro::TokenStream;
 
-/// A test of the program `compat`, which `make test` runs.
+/// A test of the program `compat`, which `make test` runs, and of `protocol` in a shared file.
 #[proc_macro_attribute]
 pub fn in_ci(_: TokenStream, function: TokenStream) -> TokenStream {
-    test_of(&["compat"], function)
+    test_of(&["compat", "protocol"], function)
 }
 
 /// A test of `compat-long` or `protocol-long`, which `make test-all` runs.

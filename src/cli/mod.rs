@@ -67,7 +67,8 @@ use self::usage::{StartArgs, key_and_value, usage};
 
 /// A KRaft controller for Apache Kafka clusters.
 #[derive(Debug, Parser)]
-#[command(name = "kraftd", version = crate::version::VERSION, args_conflicts_with_subcommands = true)]
+#[command(name = "kraftd", version = crate::version::VERSION)]
+#[command(args_conflicts_with_subcommands = true)]
 #[command(subcommand_negates_reqs = true, disable_help_subcommand = true)]
 struct Cli {
     #[command(flatten)]

@@ -4,8 +4,8 @@
 //! held for no longer than the limit of one controller, and not while all is in sync.
 //!
 //! A replica need not be waited for if it is not registered, has lost its directory, or waits
-//! itself for a waiting broker. `src/core/controller/brokers/tests/guard.rs` has the exact rules for
-//! these, for old heartbeats and for what waiting cannot cure. Reassignments are not checked.
+//! itself for a waiting broker. `src/core/controller/brokers/tests/guard.rs` has the exact rules
+//! for these, for old heartbeats and for what waiting cannot cure. Reassignments are not checked.
 
 use std::collections::BTreeMap;
 

@@ -434,7 +434,11 @@ fn shared_command_touches_only_the_partitions_that_it_names() {
 /// The leaders that a new active controller elects by itself, if its file demotes these brokers.
 fn elected_by_the_controller(cluster: &Cluster, demoted: &str) -> Vec<i32> {
     use kraftd_core::controller::{Settings, SoftState, View, periodic};
-    let settings = Settings::read([(kraftd_core::keys::DEMOTED.into(), demoted.into())].into());
+    let settings = Settings {
+        // No broker answers here.
+        compare_ms: 0,
+        ..Settings::read([(kraftd_core::keys::DEMOTED.into(), demoted.into())].into())
+    };
     let view = View {
         image: &cluster.image,
         committed: &cluster.image,

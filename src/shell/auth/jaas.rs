@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn file_gives_the_login_and_the_users_that_java_reads() {
-        let table = std::fs::read_to_string("fixtures/4.4.0/config/jaas-files.tsv").unwrap();
+        let table = std::fs::read_to_string("../../fixtures/4.4.0/config/jaas-files.tsv").unwrap();
         for row in table.lines().skip(1) {
             let row: Vec<_> = row.split('\t').collect();
             let text: String = serde_json::from_str(row[1]).unwrap();

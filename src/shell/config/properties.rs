@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     fn fixture() -> Vec<(String, Vec<u8>, Option<serde_json::Value>)> {
-        let text = std::fs::read_to_string("fixtures/4.4.0/config/properties.tsv").unwrap();
+        let text = std::fs::read_to_string("../../fixtures/4.4.0/config/properties.tsv").unwrap();
         let rows = text.lines().skip(1).map(|line| {
             let fields: Vec<_> = line.split('\t').collect();
             let input: String = serde_json::from_str(fields[1]).unwrap();

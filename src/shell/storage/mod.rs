@@ -1,4 +1,4 @@
-//! The files of the metadata log: the commands of [`kraftd_core::disk`], recovery at a start, and checks.
+//! The files of the metadata log: the core's commands to the disk, recovery at a start, and checks.
 
 pub mod backup;
 pub mod copy;

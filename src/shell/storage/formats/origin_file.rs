@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn recorded_sample_is_read_and_each_damage_refused() {
-        let sample = Path::new("fixtures/kraftd/origin-v1");
+        let sample = Path::new("../../fixtures/kraftd/origin-v1");
         let run = Run::read(sample).unwrap().unwrap();
         assert!(run.start.epoch > Epoch::JUMP && run.source.epoch < Epoch::JUMP);
         let (dir, bytes) = (tempfile::tempdir().unwrap(), run.line().into_bytes());
