@@ -6,11 +6,14 @@
 //! | part | has |
 //! |---|---|
 //! | [`cli`] | the commands: their arguments, their steps and their output |
-//! | [`runtime`] | the processes of a controller and an observer: start, threads, signals, stop |
+//! | [`runtime`] | the processes of a controller and an observer: start, stop, signals, stderr |
 //! | [`observer`] | reads and shows a cluster: history, HTTP, metrics, the page, and its clients |
 //! | [`kraftd_diagnosis`] | turns facts into findings and remedies, without IO |
 //! | [`kraftd_shell`] | the controller's files, sockets and logins |
 //! | [`kraftd_core`] | the controller's decisions: Raft, the image and the rules, without IO |
+//!
+//! Controllers also serve their metrics and their page through [`observer`]. The process of
+//! `kraftd observe`, which fetches or copies the log, is in [`runtime::observer`].
 //!
 //! The controller is the core inside the shell, which [`runtime`] drives. Start with
 //! [`kraftd_core`]. `docs/architecture.md` follows a record from a request to a broker.

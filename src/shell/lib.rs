@@ -10,7 +10,7 @@
 //! | [`net`] | plain and TLS streams, certificates, identity providers, Kubernetes' API |
 //! | [`auth`] | SASL mechanisms and principals |
 //! | [`storage`] | the directory: segments, snapshots, syncs, checks at a start, backups |
-//! | [`config`] | reads and checks `server.properties`, providers and JAAS |
+//! | [`config`] | reads and checks `server.properties` and JAAS; the core declares the keys |
 //!
 //! A module imports only modules below it in this table. Start with [`server`] for the way of a
 //! request, and with `storage/recovery/mod.rs` for what a start reads.
