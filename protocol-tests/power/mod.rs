@@ -6,6 +6,8 @@
 //!
 //! By default a `sample` of steps is cut. `POWER=FIRST..END` cuts every step of these seeds.
 
+mod apply;
+mod backup;
 mod choice;
 mod commands;
 mod download;
@@ -20,6 +22,7 @@ mod sample;
 mod scripts;
 mod state;
 mod syncs;
+mod tool;
 
 use self::examiner::{Examiner, Tally};
 use self::life::{Life, STEPS};

@@ -12,10 +12,7 @@ use super::examiner::Examiner;
 use super::life::Life;
 use super::process::Cut;
 use super::sample::{ALL, Step};
-use super::{download, scripts};
-
-/// Backups are written with `std` and `tar`, which cannot use another file system.
-const NOT_TESTED: &str = "src/shell/storage/backup/";
+use super::{apply, backup, download, scripts};
 
 /// Lives whose last step leaves work to the next start, which random lives rarely cut.
 const RARE_LIVES: [&str; 2] = [
@@ -32,7 +29,7 @@ fn find_syncs(dir: &Path, call: &Regex, found: &mut BTreeSet<(String, u32)>) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     for entry in fs::read_dir(root.join(dir)).unwrap() {
         let path = dir.join(entry.unwrap().file_name());
-        if path.ends_with("tests") || path.starts_with(NOT_TESTED) {
+        if path.ends_with("tests") {
             continue;
         }
         let Ok(text) = fs::read_to_string(root.join(&path)) else {
@@ -99,7 +96,7 @@ fn violation_in_rare_life(site: Site) -> Option<String> {
 
 #[runs::in_long_form]
 fn each_sync_is_needed() {
-    let call = Regex::new(r"\b(sync|sync_all|sync_data|sync_dir|sync_parent|fsync|fdatasync)\(");
+    let call = Regex::new(r"\b(sync|sync_(all|data|dir|parent|path)|fsync|fdatasync)\(");
     let mut open = BTreeSet::new();
     find_syncs(Path::new("src/shell/storage"), &call.unwrap(), &mut open);
     let all = open.clone();
@@ -118,7 +115,13 @@ fn each_sync_is_needed() {
             }
         }
     }
-    for site in download::needed_syncs() {
+    for site in [
+        download::needed_syncs(),
+        backup::needed_syncs(),
+        apply::needed_syncs(),
+    ]
+    .concat()
+    {
         open.remove(&(site.file().to_owned(), site.line()));
     }
     open.retain(|(file, line)| {

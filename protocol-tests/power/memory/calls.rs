@@ -13,6 +13,7 @@ use super::inode::{Content, Inode, Link, Names};
 use super::tree::Tree;
 
 const EIO: i32 = 5;
+const EINVAL: i32 = 22;
 const ENOSPC: i32 = 28;
 
 /// A disk and the process that uses it.
@@ -128,7 +129,10 @@ impl Machine {
         match (self.tree.inode_mut(inode), &result) {
             _ if is_ignored => {}
             (Inode::File(content), Ok(())) => content.sync(),
-            (Inode::Directory(names), Ok(())) => names.sync(),
+            (Inode::Directory(names), Ok(())) => {
+                names.sync();
+                self.tree.arrived(inode)?;
+            }
             (Inode::File(content), Err(_)) if forgets => content.forget_writes(),
             _ => {}
         }
@@ -159,7 +163,7 @@ impl FileSystem for Shared {
         let mut machine = self.alive()?;
         let inode = match (machine.tree.find(path), mode) {
             (found, Mode::Read | Mode::Write) => found?,
-            (Err(_), _) | (_, Mode::New) => {
+            (Err(_), _) | (_, Mode::New(_)) => {
                 machine.create(path, Inode::File(Content::default()))?
             }
             (Ok(inode), Mode::Keep) => inode,
@@ -197,11 +201,26 @@ impl FileSystem for Shared {
         let inode = machine.tree.find(from)?;
         let ((dir, old), (other, new)) = (machine.tree.place(from)?, machine.tree.place(to)?);
         if dir != other {
-            return Err(ErrorKind::CrossesDevices.into());
+            machine.link(to, inode)?;
+            return machine.tree.leave(dir, old, other);
         }
         machine.change(dir, &[(old.into(), None), (new.into(), Some(inode))])?;
         machine.count_rename();
         Ok(())
+    }
+
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        let mut machine = self.alive()?;
+        let tree = &machine.tree;
+        let ((dir, name), (other_dir, other_name)) = (tree.place(one)?, tree.place(other)?);
+        let links = [
+            (name.into(), Some(tree.find(other)?)),
+            (other_name.into(), Some(tree.find(one)?)),
+        ];
+        match tree.can_exchange && dir == other_dir {
+            true => machine.change(dir, &links),
+            false => Err(io::Error::from_raw_os_error(EINVAL)),
+        }
     }
 
     fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {

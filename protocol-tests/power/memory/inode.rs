@@ -227,6 +227,11 @@ impl Names {
         }
     }
 
+    /// Removes a name only from the view of the processes.
+    pub(super) fn hide(&mut self, name: &str) {
+        Arc::make_mut(&mut self.visible).remove(name);
+    }
+
     /// Removes a name durably, and leaves the others as they are.
     pub(super) fn erase(&mut self, name: &str) {
         for table in [&mut self.visible, &mut self.durable] {

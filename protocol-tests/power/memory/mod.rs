@@ -146,6 +146,11 @@ impl Memory {
         self.0.lock().tree.has_hard_links = false;
     }
 
+    /// As on NFS.
+    pub(crate) fn forbid_exchanges(&self) {
+        self.0.lock().tree.can_exchange = false;
+    }
+
     /// A hash of what is visible, with the inode numbers.
     pub(crate) fn digest(&self) -> u64 {
         self.0.lock().tree.digest()

@@ -21,6 +21,16 @@ pub(super) struct Tree {
     /// `None` is plenty.
     pub(super) free: Option<u64>,
     pub(super) has_hard_links: bool,
+    pub(super) can_exchange: bool,
+    moves: Vec<Move>,
+}
+
+/// A rename into another directory. The old name is on the disk at least until the new one is.
+#[derive(Clone, Debug)]
+struct Move {
+    from: u64,
+    old_name: Arc<str>,
+    to: u64,
 }
 
 impl Default for Tree {
@@ -30,6 +40,8 @@ impl Default for Tree {
             last_number: ROOT,
             free: None,
             has_hard_links: true,
+            can_exchange: true,
+            moves: Vec::new(),
         }
     }
 }
@@ -165,7 +177,27 @@ impl Tree {
         self.inodes = kept;
     }
 
+    /// An entry of the directory `from` has got a name in `to`.
+    pub(super) fn leave(&mut self, from: u64, old_name: &str, to: u64) -> io::Result<()> {
+        self.names_mut(from)?.hide(old_name);
+        let old_name = old_name.into();
+        self.moves.push(Move { from, old_name, to });
+        Ok(())
+    }
+
+    /// The names in `dir` are durable, so those from which they were moved may vanish.
+    pub(super) fn arrived(&mut self, dir: u64) -> io::Result<()> {
+        for done in Vec::from_iter(self.moves.extract_if(.., |open| open.to == dir)) {
+            self.names_mut(done.from)?.change(&[(done.old_name, None)]);
+        }
+        Ok(())
+    }
+
     pub(super) fn cut(&mut self, rng: &mut SplitMix, eighths: Option<u64>) {
+        for open in std::mem::take(&mut self.moves) {
+            // With any unsynced change, the directory returns to its durable names below.
+            self.names_mut(open.from).expect("a directory").change(&[]);
+        }
         for inode in self.inodes.values_mut() {
             if !inode.is_durable() {
                 let luck = &mut Luck::new(rng, eighths);

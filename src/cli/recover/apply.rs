@@ -1,7 +1,7 @@
 //! `kraftd apply`: gives one node its folder from `move` or `recover`.
 //!
-//! All checks come before the first change. The log is replaced before the file, because an old
-//! file is harmless on the new log. The command can be repeated, also after an interruption.
+//! All checks come before the first change. The command can be repeated, also after an
+//! interruption.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -11,17 +11,16 @@ use kraftd_core::types::format::list;
 use kraftd_core::types::{Failure, NodeId};
 use kraftd_shell::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
 use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::replace::{Owner, create_private, keep_old, replace_log};
+use kraftd_shell::storage::backup::files::Owner;
+use kraftd_shell::storage::backup::replace::Replacement;
+use kraftd_shell::storage::backup::staged::NewFile;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::formats::origin_file::Run;
-use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use kraftd_shell::storage::fs::atomic;
-use kraftd_shell::storage::fs::lock::{self, DirLock};
+use kraftd_shell::storage::fs::lock;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 use rustix::process::geteuid;
 
 use super::folder::{Folder, is_unused};
-use super::staged::Staged;
 use crate::cli::progress::phase;
 use crate::cli::{path, report};
 use crate::observer::metadata::origin::Origin;
@@ -82,11 +81,11 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> Result<ExitCode, Failure> {
     if !has_log && !args.accept_loss {
         node.check_loss(&folder)?;
     }
-    let staged = new
-        .map(|new| Staged::write(&args.config, new, present.as_ref(), owner))
-        .transpose()?;
-    let mut lines = node.write(&folder, has_log, owner)?;
-    lines.extend(staged.map(Staged::finish).transpose()?);
+    let file = new.map(|new| NewFile {
+        bytes: new.bytes(),
+        has_new_secret: present.as_ref().is_some_and(|old| new.adds_secret_to(old)),
+    });
+    let mut lines = node.write(&folder, &args.config, file, owner)?;
     let reverted = new.zip(present.as_ref()).map(|(new, old)| new.reverts(old));
     if let Some(keys) = reverted.filter(|keys| !keys.is_empty()) {
         lines.push(format!(
@@ -305,36 +304,48 @@ impl<'a> Node<'a> {
     fn write(
         &self,
         folder: &Folder<'_>,
-        has_log: bool,
+        config: &Path,
+        file: Option<NewFile>,
         owner: Option<Owner>,
     ) -> Result<Vec<String>, Failure> {
-        let (dir, mut lines) = (&self.dir, Vec::new());
-        create_private(dir, owner)?;
-        let _lock = DirLock::acquire(dir)?;
+        let place = config
+            .canonicalize()
+            .or_else(|_| std::path::absolute(config));
+        let place = place.map_err(|error| format!("{}: {error}", config.display()))?;
+        let (log, has_log) = (folder.path.join(PARTITION_DIR), self.has_log_of(folder));
         let has_run = has_log
             && !self
                 .past
                 .as_ref()
                 .is_some_and(|past| is_unused(past, folder.run));
-        if has_log {
-            lines.push(format!("{} has the new log already.", dir.display()));
-        } else {
-            replace_log(dir, &folder.path.join(PARTITION_DIR), owner)?;
-            lines.push(format!("{} has the new log.", dir.display()));
-        }
-        // With its old file, a broker of Kafka 3.9 holds elections, and then ignores every leader
-        // of an earlier epoch. It is no voter, so no vote of it counts.
-        if has_log && !self.file.is_controller() {
-            atomic::remove(&dir.join(PARTITION_DIR).join(QUORUM_STATE_FILE))?;
-        }
         // Partitions name the directory of a broker by its id.
-        if self.identity.is_none() || !(self.file.is_broker() || has_run) {
-            let path = dir.join(META_PROPERTIES_FILE);
-            folder.identity.write(&path)?;
-            Owner::give(owner, &path)?;
-        }
-        let kept = keep_old(dir)?.into_iter();
-        lines.extend(kept.map(|path| format!("The old log is in {}.", path.display())));
+        let keeps_identity = self.identity.is_some() && (self.file.is_broker() || has_run);
+        let replacement = Replacement {
+            root: &self.dir,
+            config: &place,
+            owner,
+            log: (!has_log).then_some(&log),
+            // With its old file, a broker of Kafka 3.9 holds elections, and then ignores every
+            // leader of an earlier epoch. It is no voter, so no vote of it counts.
+            forgets_vote: has_log && !self.file.is_controller(),
+            identity: (!keeps_identity).then_some(&folder.identity),
+            file,
+        };
+        let kept = replacement.write()?;
+        let (dir, name) = (self.dir.display(), place.display());
+        let mut lines = vec![match has_log {
+            true => format!("{dir} has the new log already."),
+            false => format!("{dir} has the new log."),
+        }];
+        lines.extend(
+            kept.logs
+                .iter()
+                .map(|path| format!("The old log is in {}.", path.display())),
+        );
+        lines.extend(replacement.file.map(|_| match kept.file {
+            Some(old) => format!("{name} is the new file. The old one is {}.", old.display()),
+            None => format!("{name} is the new file."),
+        }));
         Ok(lines)
     }
 }

@@ -10,7 +10,6 @@ mod plan;
 mod ports;
 mod print;
 pub(super) mod relocate;
-mod staged;
 mod voters;
 
 use std::path::{Path, PathBuf};

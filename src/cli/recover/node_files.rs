@@ -1,10 +1,8 @@
 //! The `server.properties` that `kraftd move` reads, checks and writes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::OpenOptions;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use kraftd_core::types::format::list;
 use kraftd_core::types::{Failure, NodeId, OneLine};
@@ -13,8 +11,8 @@ use kraftd_shell::config::moved::{
     self, AUTHORIZER, Checked, Derived, Files, NodeFile, Override, Target,
 };
 use kraftd_shell::storage::MetaProperties;
+use kraftd_shell::storage::backup::files::{copy_log, create_private, write_private};
 use kraftd_shell::storage::backup::rebuild::Quorum;
-use kraftd_shell::storage::backup::replace::{copy_log, create_private};
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
@@ -166,7 +164,7 @@ impl<'a> NewFiles<'a> {
         for node in &self.nodes {
             let dir = plan.directory(node.id);
             create_private(&dir, None)?;
-            write_private(&dir.join(NODE_FILE), &node.file.bytes())?;
+            write_private(&dir.join(NODE_FILE), &node.file.bytes(), || Ok(()))?;
         }
         Ok(())
     }
@@ -280,15 +278,4 @@ fn refusal(node: &Derived<'_>, errors: &[Finding]) -> String {
         node.id,
         node.base.path.display()
     )
-}
-
-/// Creates a durable file that only this user can read.
-pub(super) fn write_private(path: &Path, bytes: &[u8]) -> Result<(), String> {
-    let file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path);
-    let written = file.and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
-    written.map_err(|error| format!("cannot write {}: {error}", path.display()))
 }

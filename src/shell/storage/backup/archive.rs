@@ -1,7 +1,7 @@
 //! The backup file: a log directory as tar with gzip, whose checksum also covers the small files.
 
 use std::error::Error;
-use std::fs::{File, Permissions};
+use std::fs::Permissions;
 use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -12,7 +12,7 @@ use flate2::write::GzEncoder;
 use kraftd_core::types::Failure;
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::storage::fs::atomic;
+use crate::storage::fs::{self, File, Mode, atomic};
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// A backup has fewer than ten entries, and about 150 bytes for each partition.
@@ -36,8 +36,11 @@ pub fn pack(
     check: impl FnOnce(&Path) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let failed = |error| format!("cannot write {}: {error}", path.display());
-    let write = || -> io::Result<NamedTempFile> {
-        let file = NamedTempFile::with_prefix_in(".kraftd-", path.parent().unwrap_or(path))?;
+    let write = || -> io::Result<NamedTempFile<File>> {
+        let create = |name: &Path| File::open_as(name, Mode::New(0o600));
+        let file = tempfile::Builder::new()
+            .prefix(".kraftd-")
+            .make_in(path.parent().unwrap_or(path), create)?;
         let mut tar = tar::Builder::new(GzEncoder::new(file, Compression::fast()));
         tar.sparse(false);
         tar.append_dir_all("", dir)?;
@@ -47,8 +50,7 @@ pub fn pack(
     };
     let file = write().map_err(failed)?;
     with_unpacked(file.path(), check)?;
-    file.persist_noclobber(path)
-        .map_err(|it| failed(it.error))?;
+    fs::persist(file.into_temp_path(), path).map_err(failed)?;
     Ok(atomic::sync_parent(path)?)
 }
 

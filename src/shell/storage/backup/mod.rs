@@ -1,5 +1,7 @@
-//! Directories that consist of one snapshot, and their archive.
+//! Directories that consist of one snapshot, their archive, and their way to a node.
 
 pub mod archive;
+pub mod files;
 pub mod rebuild;
 pub mod replace;
+pub mod staged;

@@ -1,7 +1,5 @@
 //! Writes a log directory that consists of one snapshot, for backups and for a new quorum.
 
-use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use kraftd_core::disk::control;
@@ -9,12 +7,13 @@ use kraftd_core::raft::{ControlRecord, QuorumState, VoterNode};
 use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
+use super::files::create_private;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::formats::origin_file::Run;
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
-use crate::storage::fs::{File, atomic};
+use crate::storage::fs::{self, File, atomic};
 use crate::storage::listing::PARTITION_DIR;
 use crate::storage::log::segment;
 use crate::storage::reader::scan::wire_records;
@@ -114,11 +113,8 @@ impl Content<'_> {
     /// Writes the directory `root` durably. Only this user can enter what it creates.
     pub fn write(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
         let dir = root.join(PARTITION_DIR);
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&dir)
-            .context("create", &dir)?;
+        create_private(root, None)?;
+        fs::create_private_dir(&dir).context("create", &dir)?;
         self.fill(root, identity)
     }
 
@@ -138,9 +134,9 @@ impl Content<'_> {
             ..QuorumState::default()
         };
         quorum_state::write(&dir.join(QUORUM_STATE_FILE), &state)?;
+        atomic::sync_dir(root)?;
         // Written last: a directory with this file is complete.
-        identity.write(&root.join(META_PROPERTIES_FILE))?;
-        atomic::sync_parent(root)
+        identity.write(&root.join(META_PROPERTIES_FILE))
     }
 
     fn write_snapshot(&self, dir: &Path) -> Result<()> {

@@ -4,102 +4,99 @@
 //! old one, and both change places in one step. Meanwhile a log has the name of a further partition
 //! of the metadata topic, which Java ignores. It refuses to start with other unknown folders.
 
-use std::fs::{self, DirBuilder, File, Permissions};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use kraftd_core::types::Failure;
 use rustix::io::Errno;
 
+use super::files::{Owner, copy_log, create_private, free_name};
+use super::staged::{NewFile, Staged};
 use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::atomic;
+use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
+use crate::storage::fs::lock::DirLock;
+use crate::storage::fs::{self, atomic};
 use crate::storage::listing::{PARTITION_DIR, REPLACED, names};
 
 /// The name of a log that is not in its place, before a number from 1.
 const WAITING: &str = "__cluster_metadata-";
 
-/// The user and the group that run a node.
-#[derive(Clone, Copy, Debug)]
-pub struct Owner {
-    pub user: u32,
-    group: u32,
+/// All that `kraftd apply` writes for one node. A part that is `None` stays as it is, but becomes
+/// durable: an interrupted run may have written it.
+pub struct Replacement<'a> {
+    /// The node's metadata log directory.
+    pub root: &'a Path,
+    /// The node's `server.properties`, without links, so that a link keeps pointing to the file.
+    pub config: &'a Path,
+    pub owner: Option<Owner>,
+    /// The partition's directory of which the node gets a copy.
+    pub log: Option<&'a Path>,
+    pub forgets_vote: bool,
+    pub identity: Option<&'a MetaProperties>,
+    pub file: Option<NewFile>,
 }
 
-impl Owner {
-    /// Of `path`, or of the nearest directory above it that exists.
-    pub fn of(path: &Path) -> Option<Self> {
-        let found = path.ancestors().find_map(|path| path.metadata().ok())?;
-        let (user, group) = (found.uid(), found.gid());
-        Some(Self { user, group })
+/// Where the replaced files are now.
+pub struct Kept {
+    pub logs: Vec<PathBuf>,
+    pub file: Option<PathBuf>,
+}
+
+impl Replacement<'_> {
+    /// The log is replaced before the file, because an old file is harmless on the new log.
+    pub fn write(&self) -> std::result::Result<Kept, Failure> {
+        let stage = |file| Staged::write(self.config, file, self.owner);
+        let staged = self.file.as_ref().map(stage).transpose()?;
+        let logs = self.write_directory()?;
+        let file = staged.map(Staged::finish).transpose()?.flatten();
+        atomic::sync_path(self.config.parent().unwrap_or(self.config))?;
+        Ok(Kept { logs, file })
     }
 
-    /// Only root can give a file away. Another user keeps it.
-    pub fn give(owner: Option<Self>, path: &Path) -> Result<()> {
-        match owner.filter(|_| rustix::process::geteuid().is_root()) {
-            Some(Self { user, group }) => {
-                chown(path, Some(user), Some(group)).context("change the owner of", path)
-            }
-            None => Ok(()),
+    fn write_directory(&self) -> Result<Vec<PathBuf>> {
+        let (root, live) = (self.root, self.root.join(PARTITION_DIR));
+        create_private(root, self.owner)?;
+        let _lock = DirLock::acquire(root)?;
+        if let Some(from) = self.log {
+            replace_log(root, from, self.owner)?;
         }
-    }
-}
-
-/// Creates `dir` and the missing directories above it, which only their owner can enter.
-pub fn create_private(dir: &Path, owner: Option<Owner>) -> Result<()> {
-    let missing = dir
-        .ancestors()
-        .take_while(|path| *path != "" && !path.exists());
-    for path in Vec::from_iter(missing).into_iter().rev() {
-        let created = DirBuilder::new().mode(0o700).create(path);
-        created.context("create", path)?;
-        Owner::give(owner, path)?;
-        atomic::sync_parent(path)?;
-    }
-    Ok(())
-}
-
-/// Copies the files of the partition's directory `from` durably into the new directory `to`.
-pub fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
-    create_private(to, owner)?;
-    for name in names(from)? {
-        let (source, copy) = (from.join(&name), to.join(&name));
-        if source.is_file() {
-            let copied = fs::copy(&source, &copy).and_then(|_| {
-                // The folder may be read-only.
-                fs::set_permissions(&copy, Permissions::from_mode(0o644))?;
-                File::open(&copy)?.sync_all()
-            });
-            copied.context("write", &copy)?;
-            Owner::give(owner, &copy)?;
+        atomic::sync_dir(root)?;
+        if self.forgets_vote {
+            atomic::remove(&live.join(QUORUM_STATE_FILE))?;
         }
+        if let Some(identity) = self.identity {
+            let path = root.join(META_PROPERTIES_FILE);
+            identity.write(&path)?;
+            Owner::give(self.owner, &path)?;
+        }
+        let kept = keep_old(root)?;
+        atomic::sync_dir(&live)?;
+        atomic::sync_dir(root).map(|()| kept)
     }
-    atomic::sync_dir(to)
 }
 
-/// Gives the log directory `root` a copy of the partition's directory `from`. Call [`keep_old`]
-/// afterwards.
-pub fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Result<()> {
+fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Result<()> {
     let (live, new) = (root.join(PARTITION_DIR), free_name(root, WAITING));
     if let Err(fault) = copy_log(from, &new, owner) {
         // A full disk needs that space back. The fault above is the one to report.
         let _ = fs::remove_dir_all(&new);
         return Err(fault);
     }
-    let swapped = match renameat_with(CWD, &new, CWD, &live, RenameFlags::EXCHANGE) {
-        Err(_) if !live.exists() => fs::rename(&new, &live),
+    let exchanged = fs::exchange(&new, &live);
+    let swapped = match exchanged.as_ref().map_err(Errno::from_io_error) {
+        Err(_) if !fs::exists(&live) => fs::rename(&new, &live),
         // As on NFS.
-        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => {
-            fs::rename(&live, free_name(root, WAITING)).and_then(|()| fs::rename(&new, &live))
+        Err(Some(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP)) => {
+            fs::rename(&live, &free_name(root, WAITING)).and_then(|()| fs::rename(&new, &live))
         }
-        other => other.map_err(Into::into),
+        _ => exchanged,
     };
-    swapped.context("replace", &live)?;
-    atomic::sync_dir(root)
+    swapped.context("replace", &live)
 }
 
 /// Moves the replaced log, and what an interrupted run has left, into the partition's directory.
 /// Returns their new paths.
-pub fn keep_old(root: &Path) -> Result<Vec<PathBuf>> {
+fn keep_old(root: &Path) -> Result<Vec<PathBuf>> {
     let (live, mut kept) = (root.join(PARTITION_DIR), Vec::new());
     for name in names(root)? {
         let number = name.strip_prefix(WAITING).map(str::parse::<u32>);
@@ -109,13 +106,5 @@ pub fn keep_old(root: &Path) -> Result<Vec<PathBuf>> {
             kept.push(place);
         }
     }
-    atomic::sync_dir(&live)?;
-    atomic::sync_dir(root).map(|()| kept)
-}
-
-/// The first path in `dir` that does not exist, and whose name is `start` and a number.
-pub fn free_name(dir: &Path, start: &str) -> PathBuf {
-    let mut paths = (1..u32::MAX).map(|number| dir.join(format!("{start}{number}")));
-    let free = paths.find(|path| path.symlink_metadata().is_err());
-    free.unwrap_or_default()
+    Ok(kept)
 }

@@ -51,6 +51,7 @@ pub fn sync_parent(path: &Path) -> Result<()> {
 
 /// Makes the names in `dir` durable, and those that lead to it on its file system. It skips
 /// directories that cannot be synced at all, such as those that this user may not read.
+#[track_caller]
 pub(crate) fn sync_path(dir: &Path) -> Result<()> {
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
     let mut device = None;
@@ -60,7 +61,11 @@ pub(crate) fn sync_path(dir: &Path) -> Result<()> {
         if *device.get_or_insert(own) != own {
             break;
         }
-        let synced = File::open(dir).and_then(|dir| dir.sync_all());
+        let synced = match File::open(dir) {
+            // In a closure, the sync would lose its caller.
+            Ok(opened) => opened.sync_all(),
+            Err(error) => Err(error),
+        };
         match synced.as_ref().map_err(std::io::Error::kind) {
             Err(InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported) => {}
             _ => synced.context("sync directory", dir)?,

@@ -40,7 +40,7 @@ impl File {
             Mode::Write => options.write(true),
             Mode::Keep => options.read(true).write(true).create(true).truncate(false),
             Mode::Truncate(bits) => options.write(true).create(true).truncate(true).mode(bits),
-            Mode::New => options.write(true).create_new(true),
+            Mode::New(bits) => options.write(true).create_new(true).mode(bits),
         };
         options.open(path).map(Self::Real)
     }

@@ -13,6 +13,7 @@ pub(crate) use self::mounted::{is_mounted, mounted_id};
 pub use self::paths::create_dir_all;
 pub use self::paths::is_file;
 pub(crate) use self::paths::{
-    check_writable, copy, create_dir, exists, hard_link, is_dir, metadata, modified, read,
-    read_dir, remove_file, rename, write,
+    check_writable, copy, create_dir, create_private_dir, exchange, exists, hard_link, is_dir,
+    metadata, modified, ownership, persist, read, read_dir, read_link, remove_dir_all, remove_file,
+    rename, set_mode, write,
 };

@@ -19,8 +19,9 @@ pub trait FileSystem: Debug + Send + Sync {
     fn metadata(&self, path: &Path) -> io::Result<Metadata>;
     fn read_dir(&self, dir: &Path) -> io::Result<Vec<String>>;
     fn create_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Within one directory.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Two names in one directory change places.
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()>;
     fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()>;
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     /// Takes the place of a random directory id, so that a run can be repeated.
@@ -60,8 +61,8 @@ pub enum Mode {
     Keep,
     /// Write; empty the file, or create it with these permissions.
     Truncate(u32),
-    /// Write to a file that must not exist yet.
-    New,
+    /// Write to a file that must not exist yet, with these permissions.
+    New(u32),
 }
 
 /// What a name leads to.

@@ -1,10 +1,13 @@
 //! The functions of `std::fs` with a path, on the file system of this thread.
 
+use std::fs::{DirBuilder, Permissions};
 use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use kraftd_core::types::Timestamp;
-use rustix::fs::{Access, access};
+use rustix::fs::{Access, CWD, RenameFlags, access, renameat_with};
+use tempfile::TempPath;
 
 use super::file::File;
 use super::mounted::{Kind, Metadata, current};
@@ -74,6 +77,26 @@ pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
+/// Only this user can enter the new directory.
+pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
+    match current() {
+        None => DirBuilder::new().mode(0o700).create(dir),
+        Some(fs) => fs.create_dir(dir),
+    }
+}
+
+/// The owner and the permissions. A mounted file system has none.
+pub(crate) fn ownership(path: &Path) -> Option<std::fs::Metadata> {
+    current().is_none().then(|| path.metadata().ok())?
+}
+
+pub(crate) fn set_mode(path: &Path, bits: u32) -> io::Result<()> {
+    match current() {
+        None => std::fs::set_permissions(path, Permissions::from_mode(bits)),
+        Some(_) => Ok(()),
+    }
+}
+
 pub fn create_dir_all(dir: &Path) -> io::Result<()> {
     let Some(fs) = current() else {
         return std::fs::create_dir_all(dir);
@@ -89,6 +112,30 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     match current() {
         None => std::fs::rename(from, to),
         Some(fs) => fs.rename(from, to),
+    }
+}
+
+/// Renames a temporary file, unless `to` exists.
+pub(crate) fn persist(from: TempPath, to: &Path) -> io::Result<()> {
+    match current() {
+        None => Ok(from.persist_noclobber(to)?),
+        Some(_) if exists(to) => Err(ErrorKind::AlreadyExists.into()),
+        Some(fs) => fs.rename(&from.keep()?, to),
+    }
+}
+
+/// Both change places in one step.
+pub(crate) fn exchange(one: &Path, other: &Path) -> io::Result<()> {
+    match current() {
+        None => Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?),
+        Some(fs) => fs.exchange(one, other),
+    }
+}
+
+pub(crate) fn remove_dir_all(dir: &Path) -> io::Result<()> {
+    match current() {
+        None => std::fs::remove_dir_all(dir),
+        Some(_) => Err(ErrorKind::Unsupported.into()),
     }
 }
 

@@ -318,7 +318,7 @@ impl Plan {
             file.sync_data().context("sync", &path)?;
         }
         atomic::sync_dir(dir)?;
-        dir.parent().map_or(Ok(()), atomic::sync_path)
+        atomic::sync_path(dir.parent().unwrap_or(dir))
     }
 
     /// Java accepts another cluster id in `meta.properties`, and so does a start: operators give a

@@ -16,7 +16,7 @@ impl TemporaryFile {
     /// Creates an empty file in place of one that a crash left.
     pub(super) fn create(path: PathBuf) -> Result<(Self, File)> {
         atomic::remove(&path)?;
-        let file = File::open_as(&path, Mode::New).context("create", &path)?;
+        let file = File::open_as(&path, Mode::New(0o666)).context("create", &path)?;
         let (name, is_finished) = (file.name(path), false);
         Ok((Self { name, is_finished }, file))
     }

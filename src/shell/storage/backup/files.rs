@@ -1,0 +1,80 @@
+//! Durable files and directories for the user that runs a node. They can have secrets.
+
+use std::io::Write as _;
+use std::os::unix::fs::{MetadataExt as _, chown};
+use std::path::{Path, PathBuf};
+
+use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::fs::{self, File, Mode, atomic};
+use crate::storage::listing::names;
+
+/// The user and the group that run a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Owner {
+    pub user: u32,
+    group: u32,
+}
+
+impl Owner {
+    /// Of `path`, or of the nearest directory above it that exists.
+    pub fn of(path: &Path) -> Option<Self> {
+        let found = path.ancestors().find_map(fs::ownership)?;
+        let (user, group) = (found.uid(), found.gid());
+        Some(Self { user, group })
+    }
+
+    /// Only root can give a file away. Another user keeps it.
+    pub(super) fn give(owner: Option<Self>, path: &Path) -> Result<()> {
+        match owner.filter(|_| rustix::process::geteuid().is_root()) {
+            Some(Self { user, group }) => {
+                chown(path, Some(user), Some(group)).context("change the owner of", path)
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Creates `dir` and the missing directories above it, which only their owner can enter.
+pub fn create_private(dir: &Path, owner: Option<Owner>) -> Result<()> {
+    let missing = dir
+        .ancestors()
+        .take_while(|path| *path != "" && !fs::exists(path));
+    for path in Vec::from_iter(missing).into_iter().rev() {
+        fs::create_private_dir(path).context("create", path)?;
+        Owner::give(owner, path)?;
+    }
+    // An interrupted run may have created some of them.
+    atomic::sync_path(dir.parent().unwrap_or(dir))
+}
+
+/// Creates a file with durable content, which only this user can read until `grant` changes that.
+pub fn write_private(path: &Path, bytes: &[u8], grant: impl FnOnce() -> Result<()>) -> Result<()> {
+    let mut file = File::open_as(path, Mode::New(0o600)).context("write", path)?;
+    file.write_all(bytes).context("write", path)?;
+    grant()?;
+    file.sync_all().context("write", path)
+}
+
+/// Copies the files of the partition's directory `from` durably into the new directory `to`.
+pub fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
+    create_private(to, owner)?;
+    for name in names(from)? {
+        let (source, copy) = (from.join(&name), to.join(&name));
+        if fs::is_file(&source) {
+            fs::copy(&source, &copy).context("write", &copy)?;
+            // The folder may be read-only.
+            fs::set_mode(&copy, 0o644).context("write", &copy)?;
+            Owner::give(owner, &copy)?;
+            let file = File::open(&copy).context("write", &copy)?;
+            file.sync_all().context("write", &copy)?;
+        }
+    }
+    atomic::sync_dir(to)
+}
+
+/// The first path in `dir` that does not exist, and whose name is `start` and a number.
+pub(super) fn free_name(dir: &Path, start: &str) -> PathBuf {
+    let mut paths = (1..u32::MAX).map(|number| dir.join(format!("{start}{number}")));
+    let free = paths.find(|path| !fs::exists(path) && fs::read_link(path).is_none());
+    free.unwrap_or_default()
+}
