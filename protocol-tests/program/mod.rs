@@ -13,6 +13,7 @@ mod launcher;
 mod loggers;
 mod losses;
 mod moves;
+mod newest_copy;
 mod observer;
 mod profiles;
 mod recorded_loss;
