@@ -94,6 +94,8 @@ fn has_new_file(disk: &Memory) -> bool {
 
 impl Tool for Apply {
     const IS_REPEATABLE: bool = true;
+    // Each is followed by a second run.
+    const RANDOM_CUTS: usize = 8;
 
     fn disk(&self) -> Memory {
         self.before.fork()

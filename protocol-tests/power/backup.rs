@@ -65,6 +65,7 @@ impl Folder {
 
 impl Tool for Folder {
     const IS_REPEATABLE: bool = false;
+    const RANDOM_CUTS: usize = 100;
 
     fn disk(&self) -> Memory {
         Memory::new()
@@ -108,6 +109,7 @@ impl Archive {
 
 impl Tool for Archive {
     const IS_REPEATABLE: bool = false;
+    const RANDOM_CUTS: usize = 100;
 
     fn disk(&self) -> Memory {
         Memory::new()

@@ -8,9 +8,6 @@ use kraftd_shell::storage::fs::Site;
 
 use super::memory::Memory;
 
-/// The random power cuts before each call, beside the one that loses all that is not synced.
-const RANDOM_CUTS: usize = 8;
-
 pub(super) type Verdict = Result<(), String>;
 
 pub(super) fn law(holds: bool, violation: &str) -> Verdict {
@@ -30,6 +27,8 @@ pub(super) fn files(disk: &Memory, dir: &Path) -> Files {
 pub(super) trait Tool {
     /// Whether the operator may repeat an interrupted run as it is.
     const IS_REPEATABLE: bool;
+    /// The random power cuts before each call, beside the one that loses all that is not synced.
+    const RANDOM_CUTS: usize;
 
     /// The disk before the run.
     fn disk(&self) -> Memory;
@@ -42,7 +41,7 @@ pub(super) trait Tool {
 }
 
 /// Returns the syncs of the run. If it `repeats`, a second run follows each cut.
-fn examine_run(tool: &impl Tool, disk: &Memory, repeats: bool) -> Result<BTreeSet<Site>, String> {
+fn examine_run<T: Tool>(tool: &T, disk: &Memory, repeats: bool) -> Result<BTreeSet<Site>, String> {
     let (result, cuts) = disk.record(|| run(tool, disk));
     result?;
     let mut sites = BTreeSet::from_iter(cuts.iter().filter_map(|(_, site)| *site));
@@ -50,7 +49,7 @@ fn examine_run(tool: &impl Tool, disk: &Memory, repeats: bool) -> Result<BTreeSe
     for (call, (cut, _)) in cuts.iter().enumerate() {
         let blame = |violation| format!("before call {call}: {violation}");
         tool.is_safe(cut).map_err(blame)?;
-        for number in 0..=RANDOM_CUTS {
+        for number in 0..=T::RANDOM_CUTS {
             let dark = cut.fork();
             match number {
                 0 => dark.lose_unsynced(),
