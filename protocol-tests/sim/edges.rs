@@ -5,10 +5,11 @@ pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
-    // The first three are not in `ALL`, so that the other scripts keep their numbers.
+    // The first four are not in `ALL`, so that the other scripts keep their numbers.
     SecondProcess,
     LargeDeletion,
     OptOut,
+    PastRuns,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -83,6 +84,7 @@ impl Edge {
             Self::SecondProcess => "a second process with a broker's id changes no partition",
             Self::LargeDeletion => "a failover in a large deletion costs no live topic a setting",
             Self::OptOut => "the key for Java's elections ends no hold and no wait",
+            Self::PastRuns => "earlier restarts and failed queries cost an election no message",
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -117,6 +119,7 @@ impl Edge {
                 | Self::SecondProcess
                 | Self::LargeDeletion
                 | Self::OptOut
+                | Self::PastRuns
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

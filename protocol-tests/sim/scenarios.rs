@@ -254,7 +254,7 @@ impl Scenario {
             .chain([Self::TwoHistories])
             .chain(Edge::ALL.map(Self::Edge))
             .chain([Self::TwoRuns, Self::Edge(Edge::SecondProcess)])
-            .chain([Edge::LargeDeletion, Edge::OptOut].map(Self::Edge))
+            .chain([Edge::LargeDeletion, Edge::OptOut, Edge::PastRuns].map(Self::Edge))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

@@ -32,9 +32,11 @@ impl World {
     pub(super) fn until_all_kept(&mut self, at: usize, messages: &[Message]) {
         self.until_in_sync();
         let log = &self.replica(at).log;
+        let lost = (0..messages.len()).find(|offset| log.get(*offset) != messages.get(*offset));
         law!(
-            log.starts_with(messages),
-            "{log:?} lacks some of {messages:?}"
+            lost.is_none(),
+            "the message at {lost:?} of {} is lost",
+            messages.len()
         );
     }
 

@@ -27,6 +27,7 @@ impl World {
             Edge::SecondProcess => self.run_a_second_process(),
             Edge::LargeDeletion => self.fail_over_in_a_deletion(),
             Edge::OptOut => self.opt_out_while_offline(),
+            Edge::PastRuns => self.elect_after_random_histories(),
             Edge::DoubtedSnapshot => self.crash_with_a_doubted_snapshot(),
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),

@@ -33,6 +33,7 @@ mod operator;
 mod opt_out;
 mod own_draws;
 mod paper;
+mod past_runs;
 mod ports;
 mod process;
 mod queries;
@@ -167,7 +168,9 @@ impl World {
         let script = script.or_else(|| Scenario::of_seed(seed));
         let mut root = SplitMix::new(seed);
         let mut config = Config::draw(&mut root, script);
-        if let Some(Scenario::Edge(Edge::Comparison(_) | Edge::LoadingBrokers)) = script {
+        if let Some(Scenario::Edge(Edge::Comparison(_) | Edge::LoadingBrokers | Edge::PastRuns)) =
+            script
+        {
             config.cluster.has_elr = seed % 2 == 1;
         }
         let queries = Queries::new(seed, &config);

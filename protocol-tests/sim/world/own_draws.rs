@@ -1,6 +1,6 @@
 //! Faults with a random generator of their own, which leaves the other choices of a seed alone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::controller::Settings;
 use kraftd_core::keys::{COMPARE_MS, CRASH_DETECTION, SICK_ACTION};
@@ -83,6 +83,8 @@ pub(super) struct Queries {
     pub proof_delay_ms: Option<u64>,
     /// Each query to these brokers fails until these times.
     pub mute_until: BTreeMap<i32, u64>,
+    /// These brokers reject the controller's login.
+    pub refusing: BTreeSet<i32>,
     /// The mean time between two causes of doubt; 0: none.
     pub doubt_every: u64,
 }
@@ -94,14 +96,16 @@ impl Queries {
         Self {
             compare_ms: match config.kind {
                 Kind::Script(Scenario::Edge(Edge::Comparison(_) | Edge::OptOut)) => 8_000,
-                Kind::Script(Scenario::Edge(Edge::LoadingBrokers)) => 500,
+                Kind::Script(Scenario::Edge(Edge::LoadingBrokers | Edge::PastRuns)) => 500,
                 Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
                 _ if config.is_ward => pick(&mut rng, &[0, 1_000, 1_000]),
                 _ => pick(&mut rng, &[0, 300, 1_000, 2_500, 5_000]),
             },
             waits_for_all: match config.kind {
                 Kind::Script(Scenario::Edge(Edge::Comparison(_))) => true,
-                Kind::Script(Scenario::Edge(Edge::LoadingBrokers | Edge::OptOut)) => false,
+                Kind::Script(Scenario::Edge(
+                    Edge::LoadingBrokers | Edge::PastRuns | Edge::OptOut,
+                )) => false,
                 _ => seed.is_multiple_of(5),
             },
             wears_logs: !seed.is_multiple_of(3),
@@ -110,6 +114,7 @@ impl Queries {
             proofs_from: 0,
             proof_delay_ms: None,
             mute_until: BTreeMap::new(),
+            refusing: BTreeSet::new(),
             has_refusals: Chance(400).hits(&mut rng),
             doubt_every: rate(
                 &mut rng,
@@ -165,7 +170,14 @@ impl Ailments {
             true if is_random => pick(&mut rng, &["off", "report", "failover", "failover"]),
             true => "report",
             // Only samples show that a broker has stopped answering.
-            false if config.kind == Kind::Script(Scenario::Edge(Edge::LoadingBrokers)) => "report",
+            false
+                if matches!(
+                    config.kind,
+                    Kind::Script(Scenario::Edge(Edge::LoadingBrokers | Edge::PastRuns))
+                ) =>
+            {
+                "report"
+            }
             false => "off",
         };
         // With Kafka's defaults, a leader checks its followers less often than once in a session.

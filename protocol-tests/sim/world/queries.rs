@@ -71,7 +71,7 @@ impl World {
         }
         let answered = match broker {
             None => Answered::failure(query, QueryFailure::Failed("no connection".into())),
-            Some(_) if is_rejected => {
+            Some(_) if is_rejected || self.queries.refusing.contains(&responder) => {
                 Answered::failure(query, QueryFailure::Rejected("wrong password".into()))
             }
             Some(broker) => broker.answer(query, is_denied, quota),

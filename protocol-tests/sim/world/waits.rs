@@ -8,7 +8,7 @@ use crate::laws::controller::logs_compared;
 /// The minute of a cold broker, in multiples of the usual wait.
 const COLD_WAITS: u64 = 12;
 /// Long enough for the first query, and for a broker to count as unreachable after that.
-const MUTE_MS: u64 = 25_000;
+pub(super) const MUTE_MS: u64 = 25_000;
 
 impl World {
     /// The election waits for cold brokers and those that load their logs, and for no others.
@@ -66,7 +66,7 @@ impl World {
         self.until_in_sync();
     }
 
-    fn mute(&mut self, brokers: &[usize], ms: u64) {
+    pub(super) fn mute(&mut self, brokers: &[usize], ms: u64) {
         for &at in brokers {
             let until = self.now.saturating_add(ms);
             self.queries.mute_until.insert(self.brokers[at].id, until);
