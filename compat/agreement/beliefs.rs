@@ -10,7 +10,7 @@ use kraftd::image::{ConfigResource, Image};
 use kraftd::types::NodeId;
 use kraftd::types::ids::base64url;
 
-use super::site::{Peer, Site};
+use super::compared::{Compared, Peer};
 use crate::differential::generate::text;
 
 /// Dynamic keys of brokers, with the values that apply without a setting.
@@ -216,10 +216,10 @@ impl Peer {
     }
 }
 
-impl Site {
+impl Compared {
     pub(super) fn disagreements(&mut self) -> Vec<Disagreement> {
         let (image, mut found) = (self.image(), Vec::new());
-        for broker in self.brokers.running() {
+        for broker in self.started_brokers() {
             let (mut peer, mut own) = (self.broker(broker), Beliefs::default());
             peer.add_topics(&mut own);
             peer.add_own_state(broker, &mut own);

@@ -6,8 +6,8 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::beliefs::{Disagreement, Subject};
+use super::compared::Compared;
 use super::number;
-use super::site::Site;
 use super::workload::{BROKERS, LASTING, Workload};
 use crate::harness::{Kind, release, within};
 
@@ -17,25 +17,25 @@ const ROUND: u64 = 400;
 const SETTLING: Duration = Duration::from_secs(30);
 
 /// Sends requests until the workload has sent `end`, and a message now and then.
-fn send(site: &mut Site, workload: &mut Workload, is_forwarded: bool, end: u64) {
+fn send(cluster: &mut Compared, workload: &mut Workload, is_forwarded: bool, end: u64) {
     let mut peer = match is_forwarded {
-        true => site.broker(BROKERS[0]),
-        false => site.controller(),
+        true => cluster.broker(BROKERS[0]),
+        false => cluster.controller(),
     };
-    workload.do_all_brokers_run = site.brokers.running() == BROKERS;
+    workload.do_all_brokers_run = cluster.started_brokers() == BROKERS;
     while workload.sent < end {
         workload.burst(&mut peer);
         if let Some(topic) = LASTING.get(workload.sent as usize % 12) {
-            workload.messages.try_write(site, topic, 20);
+            workload.messages.try_write(cluster, topic, 20);
         }
     }
 }
 
-fn lasting_disagreements(site: &mut Site) -> Vec<Disagreement> {
-    site.until_applied();
+fn lasting_disagreements(cluster: &mut Compared) -> Vec<Disagreement> {
+    cluster.until_applied();
     let mut lasting = Vec::new();
     within(SETTLING, || {
-        lasting = site.disagreements();
+        lasting = cluster.disagreements();
         lasting.is_empty()
     });
     lasting
@@ -43,24 +43,24 @@ fn lasting_disagreements(site: &mut Site) -> Vec<Disagreement> {
 
 /// Returns the disagreements and the number of lost messages.
 fn play(kind: Kind) -> (BTreeSet<Disagreement>, usize) {
-    let mut site = Site::start(&[kind], &BROKERS);
+    let mut cluster = Compared::launch(&[kind], &BROKERS);
     let (mut workload, mut found) = (Workload::new(number("SEED", 1)), BTreeSet::new());
     for topic in LASTING {
-        assert!(site.controller().create(topic, &BROKERS, &[]));
+        assert!(cluster.controller().create(topic, &BROKERS, &[]));
     }
     for round in 0..number("COUNT", 2_000).div_ceil(ROUND) {
         let id = BROKERS[(round as usize + 1) % BROKERS.len()];
-        send(&mut site, &mut workload, true, round * ROUND + ROUND / 2);
-        let mut stopping = site.brokers.take(id);
+        send(&mut cluster, &mut workload, true, round * ROUND + ROUND / 2);
+        let mut stopping = cluster.take(id);
         stopping.signal(Signal::TERM);
-        send(&mut site, &mut workload, false, (round + 1) * ROUND);
+        send(&mut cluster, &mut workload, false, (round + 1) * ROUND);
         stopping.until_ends();
-        site.start_broker(id);
-        found.extend(lasting_disagreements(&mut site));
+        cluster.start(id);
+        found.extend(lasting_disagreements(&mut cluster));
         for topic in workload.keeping() {
-            (0..10).for_each(|_| workload.messages.write(&site, &topic));
+            (0..10).for_each(|_| workload.messages.write(&cluster, &topic));
         }
-        workload.messages.count_losses(&mut site);
+        workload.messages.count_losses(&mut cluster);
     }
     let mut counts = BTreeMap::new();
     for disagreement in &found {

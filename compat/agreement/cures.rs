@@ -3,11 +3,9 @@
 use kraftd::image::ConfigResource;
 
 use super::beliefs::{BROKER_KEYS, Subject};
+use super::compared::{Compared, TIMEOUT};
 use super::messages::{Messages, SHORT_RETENTION};
-use super::site::{Site, TIMEOUT};
-use crate::harness::{
-    Block, Ended, Kind, OLDEST, block, release, run, shell, tool_script, until, until_ok,
-};
+use crate::harness::{Block, Ended, Kind, OLDEST, block, release, until, until_ok};
 
 const BROKER: i32 = 11;
 const PAGE: &str = "inherited-settings.md";
@@ -17,39 +15,41 @@ const CURE: Block = block(PAGE, "Remove an inherited setting", 0);
 /// Stands for the hour between two snapshots.
 const SNAPSHOTS: &str = "metadata.log.max.snapshot.interval.ms=2000";
 
-fn differing(site: &mut Site, subject: Subject) -> Vec<String> {
-    site.until_applied();
-    let found = site.disagreements().into_iter();
+fn differing(cluster: &mut Compared, subject: Subject) -> Vec<String> {
+    cluster.until_applied();
+    let found = cluster.disagreements().into_iter();
     found
         .filter(|one| one.subject == subject)
         .map(|one| one.name)
         .collect()
 }
 
-fn command(site: &Site, script: &str, variables: &[(&str, &str)]) -> Ended {
-    run(shell(&site.quorum.path(""), tool_script)
-        .arg(script)
-        .env("BROKER", site.brokers.address(BROKER))
-        .env("BROKER_LOGIN", "/dev/null")
-        .envs([("KEY", "retention.ms"), ("VALUE", "604800000")])
-        .envs(variables.iter().copied()))
+fn command(cluster: &Compared, script: &str, variables: &[(&str, &str)]) -> Ended {
+    let broker = cluster.address(BROKER);
+    let common = [
+        ("BROKER", &*broker),
+        ("BROKER_LOGIN", "/dev/null"),
+        ("KEY", "retention.ms"),
+        ("VALUE", "604800000"),
+    ];
+    cluster.try_sh(script, &[&common, variables].concat())
 }
 
 /// Repeats the search until the snapshots show exactly these topics.
-fn until_found(site: &Site, topics: &[&str]) {
+fn until_found(cluster: &Compared, topics: &[&str]) {
     let nodes = [
-        ("broker", site.quorum.broker_dir(BROKER)),
-        ("controller", site.quorum.log_dir(1)),
+        ("broker", cluster.log_dir(BROKER)),
+        ("controller", cluster.log_dir(1)),
     ];
     until_ok(TIMEOUT, || {
         for (node, dir) in &nodes {
             command(
-                site,
+                cluster,
                 &LIST.text(),
                 &[("DIR", &dir.to_string_lossy()), ("NODE", node)],
             );
         }
-        let found = command(site, &COMPARE.text(), &[]).out;
+        let found = command(cluster, &COMPARE.text(), &[]).out;
         let is_exact = found.lines().count() == topics.len()
             && topics.iter().all(|topic| found.contains(topic));
         is_exact.then_some(()).ok_or(found)
@@ -58,113 +58,113 @@ fn until_found(site: &Site, topics: &[&str]) {
 
 #[test]
 fn guide_finds_and_removes_an_inherited_setting() {
-    let mut site = Site::start(&[Kind::Java(release())], &[BROKER]);
-    let mut java = site.controller();
+    let mut cluster = Compared::launch(&[Kind::Java(release())], &[BROKER]);
+    let mut java = cluster.controller();
     for name in ["later", "orders", "short"] {
         assert!(java.create(name, &[BROKER], &[SHORT_RETENTION]));
     }
     assert!(java.delete("later") && java.delete("orders") && java.create("orders", &[BROKER], &[]));
-    site.quorum.stop(1);
-    site.quorum.add_line(SNAPSHOTS);
-    site.quorum.spawn(1, Kind::Kraftd);
-    let file = site.quorum.broker_config(BROKER);
-    let lines = std::fs::read_to_string(&file).expect("a file");
-    std::fs::write(file, lines + SNAPSHOTS).expect("a writable file");
-    site.restart(BROKER);
-    until_found(&site, &["later", "orders"]);
+    cluster.stop(1);
+    cluster.add_to_controllers(SNAPSHOTS);
+    cluster.spawn_as(1, Kind::Kraftd);
+    cluster.add_to(BROKER, SNAPSHOTS);
+    cluster.restart(BROKER);
+    until_found(&cluster, &["later", "orders"]);
 
     // The slip: the operator only deletes the key.
     let cure = CURE.text();
     let deletion = &cure[cure.rfind("kafka-configs.sh").expect("two commands")..];
-    command(&site, deletion, &[("TOPIC", "orders")]);
+    command(&cluster, deletion, &[("TOPIC", "orders")]);
     assert_eq!(
-        differing(&mut site, Subject::TopicSetting),
+        differing(&mut cluster, Subject::TopicSetting),
         ["orders retention.ms"]
     );
 
-    assert!(site.controller().create("later", &[BROKER], &[]));
+    assert!(cluster.controller().create("later", &[BROKER], &[]));
     let mut messages = Messages::default();
     for topic in ["later", "orders"] {
-        let ended = command(&site, &cure, &[("TOPIC", topic)]);
+        let ended = command(&cluster, &cure, &[("TOPIC", topic)]);
         assert_eq!(ended.code, Some(0), "{ended:?}");
-        site.until_applied();
-        messages.write(&site, topic);
+        cluster.until_applied();
+        messages.write(&cluster, topic);
     }
-    until_found(&site, &[]);
-    site.restart(BROKER);
-    assert_eq!(differing(&mut site, Subject::TopicSetting), [""; 0]);
-    messages.count_losses(&mut site);
+    until_found(&cluster, &[]);
+    cluster.restart(BROKER);
+    assert_eq!(differing(&mut cluster, Subject::TopicSetting), [""; 0]);
+    messages.count_losses(&mut cluster);
     assert_eq!(messages.lost, 0);
 }
 
 /// KAFKA-20890
 #[test]
 fn step_back_restores_the_cluster_wide_settings() {
-    let mut site = Site::start(&[Kind::under_test()], &[BROKER]);
+    let mut cluster = Compared::launch(&[Kind::under_test()], &[BROKER]);
     let (threads, (other, _)) = ("num.replica.fetchers", BROKER_KEYS[0]);
-    let set = |site: &mut Site, key, value| {
+    let set = |cluster: &mut Compared, key, value| {
         assert!(
-            site.broker(BROKER)
+            cluster
+                .broker(BROKER)
                 .set(&ConfigResource::all_brokers(), key, Some(value))
         );
-        assert_eq!(differing(site, Subject::BrokerSetting), [""; 0]);
+        assert_eq!(differing(cluster, Subject::BrokerSetting), [""; 0]);
     };
     for (key, value) in [(other, "2000000"), (threads, "2"), (threads, "4")] {
-        set(&mut site, key, value);
+        set(&mut cluster, key, value);
     }
-    site.restart(BROKER);
-    assert_eq!(differing(&mut site, Subject::BrokerSetting), [other]);
-    set(&mut site, threads, "2");
+    cluster.restart(BROKER);
+    assert_eq!(differing(&mut cluster, Subject::BrokerSetting), [other]);
+    set(&mut cluster, threads, "2");
 }
 
 #[test]
 fn restart_reports_the_disk_of_a_replica_that_java_has_added() {
     let both = [12, BROKER];
-    let mut site = Site::start(&[Kind::Java(release())], &both);
-    assert!(site.controller().create("orders", &both[..1], &[]));
+    let mut cluster = Compared::launch(&[Kind::Java(release())], &both);
+    assert!(cluster.controller().create("orders", &both[..1], &[]));
     until("the first disk", TIMEOUT, || {
-        differing(&mut site, Subject::Directory).is_empty()
+        differing(&mut cluster, Subject::Directory).is_empty()
     });
-    assert!(site.controller().reassign("orders", &both));
+    assert!(cluster.controller().reassign("orders", &both));
     until("a full ISR", TIMEOUT, || {
-        differing(&mut site, Subject::Partition).is_empty()
+        differing(&mut cluster, Subject::Partition).is_empty()
     });
-    site.quorum.stop(1);
-    site.quorum.spawn(1, Kind::Kraftd);
-    assert_eq!(differing(&mut site, Subject::Directory), ["orders-0"]);
-    site.restart(BROKER);
+    cluster.stop(1);
+    cluster.spawn_as(1, Kind::Kraftd);
+    assert_eq!(differing(&mut cluster, Subject::Directory), ["orders-0"]);
+    cluster.restart(BROKER);
     until("the second disk", TIMEOUT, || {
-        site.disagreements().is_empty()
+        cluster.disagreements().is_empty()
     });
 }
 
 #[test]
 fn change_of_min_isr_keeps_an_offline_partition_offline() {
     for kind in [Kind::Java(release()), Kind::Kraftd] {
-        let (mut site, topic) = (
-            Site::start(&[kind], &[BROKER]),
+        let (mut cluster, topic) = (
+            Compared::launch(&[kind], &[BROKER]),
             ConfigResource::topic("orders"),
         );
         let mut messages = Messages::default();
-        assert!(site.controller().create(&topic.name, &[BROKER], &[]));
-        messages.write(&site, &topic.name);
-        site.brokers.take(BROKER).stop();
+        assert!(cluster.controller().create(&topic.name, &[BROKER], &[]));
+        messages.write(&cluster, &topic.name);
+        cluster.stop(BROKER);
         assert!(
-            site.controller()
+            cluster
+                .controller()
                 .set(&topic, "min.insync.replicas", Some("1"))
         );
-        site.start_broker(BROKER);
-        site.until_applied();
+        cluster.start(BROKER);
+        cluster.until_applied();
         // Kafka 3.9 has no ELR.
         assert_eq!(
-            site.image().leaderless_count(),
+            cluster.image().leaderless_count(),
             usize::from(release() != OLDEST)
         );
         let election = "kafka-leader-election.sh --bootstrap-server $BROKER \
             --election-type unclean --topic orders --partition 0";
-        assert_eq!(command(&site, election, &[]).code, Some(0));
-        messages.write(&site, &topic.name);
-        messages.count_losses(&mut site);
+        assert_eq!(command(&cluster, election, &[]).code, Some(0));
+        messages.write(&cluster, &topic.name);
+        messages.count_losses(&mut cluster);
         assert_eq!(messages.lost, 0);
     }
 }

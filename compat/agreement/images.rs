@@ -16,7 +16,7 @@ use crate::differential::requests::Request;
 use crate::differential::run::AUTHORIZER;
 use crate::differential::side::Side;
 use crate::differential::step::Step;
-use crate::harness::{Driver, Kind, OLDEST, Release};
+use crate::harness::{CONTROLLER, Driver, Kind, OLDEST, Release};
 
 /// Each phase has a few related kinds of requests.
 const PHASES: usize = 120;
@@ -92,7 +92,10 @@ fn write_log(seed: u64, release: Release) -> Side {
 
 /// Without the marks of transactions, which a broker's loader keeps from the delta.
 fn read_log(side: &Side) -> Log {
-    let segment = side.setup.metadata_dir().join(format!("{:020}.log", 0));
+    let segment = side
+        .cluster
+        .metadata_dir(CONTROLLER)
+        .join(format!("{:020}.log", 0));
     let (mut bytes, mut log) = (Bytes::from(fs::read(segment).expect("a log")), Log::new());
     while let Some(batch) = Batch::take_from(&mut bytes).expect("whole batches") {
         if !batch.is_control() {
@@ -121,7 +124,7 @@ fn is_listed(part: &str, run: &[Vec<VersionedRecord>]) -> bool {
 /// Returns the shortest run for each part of the image that has an unlisted difference.
 fn judge(seed: u64, release: Release, missing: &mut BTreeSet<String>) -> Vec<String> {
     let side = write_log(seed, release);
-    let (log, file) = (read_log(&side), side.setup.path("batches"));
+    let (log, file) = (read_log(&side), side.cluster.path("batches"));
     for written in log.iter().flatten() {
         missing.remove(written.record.name());
     }

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{FetchRequest, ProduceRequest};
 use kraftd::records::batch::{Batch, BatchBuilder};
 use kraftd::types::{Epoch, ErrorCode, Offset, Timestamp};
 
-use super::site::{Peer, Site, TIMEOUT};
+use super::compared::{Compared, Peer, TIMEOUT};
 use crate::differential::generate::topic_name;
 use crate::harness::until;
 
@@ -73,10 +73,14 @@ pub(super) struct Messages {
 
 impl Messages {
     /// One attempt at each running broker, until one succeeds.
-    pub(super) fn try_write(&mut self, site: &Site, topic: &str, timeout_ms: i32) -> bool {
+    pub(super) fn try_write(&mut self, cluster: &Compared, topic: &str, timeout_ms: i32) -> bool {
         self.sent += 1;
-        let (value, mut ids) = (self.sent.to_string(), site.brokers.running().into_iter());
-        let is_written = ids.any(|id| site.broker(id).produce(topic, value.as_bytes(), timeout_ms));
+        let (value, mut ids) = (self.sent.to_string(), cluster.started_brokers().into_iter());
+        let is_written = ids.any(|id| {
+            cluster
+                .broker(id)
+                .produce(topic, value.as_bytes(), timeout_ms)
+        });
         if is_written {
             self.by_topic
                 .entry(topic.to_owned())
@@ -87,9 +91,9 @@ impl Messages {
         is_written
     }
 
-    pub(super) fn write(&mut self, site: &Site, topic: &str) {
+    pub(super) fn write(&mut self, cluster: &Compared, topic: &str) {
         until(&format!("a write to {topic}"), TIMEOUT, || {
-            self.try_write(site, topic, 5_000)
+            self.try_write(cluster, topic, 5_000)
         });
     }
 
@@ -99,41 +103,44 @@ impl Messages {
     }
 
     /// Counts the lost messages, after each broker has applied its retention to all topics.
-    pub(super) fn count_losses(&mut self, site: &mut Site) {
+    pub(super) fn count_losses(&mut self, cluster: &mut Compared) {
         // The second check has begun after the end of the first one.
         for _ in 0..2 {
             self.sent += 1;
-            until_retention_checked(site, self.sent);
+            until_retention_checked(cluster, self.sent);
         }
         for (topic, due) in &mut self.by_topic {
-            let kept = read(site, topic);
+            let kept = read(cluster, topic);
             self.lost += due.extract_if(.., |value| !kept.contains(value)).count();
         }
     }
 }
 
-fn read(site: &Site, topic: &str) -> BTreeSet<Bytes> {
+fn read(cluster: &Compared, topic: &str) -> BTreeSet<Bytes> {
     let mut found = None;
     until(&format!("the leader of {topic}"), TIMEOUT, || {
-        found = site
-            .brokers
-            .running()
+        found = cluster
+            .started_brokers()
             .into_iter()
-            .find_map(|id| site.broker(id).fetch(topic));
+            .find_map(|id| cluster.broker(id).fetch(topic));
         found.is_some()
     });
     found.expect("the wait has ended")
 }
 
 /// Waits until each broker has erased a message of a new topic with a short retention.
-fn until_retention_checked(site: &mut Site, number: usize) {
-    for id in site.brokers.running() {
+fn until_retention_checked(cluster: &mut Compared, number: usize) {
+    for id in cluster.started_brokers() {
         let topic = format!("expiring-{id}-{number}");
-        assert!(site.controller().create(&topic, &[id], &[SHORT_RETENTION]));
-        Messages::default().write(site, &topic);
+        assert!(
+            cluster
+                .controller()
+                .create(&topic, &[id], &[SHORT_RETENTION])
+        );
+        Messages::default().write(cluster, &topic);
         until("a check of the retention", TIMEOUT, || {
-            read(site, &topic).is_empty()
+            read(cluster, &topic).is_empty()
         });
-        assert!(site.controller().delete(&topic));
+        assert!(cluster.controller().delete(&topic));
     }
 }

@@ -6,12 +6,12 @@
 
 mod beliefs;
 mod brokers;
+mod compared;
 mod cures;
 mod images;
 mod messages;
 mod requests;
 mod rolling;
-mod site;
 mod workload;
 
 fn number(variable: &str, default: u64) -> u64 {

@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
 };
 use kraftd::image::ConfigResource;
 
-use super::site::Peer;
+use super::compared::Peer;
 use crate::differential::generate::{delete, ids, text, topic_name};
 
 /// The numbers of the protocol for ACLs: a topic by its whole name, READ, and ALLOW.

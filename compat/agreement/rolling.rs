@@ -6,8 +6,8 @@ use std::process::Command;
 use kraftd::image::ConfigResource;
 use kraftd::types::features::ELR_VERSION;
 
+use super::compared::{Compared, TIMEOUT};
 use super::messages::{Messages, SHORT_RETENTION};
-use super::site::{Site, TIMEOUT};
 use crate::harness::{Kind, OLDEST, kraftd, release, run, until, until_ok};
 
 const BROKERS: [i32; 2] = [11, 12];
@@ -16,7 +16,7 @@ const JAVA_VOTER: i32 = 3;
 const MIN_ISR: (&str, &str) = ("min.insync.replicas", "2");
 
 struct Roll {
-    site: Site,
+    cluster: Compared,
     recreated: Vec<String>,
     /// The voters that run this kraftd.
     upgraded: Vec<i32>,
@@ -25,23 +25,27 @@ struct Roll {
 
 impl Roll {
     fn stop(&mut self, id: i32) {
-        let faults = self.site.quorum.server(id).lines_with("Encountered ");
+        let faults = self.cluster[id].lines_with("Encountered ");
         assert!(
             !faults.iter().any(|line| line.contains(" fault")),
             "{faults:?}"
         );
-        self.site.quorum.stop(id);
+        self.cluster.stop(id);
     }
 
     fn start(&mut self, id: i32) {
-        let quorum = &mut self.site.quorum;
+        let cluster = &mut self.cluster;
         let previous = std::env::var_os("PREVIOUS").filter(|path| !path.is_empty());
         match previous.filter(|_| id != JAVA_VOTER) {
-            _ if self.upgraded.contains(&id) => quorum.spawn(id, Kind::Kraftd),
-            Some(path) => quorum.spawn_command(id, Command::new(path).arg(quorum.config(id))),
-            None => quorum.spawn(id, Kind::Java(release())),
+            _ if self.upgraded.contains(&id) => cluster.spawn_as(id, Kind::Kraftd),
+            Some(path) => {
+                let mut command = Command::new(path);
+                command.arg(cluster.config(id));
+                cluster.spawn_command(id, Kind::Kraftd, command);
+            }
+            None => cluster.spawn_as(id, Kind::Java(release())),
         }
-        quorum.until_caught_up();
+        cluster.until_caught_up();
     }
 
     /// Topics are deleted while the voter is down, and after its start.
@@ -54,7 +58,7 @@ impl Roll {
 
     /// The third voter lacks the newest records, so only this one can win.
     fn elect(&mut self, wanted: i32) {
-        let leader = self.site.quorum.until_led(&[]).leader;
+        let leader = self.cluster.leader();
         if leader != wanted {
             let third = (1..=3)
                 .find(|id| ![leader, wanted].contains(id))
@@ -65,7 +69,7 @@ impl Roll {
             self.start(third);
             self.start(leader);
         }
-        assert_eq!(self.site.quorum.until_led(&[]).leader, wanted);
+        assert_eq!(self.cluster.leader(), wanted);
         self.delete_topics();
     }
 
@@ -74,16 +78,13 @@ impl Roll {
         self.topics += 1;
         let name = format!("topic{}", self.topics);
         until("an active controller", TIMEOUT, || {
-            self.site
+            self.cluster
                 .controller()
                 .create(&name, &BROKERS, &[MIN_ISR, SHORT_RETENTION])
         });
-        let mut controller = self.site.controller();
+        let mut controller = self.cluster.controller();
         assert!(controller.delete(&name));
-        if self
-            .upgraded
-            .contains(&self.site.quorum.until_led(&[]).leader)
-        {
+        if self.upgraded.contains(&self.cluster.leader()) {
             assert!(controller.create(&name, &BROKERS, &[]));
             self.recreated.push(name);
         }
@@ -91,10 +92,14 @@ impl Roll {
 
     /// Deletes a topic whose second replica is an eligible leader.
     fn delete_with_eligible_replica(&mut self) {
-        let (site, [_, second]) = (&mut self.site, BROKERS);
-        assert!(site.controller().create("eligible", &BROKERS, &[MIN_ISR]));
-        site.brokers.take(second).stop();
-        let image = site.image();
+        let (cluster, [_, second]) = (&mut self.cluster, BROKERS);
+        assert!(
+            cluster
+                .controller()
+                .create("eligible", &BROKERS, &[MIN_ISR])
+        );
+        cluster.stop(second);
+        let image = cluster.image();
         let mut partitions = image
             .topic_by_name("eligible")
             .expect("a topic")
@@ -104,13 +109,13 @@ impl Roll {
             partitions.any(|(_, state)| state.elr() == [second]),
             release() != OLDEST
         );
-        assert!(site.controller().delete("eligible"));
-        site.start_broker(second);
+        assert!(cluster.controller().delete("eligible"));
+        cluster.start(second);
     }
 
     /// Each view shows one deletion, and no change of settings after it.
     fn check_views(&self) {
-        let dir = self.site.quorum.log_dir(ROLLED[0]);
+        let dir = self.cluster.log_dir(ROLLED[0]);
         let output = |words: &[&str]| run(kraftd().arg(words[0]).arg(&dir).args(&words[1..]));
         let history = output(&["history", "--topic", "eligible"]).out;
         let count = |text| history.matches(text).count();
@@ -130,14 +135,14 @@ impl Roll {
 fn deletions_survive_an_upgrade_and_the_way_back() {
     let voters = [Kind::Java(release()); 3];
     let mut roll = Roll {
-        site: Site::start(&voters, &BROKERS),
+        cluster: Compared::launch(&voters, &BROKERS),
         upgraded: Vec::new(),
         recreated: Vec::new(),
         topics: 0,
     };
     let kept = ConfigResource::topic("kept");
     assert!(
-        roll.site
+        roll.cluster
             .controller()
             .create(&kept.name, &BROKERS, &[MIN_ISR])
     );
@@ -153,9 +158,9 @@ fn deletions_survive_an_upgrade_and_the_way_back() {
     }
     roll.elect(ROLLED[0]);
     roll.elect(JAVA_VOTER);
-    roll.site.restart(BROKERS[0]);
+    roll.cluster.restart(BROKERS[0]);
     until_ok(TIMEOUT, || {
-        let found = roll.site.disagreements();
+        let found = roll.cluster.disagreements();
         found
             .is_empty()
             .then_some(())
@@ -164,10 +169,10 @@ fn deletions_survive_an_upgrade_and_the_way_back() {
     let mut messages = Messages::default();
     roll.recreated
         .iter()
-        .for_each(|topic| messages.write(&roll.site, topic));
-    messages.count_losses(&mut roll.site);
+        .for_each(|topic| messages.write(&roll.cluster, topic));
+    messages.count_losses(&mut roll.cluster);
     assert!(messages.acknowledged >= ROLLED.len() && messages.lost == 0);
-    assert!(roll.site.image().config(&kept).is_some());
+    assert!(roll.cluster.image().config(&kept).is_some());
     roll.check_views();
     roll.stop(JAVA_VOTER);
 }

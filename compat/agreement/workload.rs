@@ -6,8 +6,8 @@ use kraftd::image::ConfigResource;
 use kraftd::types::NodeId;
 
 use super::beliefs::BROKER_KEYS;
+use super::compared::Peer;
 use super::messages::{Messages, SHORT_RETENTION};
-use super::site::Peer;
 use crate::differential::generate::random::Random;
 
 pub(super) const BROKERS: [i32; 3] = [11, 12, 13];

@@ -14,7 +14,9 @@ use serde_json::{Value, json};
 
 use super::levels::{LEVELS, name};
 use crate::files::state::assert_javas_image;
-use crate::harness::{Broker, Driver, Kind, Setup, is_full, until};
+use crate::harness::{
+    Builder, CONTROLLER, Cluster, Driver, Kind, SOLE_BROKER, Voters, is_full, until,
+};
 
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 const CLUSTER: &str = "org.apache.kafka.tools.ClusterTool";
@@ -29,172 +31,153 @@ const TAKEOVER_LEVELS: [u16; 3] = [7, 17, 33];
 #[test]
 fn cluster_upgraded_level_by_level_with_java_takeovers() {
     let kind = Kind::under_test();
-    let setup = Setup::static_quorum();
-    setup.format_static(kind, &["-r", name(*LEVELS.start())]);
-    let mut controller = setup.start_controller(kind);
-    let mut ladder = Ladder {
-        broker: Some(setup.start_broker("3.9.2")),
-        setup,
-        driver: Driver::start(),
-    };
-    ladder.check(*LEVELS.start());
+    let builder = Builder::single(Voters::Static, kind).sole_broker("3.9.2");
+    let mut cluster = builder.launch(&["-r", name(*LEVELS.start())]);
+    check(&mut cluster, *LEVELS.start());
     for level in LEVELS.skip(1) {
         if level == OLD_BROKER_MAX + 1 {
-            ladder.replace_old_broker(level);
+            replace_old_broker(&mut cluster, level);
         }
-        ladder.upgrade_to(level);
-        ladder.check(level);
+        upgrade_to(&mut cluster, level);
+        check(&mut cluster, level);
     }
-    ladder.enable_other_features();
-    let address = ladder.setup.broker_address();
-    let driver = &mut ladder.driver;
-    driver.job(&["produce", &address, "level-7", "1000", "idempotent"]);
-    driver.job(&["consume", &address, "level-7", "1000"]);
-    assert!(controller.server.is_running());
+    enable_other_features(&mut cluster);
+    cluster.job("produce", &["level-7", "1000", "idempotent"]);
+    cluster.job("consume", &["level-7", "1000"]);
+    assert!(cluster[CONTROLLER].is_running());
 }
 
-struct Ladder {
-    setup: Setup,
-    broker: Option<Broker>,
-    driver: Driver,
+/// Upgrades to `level`, with the tool through the broker or directly at the controller.
+#[track_caller]
+fn upgrade_to(cluster: &mut Cluster, level: u16) {
+    if level.is_multiple_of(2) {
+        let feature = format!("{METADATA_VERSION}={level}");
+        let output = upgrade(cluster, &feature);
+        assert_eq!(output.code, 0, "{output:?}");
+    } else {
+        let response = raise_directly(cluster, level);
+        assert_eq!(response["errorCode"], 0, "{response}");
+    }
 }
 
-impl Ladder {
-    /// Upgrades to `level`, with the tool through the broker or directly at the controller.
-    #[track_caller]
-    fn upgrade_to(&mut self, level: u16) {
-        if level.is_multiple_of(2) {
-            let feature = format!("{METADATA_VERSION}={level}");
-            let output = self.upgrade(&feature);
-            assert_eq!(output.code, 0, "{output:?}");
-        } else {
-            let response = self.raise_directly(level);
-            assert_eq!(response["errorCode"], 0, "{response}");
-        }
-    }
+fn upgrade(cluster: &mut Cluster, feature: &str) -> crate::harness::ToolOutput {
+    let address = cluster.bootstrap();
+    let args = [
+        "--bootstrap-server",
+        &address,
+        "upgrade",
+        "--feature",
+        feature,
+    ];
+    cluster.driver.tool(FEATURES, &args)
+}
 
-    fn upgrade(&mut self, feature: &str) -> crate::harness::ToolOutput {
-        let address = self.setup.broker_address();
-        let args = [
-            "--bootstrap-server",
-            &address,
-            "upgrade",
-            "--feature",
-            feature,
-        ];
-        self.driver.tool(FEATURES, &args)
-    }
+fn raise_directly(cluster: &mut Cluster, level: u16) -> Value {
+    let update = json!({
+        "timeoutMs": 10_000,
+        "featureUpdates": [
+            {"feature": METADATA_VERSION, "maxVersionLevel": level, "upgradeType": 1}
+        ],
+        "validateOnly": false,
+    });
+    let port = cluster.port(CONTROLLER);
+    call(&mut cluster.driver, port, "UpdateFeatures", 2, &update)
+}
 
-    fn raise_directly(&mut self, level: u16) -> Value {
-        let update = json!({
-            "timeoutMs": 10_000,
-            "featureUpdates": [
-                {"feature": METADATA_VERSION, "maxVersionLevel": level, "upgradeType": 1}
-            ],
-            "validateOnly": false,
-        });
-        call(
-            &mut self.driver,
-            self.setup.controller_port,
-            "UpdateFeatures",
-            2,
-            &update,
-        )
+/// Checks that the cluster works at `level`, and that Java can continue from its directory.
+#[track_caller]
+fn check(cluster: &mut Cluster, level: u16) {
+    let topic = format!("level-{level}");
+    cluster.job("create", &[&topic, "2", "retention.ms=60000"]);
+    let count = level - LEVELS.start() + 1;
+    cluster.job("led", &[&count.to_string()]);
+    let mut copy = checked_copy(cluster);
+    if is_full() || TAKEOVER_LEVELS.contains(&level) {
+        take_over(cluster, &mut copy, level);
     }
+}
 
-    /// Checks that the cluster works at `level`, and that Java can continue from its directory.
-    #[track_caller]
-    fn check(&mut self, level: u16) {
-        let address = self.setup.broker_address();
-        let topic = format!("level-{level}");
-        self.driver
-            .job(&["create", &address, &topic, "2", "retention.ms=60000"]);
-        let count = level - LEVELS.start() + 1;
-        self.driver.job(&["led", &address, &count.to_string()]);
-        let copy = Setup::static_quorum();
-        copy_all(&self.setup.controller_dir(), &copy.controller_dir());
-        assert_javas_image(&mut self.driver, &copy.controller_dir());
-        if is_full() || TAKEOVER_LEVELS.contains(&level) {
-            self.take_over(&copy, level);
-        }
-    }
-
-    /// Starts a Java controller on a copy of the directory. Broker 2 exists only in its records,
-    /// with a session until it times out.
-    #[track_caller]
-    fn take_over(&mut self, copy: &Setup, level: u16) {
-        let _controller = copy.start_controller(Kind::Java("4.4.0"));
-        let topic = json!({
-            "topics": [{
-                "name": "taken-over", "numPartitions": -1, "replicationFactor": -1,
-                "assignments": [{"partitionIndex": 0, "brokerIds": [2]}], "configs": [],
-            }],
-            "timeoutMs": 10_000, "validateOnly": false,
-        });
-        let mut response = Value::Null;
-        let what = format!("Java's controller takes over at level {level}");
-        until(&what, Duration::from_secs(60), || {
-            response = call(
-                &mut self.driver,
-                copy.controller_port,
-                "CreateTopics",
-                7,
-                &topic,
-            );
-            response["topics"][0]["errorCode"] == 0
-        });
-        let request = json!({"clientSoftwareName": "t", "clientSoftwareVersion": "1"});
-        let versions = call(
-            &mut self.driver,
-            copy.controller_port,
-            "ApiVersions",
-            4,
-            &request,
+/// Starts a Java controller on a copy of the directory. Broker 2 exists only in its records,
+/// with a session until it times out.
+#[track_caller]
+fn take_over(cluster: &mut Cluster, copy: &mut Cluster, level: u16) {
+    copy.start(CONTROLLER);
+    let topic = json!({
+        "topics": [{
+            "name": "taken-over", "numPartitions": -1, "replicationFactor": -1,
+            "assignments": [{"partitionIndex": 0, "brokerIds": [2]}], "configs": [],
+        }],
+        "timeoutMs": 10_000, "validateOnly": false,
+    });
+    let mut response = Value::Null;
+    let what = format!("Java's controller takes over at level {level}");
+    until(&what, Duration::from_secs(60), || {
+        response = call(
+            &mut cluster.driver,
+            copy.port(CONTROLLER),
+            "CreateTopics",
+            7,
+            &topic,
         );
-        let finalized = versions["finalizedFeatures"].as_array().expect("a list");
-        let found = finalized.iter().find(|it| it["name"] == METADATA_VERSION);
-        assert_eq!(found.expect("a level")["maxVersionLevel"], level);
-    }
+        response["topics"][0]["errorCode"] == 0
+    });
+    let request = json!({"clientSoftwareName": "t", "clientSoftwareVersion": "1"});
+    let versions = call(
+        &mut cluster.driver,
+        copy.port(CONTROLLER),
+        "ApiVersions",
+        4,
+        &request,
+    );
+    let finalized = versions["finalizedFeatures"].as_array().expect("a list");
+    let found = finalized.iter().find(|it| it["name"] == METADATA_VERSION);
+    assert_eq!(found.expect("a level")["maxVersionLevel"], level);
+}
 
-    /// A broker without support for a level blocks the upgrade, even while it is down, until it
-    /// returns with a newer release.
-    #[track_caller]
-    fn replace_old_broker(&mut self, level: u16) {
-        let sentence = format!("Broker 2 only supports versions 1-{OLD_BROKER_MAX}");
-        let assert_rejected = |response: &Value| {
-            let text = response["errorMessage"].as_str().unwrap_or_default();
-            assert_eq!(response["errorCode"], 95, "{response}");
-            assert!(text.ends_with(&sentence), "{text}");
-        };
-        assert_rejected(&self.raise_directly(level));
-        let broker = self.broker.take().expect("a broker runs");
-        broker.shut_down();
-        assert_rejected(&self.raise_directly(level));
-        self.broker = Some(self.setup.start_broker("4.4.0"));
-    }
+/// A broker without support for a level blocks the upgrade, even while it is down, until it
+/// returns with a newer release.
+#[track_caller]
+fn replace_old_broker(cluster: &mut Cluster, level: u16) {
+    let sentence = format!("Broker 2 only supports versions 1-{OLD_BROKER_MAX}");
+    let assert_rejected = |response: &Value| {
+        let text = response["errorMessage"].as_str().unwrap_or_default();
+        assert_eq!(response["errorCode"], 95, "{response}");
+        assert!(text.ends_with(&sentence), "{text}");
+    };
+    assert_rejected(&raise_directly(cluster, level));
+    cluster.stop(SOLE_BROKER);
+    assert_rejected(&raise_directly(cluster, level));
+    cluster.restart_as(SOLE_BROKER, Kind::Java("4.4.0"));
+}
 
-    /// Enables the features in the order of their dependencies.
-    #[track_caller]
-    fn enable_other_features(&mut self) {
-        for feature in [
-            "group.version=1",
-            "transaction.version=2",
-            "share.version=2",
-            "streams.version=1",
-            "eligible.leader.replicas.version=1",
-        ] {
-            let output = self.upgrade(feature);
-            assert_eq!(output.code, 0, "{output:?}");
-        }
-        // Unregistering an unknown broker fails.
-        let address = self.setup.broker_address();
-        let args = ["unregister", "--bootstrap-server", &address, "--id", "99"];
-        let output = self.driver.tool(CLUSTER, &args);
-        assert_eq!(output.code, 1, "{output:?}");
-        let copy = Setup::static_quorum();
-        copy_all(&self.setup.controller_dir(), &copy.controller_dir());
-        assert_javas_image(&mut self.driver, &copy.controller_dir());
+/// Enables the features in the order of their dependencies.
+#[track_caller]
+fn enable_other_features(cluster: &mut Cluster) {
+    for feature in [
+        "group.version=1",
+        "transaction.version=2",
+        "share.version=2",
+        "streams.version=1",
+        "eligible.leader.replicas.version=1",
+    ] {
+        let output = upgrade(cluster, feature);
+        assert_eq!(output.code, 0, "{output:?}");
     }
+    // Unregistering an unknown broker fails.
+    let address = cluster.bootstrap();
+    let args = ["unregister", "--bootstrap-server", &address, "--id", "99"];
+    let output = cluster.driver.tool(CLUSTER, &args);
+    assert_eq!(output.code, 1, "{output:?}");
+    checked_copy(cluster);
+}
+
+/// A Java controller with a copy of the directory, in which Java's loader finds kraftd's image.
+#[track_caller]
+fn checked_copy(cluster: &mut Cluster) -> Cluster {
+    let copy = Builder::single(Voters::Static, Kind::Java("4.4.0")).build();
+    copy_all(&cluster.log_dir(CONTROLLER), &copy.log_dir(CONTROLLER));
+    assert_javas_image(&mut cluster.driver, &copy.log_dir(CONTROLLER));
+    copy
 }
 
 /// Sends one request and returns the response.

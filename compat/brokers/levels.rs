@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use serde_json::Value;
 
-use crate::harness::{Driver, Kind, Setup, rows};
+use crate::harness::{Builder, CONTROLLER, Driver, Kind, Voters, rows};
 
 /// The recorded tables, with the session timeout of brokers.
 const OUTCOMES: Table = Table {
@@ -89,23 +89,23 @@ fn contains(ranges: &str, level: u16) -> bool {
 
 /// Sends the requests of a table to a new controller at `level` and returns the differences.
 fn differences(table: Table, level: u16, driver: &mut Driver) -> Vec<String> {
-    let kind = Kind::under_test();
-    let mut setup = Setup::static_quorum();
-    // Only requests write records.
-    setup.add_controller_line("metadata.max.idle.interval.ms=0");
-    setup.add_controller_line(&format!("broker.session.timeout.ms={}", table.session_ms));
-    // These brokers have no logs to compare.
-    setup.add_controller_line("kraftd.election.compare.ms=0");
-    setup.add_controller_line(table.line);
-    setup.format_static(kind, &["-r", name(level)]);
-    let _controller = setup.start_controller(kind);
-    let outcomes = setup.path("outcomes.tsv");
-    let port = setup.controller_port.to_string();
+    let lines = [
+        // Only requests write records.
+        "metadata.max.idle.interval.ms=0",
+        &format!("broker.session.timeout.ms={}", table.session_ms),
+        // These brokers have no logs to compare.
+        "kraftd.election.compare.ms=0",
+        table.line,
+    ];
+    let builder = Builder::single(Voters::Static, Kind::under_test());
+    let cluster = builder.lines(&lines).launch(&["-r", name(level)]);
+    let outcomes = cluster.path("outcomes.tsv");
+    let port = cluster.port(CONTROLLER).to_string();
     let words = [
         "levels".to_owned(),
         "localhost".to_owned(),
         port,
-        setup.metadata_dir().display().to_string(),
+        cluster.metadata_dir(CONTROLLER).display().to_string(),
         table.path().display().to_string(),
         outcomes.display().to_string(),
     ];

@@ -2,7 +2,10 @@
 
 use std::fs;
 
-use crate::harness::{Driver, Kind, Release, SHUTDOWN_GRANTED, Setup, is_full, rows};
+use crate::harness::{
+    Builder, CONTROLLER, Cluster, Driver, Kind, Release, SHUTDOWN_GRANTED, SOLE_BROKER, is_full,
+    rows,
+};
 
 const RECORDS: usize = 10_000;
 
@@ -15,13 +18,10 @@ fn broker_works_through_restarts() {
 }
 
 fn whole_life(release: Release, format: &[&str]) {
-    let kind = Kind::under_test();
-    let setup = Setup::new();
-    setup.format(kind, format);
-    let mut controller = setup.start_controller(kind);
-    let broker = setup.start_broker(release);
+    let builder = Builder::standalone(Kind::under_test());
+    let mut cluster = builder.sole_broker(release).launch(format);
     let mut driver = Driver::start();
-    let address = setup.broker_address();
+    let address = cluster.bootstrap();
 
     // Topics of 1 to 12 partitions; the controller is killed meanwhile.
     let total = if is_full() { 50 } else { 20 };
@@ -31,8 +31,8 @@ fn whole_life(release: Release, format: &[&str]) {
         let line = driver.next_line().expect("topics are created");
         acknowledged.push(line.expect("more topics"));
     }
-    controller.server.kill();
-    let mut controller = setup.start_controller(kind);
+    cluster.kill(CONTROLLER);
+    cluster.start(CONTROLLER);
     acknowledged.extend(
         driver
             .finish()
@@ -50,20 +50,20 @@ fn whole_life(release: Release, format: &[&str]) {
         assert_eq!(row.split(' ').nth(2), Some(partitions.as_str()), "{row}");
     }
 
-    console_round_trip(&setup, &mut driver);
+    console_round_trip(&cluster, &mut driver);
     let count = RECORDS.to_string();
     driver.job(&["produce", &address, "topic-3", &count, "plain"]);
     driver.job(&["consume", &address, "topic-3", &count]);
     driver.job(&["produce", &address, "topic-12", &count, "idempotent"]);
     driver.job(&["consume", &address, "topic-12", &count]);
 
-    let mut server = broker.server;
+    let mut server = cluster.take(SOLE_BROKER);
     server.stop();
     server.until_says(SHUTDOWN_GRANTED);
-    let broker = setup.start_broker(release);
+    cluster.start(SOLE_BROKER);
     driver.job(&["led", &address, &total.to_string()]);
-    drop(broker);
-    let (status, _) = controller.server.stop();
+    cluster.kill(SOLE_BROKER);
+    let (status, _) = cluster[CONTROLLER].stop();
     assert!(
         matches!(status.code(), Some(0 | 143)),
         "exit status {status}"
@@ -71,11 +71,11 @@ fn whole_life(release: Release, format: &[&str]) {
 }
 
 /// Sends lines from a file with the console producer and reads them with the console consumer.
-fn console_round_trip(setup: &Setup, driver: &mut Driver) {
+fn console_round_trip(cluster: &Cluster, driver: &mut Driver) {
     let lines: Vec<String> = (0..RECORDS).map(|i| format!("line-{i:05}")).collect();
-    let input = setup.path("lines.txt");
+    let input = cluster.path("lines.txt");
     fs::write(&input, lines.join("\n") + "\n").expect("a writable directory");
-    let address = setup.broker_address();
+    let address = cluster.bootstrap();
     let args = ["--bootstrap-server", &address, "--topic", "topic-1"];
     let producer = "org.apache.kafka.tools.ConsoleProducer";
     let sent = driver.tool_reading(producer, Some(&input), &args);

@@ -9,8 +9,8 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, TopicName};
 use serde_json::Value;
 
 use crate::harness::{
-    BROKER, Driver, Kind, Quorum, Server, Voters, call, connect, free_port, kraftd, release, run,
-    shell, tool_script, until,
+    BROKER, Builder, Cluster, Driver, Kind, Voters, call, connect, extends_cluster, free_port,
+    kraftd, release, run, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -23,64 +23,59 @@ const SECOND: i32 = BROKER + 1;
 const DEFAULTS: &str = "--alter --entity-type brokers --entity-default";
 
 /// Two brokers, with a listener for the administrator and one with a login.
-struct Site {
-    quorum: Quorum,
-    driver: Driver,
-    brokers: Vec<Server>,
+struct Guarded {
+    cluster: Cluster,
     /// Of the first broker.
     open: String,
     guarded: String,
 }
 
-impl Site {
-    fn start() -> Self {
-        let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::under_test()], &[ACLS]);
-        quorum.start_all(&[]);
-        let ports = [BROKER, SECOND].map(|id| (id, free_port(), free_port()));
-        let mut brokers = Vec::from(ports.map(|(id, open, guarded)| {
-            let lines = format!(
+extends_cluster!(Guarded);
+
+impl Guarded {
+    fn launch() -> Self {
+        let first_port = free_port();
+        let listeners = |cluster: &Cluster, id| {
+            let open = cluster.port(id);
+            let guarded = if id == BROKER {
+                first_port
+            } else {
+                free_port()
+            };
+            format!(
                 "listeners=PLAINTEXT://localhost:{open},S://localhost:{guarded}\n\
                  listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,\
                  S:SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\n\
                  listener.name.s.plain.sasl.jaas.config={MODULE} user_reader=right;"
-            );
-            quorum.format_broker(id, open, release(), &[ACLS, FILE, &lines]);
-            quorum.spawn_broker(id, release())
-        }));
-        for broker in &mut brokers {
-            broker.until_says("Kafka Server started");
-        }
+            )
+        };
+        let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::under_test()])
+            .brokers(release(), &[BROKER, SECOND])
+            .lines(&[ACLS])
+            .broker_lines(&[FILE])
+            .each_broker(listeners)
+            .launch(&[]);
         for password in ["right", "wrong"] {
             let text = format!(
                 "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
                  sasl.jaas.config={MODULE} username=reader password={password};"
             );
-            std::fs::write(quorum.path(password), text).expect("a writable directory");
+            cluster.write(password, &text);
         }
-        let [open, guarded] = [ports[0].1, ports[0].2].map(|it| format!("localhost:{it}"));
-        let driver = Driver::start_on("4.4.0", "");
+        cluster.driver = Driver::start_on("4.4.0", "");
         Self {
-            quorum,
-            driver,
-            brokers,
-            open,
-            guarded,
+            open: cluster.address(BROKER),
+            guarded: format!("localhost:{first_port}"),
+            cluster,
         }
     }
 
     #[track_caller]
-    fn sh(&self, script: &str) -> String {
-        let ended = run(shell(&self.quorum.path(""), tool_script).arg(script));
-        assert_eq!(ended.code, Some(0), "{script}: {ended:?}");
-        ended.out
-    }
-
-    #[track_caller]
-    fn tool(&self, name: &str, words: &str) -> String {
-        self.sh(&format!(
-            "kafka-{name}.sh --bootstrap-server {} {words}",
-            self.open
-        ))
+    fn script(&self, name: &str, words: &str) -> String {
+        self.sh(
+            &format!("kafka-{name}.sh --bootstrap-server {} {words}", self.open),
+            &[],
+        )
     }
 
     /// Waits for the exit code and all `parts`; a part after `!` must be absent. Returns stdout.
@@ -91,7 +86,7 @@ impl Site {
             .args(words.split(' '))
             .args(["--bootstrap-server", address]);
         until(&format!("{words}: {parts:?}"), TIMEOUT, || {
-            let ended = run(command.current_dir(self.quorum.path("")));
+            let ended = run(command.current_dir(self.path("")));
             let text = format!("{words}: {:?}\n{}{}", ended.code, ended.err, ended.out);
             if text != last {
                 println!("{text}");
@@ -115,7 +110,7 @@ impl Site {
     }
 
     fn allow(&self, words: &str) {
-        self.tool(
+        self.script(
             "acls",
             &format!("--add --allow-principal User:reader --operation {words}"),
         );
@@ -124,7 +119,7 @@ impl Site {
     fn mend_the_settings(&mut self) {
         let values = "min.insync.replicas=1,log.retention.ms=7200000,log.roll.ms=3600000,\
                       listener.name.s.max.connections=50";
-        self.tool("configs", &format!("{DEFAULTS} --add-config {values}"));
+        self.script("configs", &format!("{DEFAULTS} --add-config {values}"));
         let parts = [
             "log.retention.hours=1 in",
             "num.partitions=3 in",
@@ -135,15 +130,14 @@ impl Site {
         let status: Value = serde_json::from_str(&status).expect("a document");
         let findings = status["findings"].as_array().expect("a list").iter();
         for it in findings.filter(|it| it["check"] == "setting-overridden") {
-            self.sh(it["commands"][0].as_str().unwrap_or("true"));
+            self.sh(it["commands"][0].as_str().unwrap_or("true"), &[]);
         }
-        self.tool(
+        self.script(
             "configs",
             &format!("{DEFAULTS} --delete-config log.retention.ms"),
         );
-        self.quorum.add_line("num.partitions=3");
-        self.quorum.stop(1);
-        self.quorum.start(1);
+        self.add_to_controllers("num.partitions=3");
+        self.restart(1);
         self.expect(&self.open, "status", 0, &["![setting-"]);
     }
 
@@ -211,7 +205,7 @@ impl Site {
                 ReassignablePartition::default().with_replicas(replicas),
             ]);
         let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
-        let mut stream = connect(self.quorum.member(1).port, None).expect("a connection");
+        let mut stream = connect(self.port(1), None).expect("a connection");
         call(&mut stream, 0, &request).expect("a response");
     }
 
@@ -219,9 +213,8 @@ impl Site {
         let words = "plan --topic single --replication-factor 2";
         let plan = self.as_reader(words, 0, &["hidden topics", "copies 1 replica"]);
         assert_eq!(plan, self.expect(&self.open, words, 0, &["!hidden topics"]));
-        self.driver
-            .job(&["create-assigned", &self.open, "lonely", &SECOND.to_string()]);
-        self.brokers[1].kill();
+        self.create("lonely", &SECOND.to_string(), &[]);
+        self.kill(SECOND);
         let fenced = format!("broker {SECOND} is fenced");
         self.as_reader("status", 2, &[&fenced, "3 partitions reject acks=all"]);
         self.allow("Describe --topic lonely");
@@ -238,7 +231,7 @@ impl Site {
             &["partitions reject acks=all", "[reassignment-stuck]"],
         );
         self.as_reader("status --topic orders", 2, &["orders-2 rejects acks=all"]);
-        self.quorum.kill(1);
+        self.kill(1);
         self.as_reader("status", 2, &[&fenced, "Critical: the broker at"]);
         self.expect(&self.open, "status", 2, &[&fenced, "an active controller"]);
         self.as_reader(
@@ -251,16 +244,15 @@ impl Site {
 
 #[test]
 fn commands_answer_with_what_the_brokers_tell() {
-    let mut site = Site::start();
+    let mut cluster = Guarded::launch();
     let (one, pairs) = (
         BROKER.to_string(),
         vec![format!("{BROKER},{SECOND}"); 3].join(";"),
     );
     for (name, replicas) in [("orders", &pairs), ("single", &one), ("hidden", &one)] {
-        site.driver
-            .job(&["create-assigned", &site.open, name, replicas]);
+        cluster.create(name, replicas, &[]);
     }
-    site.mend_the_settings();
-    site.gain_rights();
-    site.lose_nodes();
+    cluster.mend_the_settings();
+    cluster.gain_rights();
+    cluster.lose_nodes();
 }

@@ -2,42 +2,31 @@
 
 use std::time::Duration;
 
-use crate::harness::{Controller, Driver, Kind, Setup, until};
+use crate::harness::{Builder, CONTROLLER, Cluster, Kind, until};
 
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 const ACTIVE: &str = "org.apache.kafka.controller.QuorumController";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 struct World {
-    kind: Kind,
-    setup: Setup,
-    controller: Controller,
-    driver: Driver,
+    cluster: Cluster,
     threads: u32,
 }
 
 impl World {
     fn new() -> Self {
-        let kind = Kind::under_test();
-        let setup = Setup::new();
-        setup.format(kind, &[]);
-        let controller = setup.start_controller(kind);
-        let driver = Driver::start();
         Self {
-            kind,
-            setup,
-            controller,
-            driver,
+            cluster: Builder::standalone(Kind::under_test()).launch(&[]),
             threads: 1,
         }
     }
 
     #[track_caller]
     fn tool(&mut self, args: &[&str]) -> Vec<String> {
-        let address = self.setup.controller_address();
+        let address = self.cluster.controller_addresses();
         let mut words = vec!["--bootstrap-controller", &address];
         words.extend(args);
-        let output = self.driver.tool(CONFIGS, &words);
+        let output = self.cluster.driver.tool(CONFIGS, &words);
         assert_eq!(output.code, 0, "{args:?}: {output:?}");
         output.out
     }
@@ -69,13 +58,13 @@ impl World {
 
     /// The number of debug lines about such requests.
     fn details(&self) -> usize {
-        let lines = self.controller.server.lines_with("] DEBUG ");
+        let lines = self.cluster[CONTROLLER].lines_with("] DEBUG ");
         let about = |line: &&String| line.to_lowercase().contains("incrementalalterconfigs");
         lines.iter().filter(about).count()
     }
 
     fn count(&self, text: &str) -> usize {
-        self.controller.server.lines_with(text).len()
+        self.cluster[CONTROLLER].lines_with(text).len()
     }
 }
 
@@ -106,21 +95,20 @@ fn log_level_changed_at_runtime() {
     assert_eq!(world.details(), before);
 
     // As in Java, the levels are not persistent.
-    world.controller.server.stop();
-    world.controller = world.setup.start_controller(world.kind);
+    world.cluster.restart(CONTROLLER);
     assert_eq!(world.level("root"), "INFO");
 }
 
 #[test]
 fn levels_of_root_and_modules_changed_by_name() {
     let mut world = World::new();
-    if world.kind != Kind::Kraftd {
+    if Kind::under_test() != Kind::Kraftd {
         return;
     }
     world.alter(["--add-config", "root=DEBUG"]);
     // The end of the tool's connection is logged at debug.
     let ended = |world: &World| {
-        let lines = world.controller.server.lines_with("] DEBUG ");
+        let lines = world.cluster[CONTROLLER].lines_with("] DEBUG ");
         lines
             .iter()
             .filter(|line| line.ends_with(" (server)"))
@@ -160,7 +148,7 @@ fn connection_limit_of_0_ignored_with_a_warning() {
     world.tool(&[&all[..], &["--add-config", "max.connections=0"]].concat());
     let assert_logged = |world: &World| {
         // Java logs the exception of a whole resource.
-        if world.kind == Kind::Kraftd {
+        if Kind::under_test() == Kind::Kraftd {
             until("the warning", TIMEOUT, || {
                 world.count("max.connections=0 of all nodes has no effect: ") > 0
             });
@@ -172,8 +160,7 @@ fn connection_limit_of_0_ignored_with_a_warning() {
     assert_eq!(world.level("root"), "INFO");
 
     // The value is stored, so the warning is repeated at every start.
-    world.controller.server.stop();
-    world.controller = world.setup.start_controller(world.kind);
+    world.cluster.restart(CONTROLLER);
     assert_logged(&world);
     world.tool(&[&all[..], &["--delete-config", "max.connections"]].concat());
     world.alter_broker();

@@ -4,27 +4,21 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{
-    BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest, DeleteTopicsRequest,
-    TopicName,
+    BrokerHeartbeatRequest, CreateTopicsRequest, DeleteTopicsRequest, TopicName,
 };
 use kafka_protocol::protocol::Request;
-use kraftd::types::Uuid;
-use kraftd::types::features::supported_features;
 use serde_json::Value;
 
 use crate::harness::security::Protocol;
 use crate::harness::{
-    CLUSTER_ID, Kind, Quorum, Release, Server, Timeout, Voters, call, connect, free_port, kraftd,
-    now, rows, run, until,
+    Builder, Cluster, Kind, Release, Server, Timeout, Voters, call, connect, free_port, http_get,
+    kraftd, now, registration, rows, run, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -32,7 +26,7 @@ const UNKNOWN_TOPIC: i16 = 3;
 const TOPIC_EXISTS: i16 = 36;
 
 struct Scene {
-    quorum: Quorum,
+    cluster: Cluster,
     leader: i32,
     http: u16,
     /// The change and the path of each topic event that is due.
@@ -47,10 +41,12 @@ impl Scene {
             "broker.session.timeout.ms=86400000",
             "metadata.log.max.snapshot.interval.ms=2000",
         ];
-        let mut quorum = Quorum::new(voters, &[Kind::Java(release); 3], &lines);
-        let leader = quorum.start_all(&[]).leader;
+        let mut cluster = Builder::quorum(voters, &[Kind::Java(release); 3])
+            .controller_lines(&lines)
+            .launch(&[]);
+        let leader = cluster.leader();
         let mut scene = Self {
-            quorum,
+            cluster,
             leader,
             http: free_port(),
             expected: Vec::new(),
@@ -69,7 +65,7 @@ impl Scene {
     fn until_snapshot_after(&self, id: i32, offset: i64) -> (i64, PathBuf) {
         let mut found = None;
         until("a new snapshot of Java", TIMEOUT, || {
-            let files = fs::read_dir(self.quorum.metadata_dir(id)).expect("a directory");
+            let files = fs::read_dir(self.cluster.metadata_dir(id)).expect("a directory");
             found = files.flatten().find_map(|file| {
                 let name = file.file_name().into_string().ok()?;
                 let end: i64 = name.strip_suffix(".checkpoint")?[..20].parse().ok()?;
@@ -89,14 +85,13 @@ impl Scene {
     ) -> T {
         let mut accepted = None;
         until(&format!("success of API {}", R::KEY), TIMEOUT, || {
-            let response =
-                connect(self.quorum.member(self.leader).port, None).and_then(|mut stream| {
-                    stream.set_read_timeout(Some(TIMEOUT))?;
-                    call(&mut stream, version, request)
-                });
+            let response = connect(self.cluster.port(self.leader), None).and_then(|mut stream| {
+                stream.set_read_timeout(Some(TIMEOUT))?;
+                call(&mut stream, version, request)
+            });
             accepted = response.ok().and_then(&accept);
             if accepted.is_none() {
-                self.leader = self.quorum.until_led(&[]).leader;
+                self.leader = self.cluster.leader();
             }
             accepted.is_some()
         });
@@ -105,23 +100,7 @@ impl Scene {
 
     /// Topics need an unfenced broker, but not its process.
     fn register_broker(&mut self) {
-        let features = supported_features(true).into_iter().map(|(name, _, max)| {
-            Feature::default()
-                .with_name(name.into())
-                .with_max_supported_version(max)
-        });
-        let listener = Listener::default()
-            .with_name("PLAINTEXT".into())
-            .with_host("localhost".into())
-            .with_port(free_port());
-        let registration = BrokerRegistrationRequest::default()
-            .with_broker_id(100.into())
-            .with_cluster_id(CLUSTER_ID.into())
-            .with_incarnation_id(Uuid::new_v4())
-            .with_listeners(vec![listener])
-            .with_features(features.collect())
-            .with_log_dirs(vec![Uuid::new_v4()]);
-        let epoch = self.call(4, &registration, |it| {
+        let epoch = self.call(4, &registration(100), |it| {
             (it.error_code == 0).then_some(it.broker_epoch)
         });
         let heartbeat = BrokerHeartbeatRequest::default()
@@ -138,12 +117,12 @@ impl Scene {
         let mut command = Command::new("sh");
         command
             .args(["-c", r#"exec "$@" >>"$0""#])
-            .arg(self.quorum.path("events"))
+            .arg(self.cluster.path("events"))
             .arg(kraftd().get_program());
-        let leader = self.quorum.member(self.leader).proxy;
+        let leader = self.cluster.node(self.leader).quorum_port;
         command
             .args(["observe", "--follow", "--dir"])
-            .arg(self.quorum.path("observer"));
+            .arg(self.cluster.path("observer"));
         command
             .arg(format!("--bootstrap-controller=localhost:{leader}"))
             .arg(format!("--http=127.0.0.1:{}", self.http));
@@ -153,15 +132,8 @@ impl Scene {
     }
 
     fn get(&self, path: &str) -> Option<Value> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.http)).ok()?;
-        stream.set_read_timeout(Some(TIMEOUT)).ok()?;
-        let request = format!("GET /api/v1/{path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
-        stream.write_all(request.as_bytes()).ok()?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).ok()?;
-        let (head, body) = text.split_once("\r\n\r\n")?;
-        head.contains(" 200 OK")
-            .then(|| serde_json::from_str(body).expect("JSON"))
+        let (status, body) = http_get(self.http, &format!("/api/v1/{path}"))?;
+        (status == 200).then(|| serde_json::from_str(&body).expect("JSON"))
     }
 
     /// Creates topics and deletes every second one.
@@ -197,7 +169,7 @@ impl Scene {
     }
 
     fn assert_each_change_printed_once(&self) {
-        let read = || fs::read_to_string(self.quorum.path("events")).expect("a file");
+        let read = || fs::read_to_string(self.cluster.path("events")).expect("a file");
         let last = self
             .expected
             .last()
@@ -230,7 +202,7 @@ impl Scene {
     /// Compares a new snapshot of the leader with the observer's image at its offset, and with the
     /// topics in the observer's memory.
     fn assert_image_equals_javas_snapshot(&mut self) {
-        let committed = self.quorum.until_caught_up();
+        let committed = self.cluster.until_caught_up();
         let (offset, file) = self.until_snapshot_after(self.leader, committed);
         let mut javas: Value =
             serde_json::from_str(&run(kraftd().args(["state", "--json"]).arg(file)).out)
@@ -263,12 +235,12 @@ fn observe_java(release: Release, voters: Voters) {
     let (start, mut kills, mut restarts, mut killed) = (now(), 0, 0, None);
     while kills < kills_min || start.elapsed().as_secs() < seconds {
         if let Some(id) = killed {
-            scene.quorum.start(id);
-            scene.quorum.until_caught_up();
+            scene.cluster.start(id);
+            scene.cluster.until_caught_up();
         }
         scene.change_topics(true);
         killed = Some(scene.leader);
-        scene.quorum.kill(scene.leader);
+        scene.cluster.kill(scene.leader);
         scene.change_topics(true);
         if kills % 7 == 0 {
             assert!(observer.stop().0.success());
@@ -285,7 +257,7 @@ fn observe_java(release: Release, voters: Voters) {
         TIMEOUT,
         || {
             let (view, own) = (
-                scene.quorum.until_led(&[]),
+                scene.cluster.until_led(&[]),
                 scene.get("quorum").expect("a response"),
             );
             let ids = Vec::from_iter(view.observers.iter().map(|it| Value::from(it.0)));
@@ -294,7 +266,7 @@ fn observe_java(release: Release, voters: Voters) {
         },
     );
     observer.kill();
-    fs::remove_dir_all(scene.quorum.path("observer")).expect("a directory");
+    fs::remove_dir_all(scene.cluster.path("observer")).expect("a directory");
     let _observer = scene.observe();
     scene.change_topics(true);
     scene.assert_each_change_printed_once();
@@ -324,13 +296,14 @@ fn follows_quorum_of_java() {
 #[test]
 fn logs_in_with_the_file_of_a_client_or_a_controller() {
     for protocol in [Protocol::Plain, Protocol::Scram, Protocol::OAuth] {
-        let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd], &[]).secured(protocol);
-        quorum.start_all(&[]);
+        let cluster = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd])
+            .secured(protocol)
+            .launch(&[]);
         let mut observer = Server::start(
             "observer",
             kraftd()
                 .args(["observe", "--http=off"])
-                .arg(quorum.config(1)),
+                .arg(cluster.config(1)),
         );
         observer.until_says("Caught up");
         assert!(observer.stop().0.success());
@@ -338,11 +311,11 @@ fn logs_in_with_the_file_of_a_client_or_a_controller() {
             ("admin", 0, "metadataVersion"),
             ("guest", 1, "--cluster-id"),
         ] {
-            let file = quorum.security.as_ref().unwrap().client_file(user);
+            let file = cluster.client_file(user);
             let words = [
                 "state",
                 "--bootstrap-controller",
-                &quorum.controller_addresses(),
+                &cluster.controller_addresses(),
                 "--command-config",
             ];
             let ended = run(kraftd().args(words).arg(file));

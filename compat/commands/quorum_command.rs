@@ -8,12 +8,14 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::harness::security::Protocol;
-use crate::harness::{CLUSTER_ID, Driver, Kind, Quorum, Server, Voters, kraftd, run, until};
+use crate::harness::{
+    Builder, CLUSTER_ID, Cluster, Driver, Kind, Server, Voters, kraftd, run, until,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-fn address(quorum: &Quorum, id: i32) -> String {
-    format!("localhost:{}", quorum.member(id).proxy)
+fn address(cluster: &Cluster, id: i32) -> String {
+    cluster.quorum_addresses(&[id])
 }
 
 fn command(address: &str) -> Command {
@@ -58,49 +60,48 @@ fn has_three_views(report: &Value) -> bool {
 #[test]
 fn java_voters_are_read_with_and_without_a_leader() {
     let kinds = [Kind::Java("4.4.0"), Kind::Java("3.9.2"), Kind::Kraftd];
-    let mut quorum = Quorum::new(Voters::Static, &kinds, &[]);
-    for id in quorum.ids() {
-        quorum.format(id, &["--release-version", "3.9"]);
+    let mut cluster = Builder::quorum(Voters::Static, &kinds).build();
+    for id in cluster.controllers() {
+        cluster.format(id, &["--release-version", "3.9"]);
     }
-    quorum.spawn(1, kinds[0]);
+    cluster.spawn_as(1, kinds[0]);
     // Not its advertised address, and no node is registered yet.
-    let mut first = command(&format!("localhost:{}", quorum.member(1).port));
+    let mut first = command(&format!("localhost:{}", cluster.port(1)));
     let report = until_report(
         &mut first,
         &["no-leader", "unreachable", "unreachable"],
         |_| true,
     );
     assert_eq!(report["controllers"][0]["role"], "unattached");
-    assert_eq!(report["controllers"][2]["address"], address(&quorum, 3));
-    quorum.start(2);
+    assert_eq!(report["controllers"][2]["address"], address(&cluster, 3));
+    cluster.start(2);
     until_report(&mut first, &["unreachable"], |it| it["leaderId"].is_i64());
-    quorum.start(3);
-    for id in quorum.ids() {
-        until_report(&mut command(&address(&quorum, id)), &[], has_three_views);
+    cluster.start(3);
+    for id in cluster.controllers() {
+        until_report(&mut command(&address(&cluster, id)), &[], has_three_views);
     }
 }
 
 #[test]
 fn watch_names_missing_voters_after_its_bootstrap_node_stopped() {
-    let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &[]);
-    quorum.start_all(&[]);
-    let mut watch = Server::start("watch", command(&address(&quorum, 1)).arg("--watch"));
+    let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd; 3]).launch(&[]);
+    let mut watch = Server::start("watch", command(&address(&cluster, 1)).arg("--watch"));
     watch.until_says(r#""findings":[]"#);
-    quorum.kill(1);
-    quorum.pause(2);
+    cluster.kill(1);
+    cluster.pause(2);
     watch.until_says("Responding voters: 1 of 3; an election needs 2");
     let checks = ["no-leader", "unreachable", "unreachable"];
-    let report = until_report(&mut command(&address(&quorum, 3)), &checks, |report| {
+    let report = until_report(&mut command(&address(&cluster, 3)), &checks, |report| {
         let mut missing = rows(report, "controllers").iter().take(2);
         missing.all(|it| it["lastContactMs"].as_i64() > Some(1_000))
     });
-    assert_eq!(report["controllers"][1]["address"], address(&quorum, 2));
+    assert_eq!(report["controllers"][1]["address"], address(&cluster, 2));
     assert_eq!(report["controllers"][1]["error"], "no response in time");
 }
 
 /// Runs the commands of the first finding with Kafka's tools.
-fn repair(quorum: &Quorum, driver: &mut Driver, report: &Value) {
-    let config = quorum.config(3).display().to_string();
+fn repair(cluster: &Cluster, driver: &mut Driver, report: &Value) {
+    let config = cluster.config(3).display().to_string();
     for line in rows(&report["findings"][0], "commands") {
         let line = line.as_str().expect("a text");
         let line = line.replace("SERVER_PROPERTIES_OF_NODE_3", &config);
@@ -121,41 +122,40 @@ fn repair(quorum: &Quorum, driver: &mut Driver, report: &Value) {
 
 #[test]
 fn printed_commands_repair_a_wiped_voter_and_a_ghost() {
-    let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &[]);
+    let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd; 3]).launch(&[]);
     let mut driver = Driver::start();
-    quorum.start_all(&[]);
-    let mut first = command(&address(&quorum, 1));
+    let mut first = command(&address(&cluster, 1));
     until_report(&mut first, &[], has_three_views);
 
-    quorum.stop(3);
-    fs::remove_dir_all(quorum.log_dir(3)).expect("a directory");
-    Kind::Kraftd.format(&quorum.config(3), &["--no-initial-controllers"]);
-    quorum.start(3);
+    cluster.stop(3);
+    fs::remove_dir_all(cluster.log_dir(3)).expect("a directory");
+    Kind::Kraftd.format(&cluster.config(3), &["--no-initial-controllers"]);
+    cluster.start(3);
     let report = until_report(&mut first, &["other-directory"], |_| true);
     until("the leader logs the remedy", TIMEOUT, || {
         let remedy = "remove-controller --controller-id 3";
-        (1..=2).any(|id| !quorum.server(id).lines_with(remedy).is_empty())
+        (1..=2).any(|id| !cluster[id].lines_with(remedy).is_empty())
     });
-    repair(&quorum, &mut driver, &report);
+    repair(&cluster, &mut driver, &report);
 
-    let ghost = quorum.start_observer(Kind::Kraftd);
+    let ghost = cluster.start_observer(Kind::Kraftd);
     until_report(&mut first, &[], |it| {
         it["controllers"][3]["role"] == "observer"
     });
-    quorum.kill(ghost);
+    cluster.kill(ghost);
     let report = until_report(&mut first, &["ghost-registration"], |_| true);
-    repair(&quorum, &mut driver, &report);
+    repair(&cluster, &mut driver, &report);
     until_report(&mut first, &[], has_three_views);
 }
 
 #[test]
 fn secure_quorum_needs_a_login_with_permissions() {
-    let quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &[]);
-    let mut quorum = quorum.secured(Protocol::Scram);
-    quorum.start_all(&[]);
+    let cluster = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd; 3])
+        .secured(Protocol::Scram)
+        .launch(&[]);
     let as_user = |user| {
-        let file = quorum.security.as_ref().expect("secured").client_file(user);
-        let mut command = command(&address(&quorum, 1));
+        let file = cluster.client_file(user);
+        let mut command = command(&address(&cluster, 1));
         command.arg("--command-config").arg(file);
         command
     };
@@ -164,7 +164,7 @@ fn secure_quorum_needs_a_login_with_permissions() {
     until_report(&mut as_user("guest"), &["denied"], |it| {
         it["denied"] == denied
     });
-    let ended = run(&mut command(&address(&quorum, 1)));
+    let ended = run(&mut command(&address(&cluster, 1)));
     assert_eq!(ended.code, Some(3), "{ended:?}");
     assert!(ended.out.contains("in --command-config"), "{ended:?}");
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use crate::harness::normal::{Normal, difference};
-use crate::harness::{Driver, Kind, Quorum, Voters, rows, until};
+use crate::harness::{BROKER, Builder, Cluster, Driver, Kind, Voters, rows, until};
 
 const QUORUM: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
@@ -15,20 +15,9 @@ const UNKNOWN_DIRECTORY: &str = "kraftdCompatStranger0w";
 const TIMEOUT: Duration = Duration::from_secs(60);
 const JAVA: Kind = Kind::Java("4.4.0");
 
-/// The directory id in a controller's meta.properties.
-fn directory_of(quorum: &Quorum, id: i32) -> String {
-    let path = quorum.log_dir(id).join("meta.properties");
-    let text = fs::read_to_string(path).expect("formatted");
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("directory.id="));
-    line.expect("a directory id").to_owned()
-}
-
 /// The normalized output of the tools, after each command.
 struct Transcript {
-    quorum: Quorum,
-    driver: Driver,
+    cluster: Cluster,
     normal: Normal,
     lines: Vec<String>,
 }
@@ -51,10 +40,9 @@ impl Transcript {
             .with(r"(controller|Controller) [1-3]\b", "$1 <n>")
             .with(r"-i [1-4]\b", "-i <n>")
             .with(r"localhost:\d+", "localhost:<port>")
-            .with(r"/\S*controller-\d\.properties", "<config>");
+            .with(r"/\S*server\.properties", "<config>");
         Self {
-            quorum: Quorum::new(Voters::Static, kinds, &[]),
-            driver: Driver::start(),
+            cluster: Builder::quorum(Voters::Static, kinds).build(),
             normal,
             lines: Vec::new(),
         }
@@ -62,9 +50,12 @@ impl Transcript {
 
     /// Runs a tool for all controllers and returns its exit code and output.
     fn tool(&mut self, main: &str, before: &[&str], args: &[&str]) -> (i32, Vec<String>) {
-        let addresses = self.quorum.controller_addresses();
+        let addresses = self.cluster.controller_addresses();
         let at = ["--bootstrap-controller", &addresses];
-        let output = self.driver.tool(main, &[before, &at, args].concat());
+        let output = self
+            .cluster
+            .driver
+            .tool(main, &[before, &at, args].concat());
         (output.code, self.normal.output(&output))
     }
 
@@ -86,7 +77,7 @@ impl Transcript {
     }
 
     fn add(&mut self, id: i32) -> (i32, Vec<String>) {
-        let config = self.quorum.config(id).display().to_string();
+        let config = self.cluster.config(id).display().to_string();
         self.tool(QUORUM, &["--command-config", &config], &["add-controller"])
     }
 
@@ -112,7 +103,7 @@ impl Transcript {
         let rejected = self.add(4);
         self.note("add-controller", rejected);
         let follower = leader % 3 + 1;
-        let directory = directory_of(&self.quorum, follower);
+        let directory = self.cluster.directory_id(follower);
         self.remove(follower, &directory);
     }
 
@@ -146,25 +137,25 @@ impl Transcript {
 
     /// An observer becomes a voter and is removed, then the leader is removed and added again.
     fn changes(&mut self) {
-        self.quorum.start(4);
+        self.cluster.start(4);
         self.add_until_accepted(4);
-        self.quorum.until_caught_up();
+        self.cluster.until_caught_up();
         self.quorum_tool(&["describe", "--status"]);
         self.quorum_tool(&["describe", "--replication"]);
         let rejected = self.add(4);
         self.note("add-controller", rejected);
-        let directory = directory_of(&self.quorum, 4);
+        let directory = self.cluster.directory_id(4);
         self.remove(4, &directory);
         self.quorum_tool(&["describe", "--status"]);
-        let leader = self.quorum.until_led(&[]).leader;
-        let directory = directory_of(&self.quorum, leader);
+        let leader = self.cluster.leader();
+        let directory = self.cluster.directory_id(leader);
         self.remove(leader, &directory);
-        self.quorum.until_led(&[leader]);
-        self.quorum.until_caught_up();
+        self.cluster.until_led(&[leader]);
+        self.cluster.until_caught_up();
         self.quorum_tool(&["describe", "--status"]);
         self.quorum_tool(&["describe", "--replication"]);
         self.add_until_accepted(leader);
-        self.quorum.until_caught_up();
+        self.cluster.until_caught_up();
         self.quorum_tool(&["describe", "--status"]);
     }
 }
@@ -172,11 +163,12 @@ impl Transcript {
 /// Runs all commands with a quorum of these kinds; the fourth controller is of the first kind.
 fn play(kinds: [Kind; 3]) -> Vec<String> {
     let mut transcript = Transcript::new(&kinds);
-    let leader = transcript.quorum.start_all(&[]).leader;
-    transcript.quorum.until_caught_up();
-    transcript.quorum.add_observer(kinds[0]);
+    transcript.cluster.launch(&[]);
+    let leader = transcript.cluster.leader();
+    transcript.cluster.until_caught_up();
+    transcript.cluster.add_observer(kinds[0]);
     // Not a static voter: the other voters are in its configuration.
-    transcript.quorum.format(4, &[]);
+    transcript.cluster.format(4, &[]);
     transcript.at_version_0(leader);
     transcript.upgrade();
     transcript.rejected_changes(leader);
@@ -195,8 +187,8 @@ fn tools_print_the_same_as_with_java_controllers() {
 }
 
 /// Whether the tool lists this directory as a voter.
-fn is_voter(quorum: &Quorum, driver: &mut Driver, directory: &str) -> bool {
-    let addresses = quorum.controller_addresses();
+fn is_voter(cluster: &Cluster, driver: &mut Driver, directory: &str) -> bool {
+    let addresses = cluster.controller_addresses();
     let args = [
         "--bootstrap-controller",
         &addresses,
@@ -211,23 +203,22 @@ fn is_voter(quorum: &Quorum, driver: &mut Driver, directory: &str) -> bool {
 /// A fourth controller with auto-join joins three voters, loses its disk and joins again.
 #[track_caller]
 fn joins(voters: Kind, newcomer: Kind) {
-    let mut quorum = Quorum::new(Voters::Dynamic, &[voters; 3], &[]);
+    let mut cluster = Builder::quorum(Voters::Dynamic, &[voters; 3]).launch(&[]);
     let mut driver = Driver::start();
-    quorum.start_all(&[]);
-    quorum.add_line("controller.quorum.auto.join.enable=true");
-    let id = quorum.add_observer(newcomer);
+    cluster.add_to_controllers("controller.quorum.auto.join.enable=true");
+    let id = cluster.add_observer(newcomer);
     for round in ["a new disk", "another disk"] {
-        quorum.format(id, &[]);
-        let directory = directory_of(&quorum, id);
-        quorum.start(id);
+        cluster.format(id, &[]);
+        let directory = cluster.directory_id(id);
+        cluster.start(id);
         until(&format!("{id} joins with {round}"), TIMEOUT, || {
-            is_voter(&quorum, &mut driver, &directory)
+            is_voter(&cluster, &mut driver, &directory)
         });
-        quorum.until_caught_up();
-        let view = quorum.until_led(&[]);
+        cluster.until_caught_up();
+        let view = cluster.until_led(&[]);
         assert_eq!(view.voters.len(), 4, "{round}: {view:?}");
-        quorum.stop(id);
-        fs::remove_dir_all(quorum.log_dir(id)).expect("its directory");
+        cluster.stop(id);
+        fs::remove_dir_all(cluster.log_dir(id)).expect("its directory");
     }
 }
 
@@ -246,17 +237,17 @@ fn controller_joins_kraftd_voters_and_again_after_disk_loss() {
 /// Java accepts both requests. The broker would be one of two voters, and no election could end.
 #[test]
 fn broker_is_rejected_as_a_voter() {
-    let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd], &[]);
-    quorum.start_all(&[]);
-    quorum.start_broker("4.4.0");
+    let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd])
+        .brokers("4.4.0", &[BROKER])
+        .launch(&[]);
     let mut driver = Driver::start();
-    let (controller, broker) = (quorum.controller_addresses(), quorum.broker_address());
-    let broker_dir = quorum.broker_dir(100);
+    let (controller, broker) = (cluster.controller_addresses(), cluster.bootstrap());
+    let broker_dir = cluster.log_dir(100);
     for (id, address, reason) in [
         (100, &controller, "is registered as a broker"),
         (7, &broker, "its endpoint is no controller listener"),
     ] {
-        let file = quorum.path("mistake.properties");
+        let file = cluster.path("mistake.properties");
         let text = format!(
             "process.roles=controller\nnode.id={id}\nlog.dirs={}\n\
              controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://{address}\n",
@@ -269,5 +260,5 @@ fn broker_is_rejected_as_a_voter() {
         let output = driver.tool(QUORUM, &args);
         assert!(format!("{output:?}").contains(reason), "{output:?}");
     }
-    assert_eq!(quorum.until_led(&[]).voters.len(), 1);
+    assert_eq!(cluster.until_led(&[]).voters.len(), 1);
 }

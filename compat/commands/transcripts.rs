@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::harness::normal::{Normal, difference};
-use crate::harness::{Driver, Kind, Setup, is_full};
+use crate::harness::{Builder, Driver, Kind, SOLE_BROKER, is_full};
 
 const ACLS: &str = include_str!("transcripts/acls.txt");
 const LOGGERS: &str = include_str!("transcripts/loggers.txt");
@@ -75,18 +75,14 @@ fn run(
     settings: &[&str],
     expected: &[Vec<String>],
 ) -> Vec<Vec<String>> {
-    let mut setup = Setup::new();
-    for line in settings {
-        setup.add_controller_line(line);
-        setup.add_broker_line(line);
-    }
-    setup.add_controller_line("metadata.max.idle.interval.ms=50");
-    setup.format(kind, &[]);
-    let _controller = setup.start_controller(kind);
-    let _broker = setup.start_broker("4.4.0");
-    super::quorum_command::assert_recognized_as_broker(&setup.broker_address());
+    let mut cluster = Builder::standalone(kind)
+        .sole_broker("4.4.0")
+        .lines(settings)
+        .controller_lines(&["metadata.max.idle.interval.ms=50"])
+        .launch(&[]);
+    super::quorum_command::assert_recognized_as_broker(&cluster.bootstrap());
     let mut driver = Driver::start();
-    let normal = Normal::new(&setup)
+    let normal = Normal::new(&cluster)
         .with(
             r"(HighWatermark|MaxFollowerLag|MaxFollowerLagTimeMs|Epoch):(\s*)-?\d+",
             "$1:$2<n>",
@@ -98,8 +94,8 @@ fn run(
         );
     let mut outputs: Vec<Vec<String>> = Vec::new();
     for command in commands {
-        let command = command.replace("BROKER", &setup.broker_address());
-        let command = command.replace("CONTROLLER", &setup.controller_address());
+        let command = command.replace("BROKER", &cluster.bootstrap());
+        let command = command.replace("CONTROLLER", &cluster.controller_addresses());
         let is_read = ["--list", "describe", "list-endpoints"]
             .iter()
             .any(|word| command.contains(word));
@@ -119,7 +115,7 @@ fn run(
             std::thread::park_timeout(Duration::from_millis(100));
         }
         if !is_read {
-            setup.until_broker_is_current();
+            cluster.until_current(&[SOLE_BROKER]);
         }
         outputs.push(lines);
     }

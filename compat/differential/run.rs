@@ -155,8 +155,8 @@ impl Run {
         let java = Side::start(Kind::Java("4.4.0"), &lines, &format);
         let kraftd = Side::start(Kind::under_test(), &lines, &format);
         let mut bindings = Bindings::default();
-        let dir = |side: &Side| side.setup.path("").display().to_string();
-        let port = |side: &Side| side.setup.controller_port.to_string();
+        let dir = |side: &Side| side.cluster.path("").display().to_string();
+        let port = |side: &Side| side.cluster.port(CONTROLLER).to_string();
         bindings.place(dir(&java), dir(&kraftd));
         bindings.place(port(&java), port(&kraftd));
         let generator = Generator::new(seed);

@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use super::requests::headers;
 use super::step::{Step, frame};
-use crate::harness::{Controller, Kind, Setup, until};
+use crate::harness::{Builder, CONTROLLER, Cluster, Kind, until};
 
 /// The timeout of responses.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,8 +44,7 @@ pub(crate) struct Logged {
 
 /// See the module.
 pub(crate) struct Side {
-    pub(crate) setup: Setup,
-    controller: Controller,
+    pub(crate) cluster: Cluster,
     is_java: bool,
     stream: Option<TcpStream>,
     correlation: i32,
@@ -61,15 +60,9 @@ pub(crate) struct Side {
 impl Side {
     /// Formats a new directory and starts a controller on it.
     pub(crate) fn start(kind: Kind, lines: &[String], format: &[&str]) -> Self {
-        let mut setup = Setup::new();
-        for line in lines {
-            setup.add_controller_line(line);
-        }
-        setup.format(kind, format);
-        let controller = setup.start_controller(kind);
+        let builder = Builder::standalone(kind).lines(&[&lines.join("\n")]);
         Self {
-            setup,
-            controller,
+            cluster: builder.launch(format),
             is_java: matches!(kind, Kind::Java(_)),
             stream: None,
             correlation: 0,
@@ -82,7 +75,7 @@ impl Side {
 
     fn stream(&mut self) -> io::Result<&mut TcpStream> {
         if self.stream.is_none() {
-            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.setup.controller_port));
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.cluster.port(CONTROLLER)));
             let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
             stream.set_read_timeout(Some(TIMEOUT))?;
             stream.set_nodelay(true)?;
@@ -169,7 +162,7 @@ impl Side {
 
     /// The last logged exception that made a Java controller resign, or an empty text.
     pub(crate) fn fault(&self) -> String {
-        let lines = self.controller.server.lines_from(FAULT, FAULT_LINES);
+        let lines = self.cluster[CONTROLLER].lines_from(FAULT, FAULT_LINES);
         let lines = lines.iter().map(|line| format!("\n      {line}"));
         lines.collect()
     }

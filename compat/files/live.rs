@@ -7,11 +7,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
 
 use super::snapshots::first_segment;
-use crate::harness::{Controller, Driver, Ended, Kind, Setup, kraftd, run, until};
+use crate::harness::{Builder, CONTROLLER, Cluster, Ended, Kind, Server, kraftd, run, until};
 
 /// The state of a file that readers must not change: bytes, inode, mode, and the times of the last
 /// changes of content and inode.
@@ -52,17 +52,10 @@ fn document(words: &[&str], dir: &Path) -> Value {
     serde_json::from_str(&ended.out).unwrap_or_else(|e| panic!("{words:?}: {e}: {}", ended.out))
 }
 
-#[track_caller]
-fn signal(controller: &Controller, signal: Signal) {
-    let pid = i32::try_from(controller.server.pid()).ok();
-    let pid = pid.and_then(Pid::from_raw).expect("a pid above zero");
-    kill_process(pid, signal).expect("it runs");
-}
-
 /// Returns when all threads have stopped: the signal does not interrupt a write.
-fn pause(controller: &Controller) {
-    signal(controller, Signal::STOP);
-    let threads = format!("/proc/{}/task", controller.server.pid());
+fn pause(controller: &Server) {
+    controller.signal(Signal::STOP);
+    let threads = format!("/proc/{}/task", controller.pid());
     until("all threads stop", Duration::from_secs(60), || {
         let threads = fs::read_dir(&threads).expect("it runs").flatten();
         let mut states = threads.flat_map(|it| fs::read_to_string(it.path().join("stat")));
@@ -72,21 +65,9 @@ fn pause(controller: &Controller) {
 
 /// Sets the cluster-wide default of `log.retention.ms`; returns after the commit.
 #[track_caller]
-fn alter(setup: &Setup, driver: &mut Driver, value: u64) {
-    let address = setup.controller_address();
+fn alter(cluster: &mut Cluster, value: u64) {
     let change = format!("log.retention.ms={value}");
-    let args = [
-        "--bootstrap-controller",
-        &address,
-        "--alter",
-        "--entity-type",
-        "brokers",
-        "--entity-default",
-        "--add-config",
-        &change,
-    ];
-    let done = driver.tool("org.apache.kafka.tools.ConfigCommand", &args);
-    assert_eq!(done.code, 0, "{done:?}");
+    cluster.set_config("--entity-type brokers --entity-default", &change);
 }
 
 /// The value shown by `state`, with the offset of the state.
@@ -120,25 +101,22 @@ fn read_all(dir: &Path, value: &str, at_least: i64) -> i64 {
 #[test]
 fn directory_of_running_java_controller_read_without_changes() {
     let java = Kind::Java("4.4.0");
-    let setup = Setup::small_log();
-    setup.format(java, &[]);
-    let mut controller = setup.start_controller(java);
-    let mut driver = Driver::start();
-    let dir = setup.controller_dir();
+    let mut cluster = Builder::standalone(java).tiny_log().launch(&[]);
+    let dir = cluster.log_dir(CONTROLLER);
     // Java warns of the small segments, and of each request that arrives while it starts.
-    alter(&setup, &mut driver, 60_000);
-    let complaints = |controller: &Controller| {
-        ["ERROR", "FATAL", "Exception"].map(|word| controller.server.lines_with(word))
+    alter(&mut cluster, 60_000);
+    let complaints = |controller: &Server| {
+        ["ERROR", "FATAL", "Exception"].map(|word| controller.lines_with(word))
     };
-    let at_start = complaints(&controller);
+    let at_start = complaints(&cluster[CONTROLLER]);
     let mut seen = -1;
     for round in 1..=5 {
-        alter(&setup, &mut driver, 60_000 + round);
+        alter(&mut cluster, 60_000 + round);
         seen = read_all(&dir, &(60_000 + round).to_string(), seen);
     }
 
     // Java is paused, so every change would be kraftd's.
-    pause(&controller);
+    pause(&cluster[CONTROLLER]);
     let before = file_states(&dir);
     assert!(before.contains_key(&dir.join(".lock")));
     seen = read_all(&dir, "60005", seen);
@@ -163,27 +141,27 @@ fn directory_of_running_java_controller_read_without_changes() {
     for (path, was) in &before {
         assert!(&after[path] == was, "{} has changed", path.display());
     }
-    signal(&controller, Signal::CONT);
+    cluster.go_on(CONTROLLER);
 
     // Continues until Java has deleted the start of the log, and a little longer.
     let mut removed = 0;
     until("old segments are deleted", Duration::from_secs(150), || {
         if removed == 0 {
-            setup.check_retention();
+            cluster.check_retention();
         }
         seen = read_all(&dir, "60005", seen);
-        removed += usize::from(first_segment(&setup) > 0);
+        removed += usize::from(first_segment(&cluster) > 0);
         removed == 10
     });
 
     // Java still has its lock and continues to work.
-    let refused = run(kraftd().arg(setup.controller_config()));
+    let refused = run(kraftd().arg(cluster.config(CONTROLLER)));
     assert_eq!(refused.code, Some(1), "{refused:?}");
     assert!(refused.err.contains(".lock"), "{refused:?}");
-    alter(&setup, &mut driver, 61_000);
+    alter(&mut cluster, 61_000);
     read_all(&dir, "61000", seen);
-    assert_eq!(complaints(&controller), at_start);
-    controller.server.stop();
+    assert_eq!(complaints(&cluster[CONTROLLER]), at_start);
+    cluster.stop(CONTROLLER);
     let checked = document(&["fsck", "--json"], &dir);
     assert_eq!(checked["inUse"], false, "{checked}");
     assert_eq!(shown(&dir).0, "61000");

@@ -5,10 +5,11 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::harness::{Broker, Controller, Driver, Kind, Setup, is_full, rows, until};
+use crate::harness::{
+    Builder, CONTROLLER, Cluster, Kind, SOLE_BROKER, extends_cluster, is_full, rows, until,
+};
 
 const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
-const BROKER: &str = "4.4.0";
 /// Includes the minute between two checks of the retention.
 const TIMEOUT: Duration = Duration::from_secs(150);
 
@@ -20,69 +21,52 @@ fn each_kind_continues_on_log_truncated_by_the_other() {
     }
 }
 
-/// A running cluster.
-struct Cluster {
-    setup: Setup,
-    driver: Driver,
-    broker: Option<Broker>,
-    /// The topics that the broker listed last.
+/// A cluster with the topics that its broker listed last.
+struct Listed {
+    cluster: Cluster,
     topics: Vec<String>,
 }
 
+extends_cluster!(Listed);
+
 fn take_turns(kinds: [Kind; 3]) {
-    let setup = Setup::small_log();
-    setup.format(kinds[0], &[]);
-    let mut cluster = Cluster {
-        setup,
-        driver: Driver::start(),
-        broker: None,
+    let builder = Builder::standalone(kinds[0]).tiny_log();
+    let mut cluster = Listed {
+        cluster: builder.sole_broker("4.4.0").launch(&[]),
         topics: Vec::new(),
     };
-    let mut controller = cluster.setup.start_controller(kinds[0]);
-    cluster.broker = Some(cluster.setup.start_broker(BROKER));
     for (turn, kind) in kinds.into_iter().enumerate() {
         if turn > 0 {
-            hand_over(&mut controller, turn == 2);
-            assert!(
-                first_segment(&cluster.setup) > 0,
-                "old segments are deleted"
-            );
-            controller = cluster.setup.start_controller(kind);
+            match turn {
+                2 => cluster.kill(CONTROLLER),
+                _ => drop(cluster.stop(CONTROLLER)),
+            }
+            assert!(first_segment(&cluster) > 0, "old segments are deleted");
+            cluster.restart_as(CONTROLLER, kind);
             cluster.expect_topics();
             cluster.refill_broker();
         }
         let name = format!("turn-{turn}");
-        let address = cluster.setup.broker_address();
         for (topic, count) in [(name.clone(), "3"), (format!("{name}-deleted"), "1")] {
-            let job = ["create", &address, &topic, count, "retention.ms=60000"];
-            cluster.driver.job(&job);
+            cluster.job("create", &[&topic, count, "retention.ms=60000"]);
         }
         let deleted = format!("{name}-deleted");
-        cluster.driver.job(&["delete", &address, &deleted]);
+        cluster.job("delete", &[&deleted]);
         cluster.wait_led(turn + 1);
-        cluster.stop_broker();
+        cluster.stop(SOLE_BROKER);
         if kind == Kind::Kraftd && !is_full() {
             // Otherwise it deletes nothing for a minute after the broker fetched a snapshot.
-            controller.server.stop();
-            controller = cluster.setup.start_controller(kind);
+            cluster.restart(CONTROLLER);
         }
         cluster.leave_broker_behind(&name);
         if kind == Kind::Kraftd {
-            request_snapshot(&cluster.setup, &mut controller);
+            request_snapshot(&mut cluster);
         }
         until("a checkpoint is read", TIMEOUT, || cluster.dump_all() > 0);
     }
-    controller.server.stop();
-    let left = names(&cluster.setup.metadata_dir());
+    cluster.stop(CONTROLLER);
+    let left = names(&cluster.metadata_dir(CONTROLLER));
     assert!(left.iter().all(|name| !name.ends_with(".part")), "{left:?}");
-}
-
-fn hand_over(controller: &mut Controller, kill: bool) {
-    if kill {
-        controller.server.kill();
-    } else {
-        controller.server.stop();
-    }
 }
 
 fn names(dir: &Path) -> Vec<String> {
@@ -95,103 +79,73 @@ fn names(dir: &Path) -> Vec<String> {
 }
 
 /// The base offset of the oldest segment.
-pub(crate) fn first_segment(setup: &Setup) -> u64 {
-    let names = names(&setup.metadata_dir());
+pub(crate) fn first_segment(cluster: &Cluster) -> u64 {
+    let names = names(&cluster.metadata_dir(CONTROLLER));
     let bases = names.iter().filter_map(|name| name.strip_suffix(".log"));
     let bases = bases.filter_map(|digits| digits.parse().ok());
     bases.min().expect("a log")
 }
 
 /// Requests a snapshot with SIGUSR1.
-pub(super) fn request_snapshot(setup: &Setup, controller: &mut Controller) {
-    let newest = |setup: &Setup| {
-        let names = names(&setup.metadata_dir());
+pub(super) fn request_snapshot(cluster: &mut Cluster) {
+    let newest = |cluster: &Cluster| {
+        let names = names(&cluster.metadata_dir(CONTROLLER));
         let finished = names.into_iter().filter(|it| it.ends_with(".checkpoint"));
         finished.max()
     };
-    let before = newest(setup);
-    let pid = i32::try_from(controller.server.pid()).ok();
-    let pid = pid.and_then(rustix::process::Pid::from_raw).expect("a pid");
-    rustix::process::kill_process(pid, rustix::process::Signal::USR1).expect("it runs");
-    controller
-        .server
-        .until_says("Snapshot requested by SIGUSR1");
-    controller.server.until_says("requested by the operator");
+    let before = newest(cluster);
+    cluster[CONTROLLER].signal(rustix::process::Signal::USR1);
+    cluster[CONTROLLER].until_says("Snapshot requested by SIGUSR1");
+    cluster[CONTROLLER].until_says("requested by the operator");
     until("a new snapshot", Duration::from_secs(20), || {
-        newest(setup) > before
+        newest(cluster) > before
     });
 }
 
-impl Cluster {
+impl Listed {
     fn expect_topics(&mut self) {
-        let address = self.setup.broker_address();
         let count = self.topics.len();
         self.wait_led(count);
-        let topics = self.driver.job(&["topics", &address]);
+        let topics = self.job("topics", &[]);
         assert_eq!(topics, self.topics);
     }
 
     fn wait_led(&mut self, count: usize) {
-        let address = self.setup.broker_address();
-        let driver = &mut self.driver;
         // A topic that was deleted a moment ago may be listed without being described.
         until("all have leaders", Duration::from_secs(90), || {
-            let led = driver.try_job(&["led", &address, &count.to_string()]);
+            let led = self.try_job("led", &[&count.to_string()]);
             led.is_ok()
         });
     }
 
-    fn stop_broker(&mut self) {
-        self.broker.take().expect("it runs").shut_down();
-    }
-
     /// Starts the broker, which must load a snapshot.
     fn start_broker_by_snapshot(&mut self) {
-        let broker = self.setup.start_broker(BROKER);
-        let loaded = broker.server.lines_with("Fully truncated the log at");
+        self.start(SOLE_BROKER);
+        let loaded = self[SOLE_BROKER].lines_with("Fully truncated the log at");
         assert!(!loaded.is_empty(), "it fetched a snapshot");
-        self.broker = Some(broker);
     }
 
     /// Restarts the broker without its metadata.
     fn refill_broker(&mut self) {
-        self.stop_broker();
-        let metadata = self.setup.path("broker").join("__cluster_metadata-0");
-        fs::remove_dir_all(metadata).expect("it had one");
+        self.stop(SOLE_BROKER);
+        fs::remove_dir_all(self.metadata_dir(SOLE_BROKER)).expect("it had one");
         self.start_broker_by_snapshot();
         self.expect_topics();
     }
 
     /// Changes a config, and starts the broker when the records that it needs next are deleted.
     fn leave_broker_behind(&mut self, topic: &str) {
-        let address = self.setup.controller_address();
-        let left_at = log_end(&self.setup, &mut self.driver);
-        let change = [
-            "--bootstrap-controller",
-            &address,
-            "--alter",
-            "--entity-type",
-            "topics",
-            "--entity-name",
-            topic,
-            "--add-config",
-            "segment.bytes=2000000",
-        ];
-        let done = self
-            .driver
-            .tool("org.apache.kafka.tools.ConfigCommand", &change);
-        assert_eq!(done.code, 0, "{done:?}");
-        let setup = &self.setup;
+        let left_at = log_end(self);
+        let entity = format!("--entity-type topics --entity-name {topic}");
+        self.set_config(&entity, "segment.bytes=2000000");
         until("old segments are gone", TIMEOUT, || {
-            setup.check_retention();
-            first_segment(setup) > left_at
+            self.check_retention();
+            first_segment(self) > left_at
         });
         self.start_broker_by_snapshot();
-        let address = self.setup.broker_address();
         let mut topics = Vec::new();
-        let driver = &mut self.driver;
         until("the broker has the change", Duration::from_secs(30), || {
-            topics = driver.job(&["topics", &address]);
+            topics = self.job("topics", &[]);
             let mut own = topics.iter().filter(|row| row.starts_with(topic));
             own.any(|row| row.contains("segment.bytes=2000000"))
         });
@@ -201,7 +155,7 @@ impl Cluster {
 
     /// Reads every checkpoint and every inactive segment with Java's tool. Counts the checkpoints.
     fn dump_all(&mut self) -> usize {
-        let dir = self.setup.metadata_dir();
+        let dir = self.metadata_dir(CONTROLLER);
         let mut names = names(&dir);
         names.retain(|name| name.ends_with(".checkpoint") || name.ends_with(".log"));
         let active = names.iter().rfind(|name| name.ends_with(".log")).cloned();
@@ -210,7 +164,7 @@ impl Cluster {
         for name in names {
             let file = dir.join(&name);
             // Reads a copy, since the file may be deleted meanwhile.
-            let copy = self.setup.path(&name);
+            let copy = self.path(&name);
             if fs::copy(&file, &copy).is_err() {
                 continue;
             }
@@ -231,12 +185,14 @@ impl Cluster {
 }
 
 /// The high watermark, from the quorum tool. A new leader has none until its first commit.
-pub(crate) fn log_end(setup: &Setup, driver: &mut Driver) -> u64 {
-    let address = setup.controller_address();
+pub(crate) fn log_end(cluster: &mut Cluster) -> u64 {
+    let address = cluster.controller_addresses();
     let args = ["--bootstrap-controller", &address, "describe", "--status"];
     let mut end = None;
     until("a high watermark", Duration::from_secs(60), || {
-        let output = driver.tool("org.apache.kafka.tools.MetadataQuorumCommand", &args);
+        let output = cluster
+            .driver
+            .tool("org.apache.kafka.tools.MetadataQuorumCommand", &args);
         let mut lines = output.out.iter();
         let line = lines.find_map(|line| line.strip_prefix("HighWatermark:"));
         let line = line.unwrap_or_else(|| panic!("{output:?}"));

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::shown::java_tree;
 use crate::harness::normal::difference;
-use crate::harness::{Driver, Ended, Kind, Setup, is_full, run, until};
+use crate::harness::{Builder, CONTROLLER, Driver, Ended, Kind, is_full, run, until};
 
 /// The known differences of each test. A test fails if one of them no longer exists.
 const IN_IMAGE: [Listed; 2] = [Listed::DefaultQuota, Listed::MaskedGroups];
@@ -321,11 +321,8 @@ fn state_matches_metadata_shell() {
 
 #[test]
 fn directory_of_running_controller_read_and_locked() {
-    let kind = Kind::under_test();
-    let setup = Setup::new();
-    setup.format(kind, &[]);
-    let mut controller = setup.start_controller(kind);
-    let dir = setup.controller_dir();
+    let mut cluster = Builder::standalone(Kind::under_test()).launch(&[]);
+    let dir = cluster.log_dir(CONTROLLER);
     let is_registered = || {
         // Fails until the log has a record.
         let ended = run_state(&dir, &["controllers"]);
@@ -351,10 +348,10 @@ fn directory_of_running_controller_read_and_locked() {
     );
     // A second controller of either kind cannot start.
     for second in [Kind::Kraftd, Kind::Java("4.4.0")] {
-        let mut second = setup.spawn_controller(second);
+        let mut second = cluster.spawn_twin(CONTROLLER, second);
         assert_ne!(second.until_ends().code(), Some(0));
         assert!(!second.lines_with("lock").is_empty());
-        assert!(controller.server.is_running());
+        assert!(cluster[CONTROLLER].is_running());
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::snapshots::log_end;
 use crate::harness::normal::{Normal, difference};
-use crate::harness::{Driver, Kind, Setup, run_java, until};
+use crate::harness::{Builder, CONTROLLER, Cluster, Kind, SOLE_BROKER, run_java, until};
 
 const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
 const SHELL: &str = "org.apache.kafka.shell.MetadataShell";
@@ -15,8 +15,8 @@ const SHELL: &str = "org.apache.kafka.shell.MetadataShell";
 const CHECKPOINTS: &str = "metadata.log.max.snapshot.interval.ms=1000";
 
 /// Files of the metadata directory with this ending, sorted by name.
-fn files(setup: &Setup, ending: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(setup.metadata_dir()).expect("a metadata directory");
+fn files(cluster: &Cluster, ending: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(cluster.metadata_dir(CONTROLLER)).expect("a metadata directory");
     let mut files: Vec<PathBuf> = entries
         .map(|entry| entry.expect("readable").path())
         .collect();
@@ -38,64 +38,55 @@ fn end_offset(checkpoint: &Path) -> u64 {
 }
 
 /// Makes the same changes of all kinds on every cluster.
-fn administer(setup: &Setup, driver: &mut Driver) {
-    let address = setup.broker_address();
+fn administer(cluster: &mut Cluster) {
     for i in 1..=6 {
         let (name, partitions) = (format!("topic-{i}"), i.to_string());
-        driver.job(&["create", &address, &name, &partitions, "retention.ms=60000"]);
+        cluster.job("create", &[&name, &partitions, "retention.ms=60000"]);
     }
-    driver.job(&["grow", &address, "topic-1", "4"]);
-    driver.job(&[
-        "alter",
-        &address,
-        "TOPIC",
-        "topic-2",
-        "cleanup.policy=compact",
-    ]);
-    driver.job(&["alter", &address, "TOPIC", "topic-3", "retention.ms"]);
-    driver.job(&["alter", &address, "BROKER", "", "log.cleaner.threads=1"]);
-    driver.job(&["alter", &address, "BROKER", "2", "log.cleaner.threads=2"]);
-    driver.job(&["delete", &address, "topic-6"]);
-    driver.job(&["produce", &address, "topic-4", "10", "idempotent"]);
+    cluster.job("grow", &["topic-1", "4"]);
+    cluster.job("alter", &["TOPIC", "topic-2", "cleanup.policy=compact"]);
+    cluster.job("alter", &["TOPIC", "topic-3", "retention.ms"]);
+    cluster.job("alter", &["BROKER", "", "log.cleaner.threads=1"]);
+    cluster.job("alter", &["BROKER", "2", "log.cleaner.threads=2"]);
+    cluster.job("delete", &["topic-6"]);
+    cluster.job("produce", &["topic-4", "10", "idempotent"]);
 }
 
 /// Waits for a checkpoint with all records before the offset.
 #[track_caller]
-fn checkpoint_after(setup: &Setup, offset: u64) -> PathBuf {
+fn checkpoint_after(cluster: &Cluster, offset: u64) -> PathBuf {
     until(
         "a checkpoint of everything",
         Duration::from_secs(60),
         || {
-            files(setup, ".checkpoint")
+            files(cluster, ".checkpoint")
                 .last()
                 .is_some_and(|last| end_offset(last) >= offset)
         },
     );
-    files(setup, ".checkpoint").pop().expect("there was one")
+    files(cluster, ".checkpoint").pop().expect("there was one")
 }
 
 #[test]
 fn dump_tool_reads_all_files() {
     let kind = Kind::under_test();
-    let mut setup = Setup::new();
-    setup.add_controller_line(CHECKPOINTS);
-    setup.format(kind, &[]);
-    let mut controller = setup.start_controller(kind);
-    let broker = setup.start_broker("4.4.0");
-    let mut driver = Driver::start();
-    administer(&setup, &mut driver);
-    let end = log_end(&setup, &mut driver);
-    checkpoint_after(&setup, end);
-    broker.shut_down();
-    controller.server.stop();
+    let builder = Builder::standalone(kind).controller_lines(&[CHECKPOINTS]);
+    let mut cluster = builder.sole_broker("4.4.0").launch(&[]);
+    administer(&mut cluster);
+    let end = log_end(&mut cluster);
+    checkpoint_after(&cluster, end);
+    cluster.stop(SOLE_BROKER);
+    cluster.stop(CONTROLLER);
 
     let mut topics = 0;
-    for path in files(&setup, ".log")
+    for path in files(&cluster, ".log")
         .into_iter()
-        .chain(files(&setup, ".checkpoint"))
+        .chain(files(&cluster, ".checkpoint"))
     {
         let file = path.to_str().expect("UTF-8");
-        let output = driver.tool(DUMP, &["--cluster-metadata-decoder", "--files", file]);
+        let output = cluster
+            .driver
+            .tool(DUMP, &["--cluster-metadata-decoder", "--files", file]);
         let text = output.out.join("\n");
         assert_eq!(output.code, 0, "{file}: {output:?}");
         assert!(output.err.is_empty(), "{file}: {:?}", output.err);
@@ -114,14 +105,15 @@ fn dump_tool_reads_all_files() {
     }
     assert!(topics >= 6, "{topics} topics in the log instead of six");
     // A Java controller leaves zeros after the entries of its time index, which its tool rejects.
-    let endings: &[&str] = if kind == Kind::Kraftd {
-        &["index"]
-    } else {
-        &[".index"]
+    let ending = match kind {
+        Kind::Kraftd => "index",
+        Kind::Java(_) => ".index",
     };
-    for path in endings.iter().flat_map(|ending| files(&setup, ending)) {
+    for path in files(&cluster, ending) {
         let file = path.to_str().expect("UTF-8");
-        let output = driver.tool(DUMP, &["--index-sanity-check", "--files", file]);
+        let output = cluster
+            .driver
+            .tool(DUMP, &["--index-sanity-check", "--files", file]);
         let text = output.out.join("\n");
         assert_eq!(output.code, 0, "{file}: {output:?}");
         assert!(
@@ -148,27 +140,25 @@ fn metadata_shell_shows_the_same_as_with_java() {
 
 /// The tree after a controller of this kind made all changes.
 fn lived(kind: Kind) -> Vec<String> {
-    let mut setup = Setup::new();
-    setup.add_controller_line(CHECKPOINTS);
-    setup.format(kind, &["--release-version", "4.3-IV0"]);
-    let controller = setup.start_controller(kind);
-    let broker = setup.start_broker("4.4.0");
-    let mut driver = Driver::start();
-    administer(&setup, &mut driver);
-    driver.job(&["led", &setup.broker_address(), "5"]);
-    let end = log_end(&setup, &mut driver);
-    let checkpoint = checkpoint_after(&setup, end);
+    let builder = Builder::standalone(kind).controller_lines(&[CHECKPOINTS]);
+    let mut cluster = builder
+        .sole_broker("4.4.0")
+        .launch(&["--release-version", "4.3-IV0"]);
+    administer(&mut cluster);
+    cluster.job("led", &["5"]);
+    let end = log_end(&mut cluster);
+    let checkpoint = checkpoint_after(&cluster, end);
     // Stops the other processes: on a busy machine the shell runs its command before the file is
     // loaded.
-    drop((driver, broker, controller));
-    tree(&setup, &checkpoint)
+    cluster.kill_all(&[SOLE_BROKER, CONTROLLER]);
+    tree(&cluster, &checkpoint)
 }
 
 /// The normalized tree of a checkpoint in the shell. Version 4.3.1 is the newest published one and
 /// supports levels up to 4.3-IV0.
-fn tree(setup: &Setup, checkpoint: &Path) -> Vec<String> {
+fn tree(cluster: &Cluster, checkpoint: &Path) -> Vec<String> {
     // Copies the file, since the shell locks its directory.
-    let shown = setup.path("shown/__cluster_metadata-0");
+    let shown = cluster.path("shown/__cluster_metadata-0");
     fs::create_dir_all(&shown).expect("a writable directory");
     let shown = shown.join(checkpoint.file_name().expect("a name"));
     fs::copy(checkpoint, &shown).expect("a writable directory");
@@ -181,7 +171,7 @@ fn tree(setup: &Setup, checkpoint: &Path) -> Vec<String> {
         text = ended.out;
         !text.lines().any(|line| line.trim() == "Optional.empty")
     });
-    let normal = Normal::new(setup)
+    let normal = Normal::new(cluster)
         .with(
             r"offset -?\d+, epoch -?\d+, time .*",
             "offset <n>, epoch <n>, time <time>",

@@ -5,14 +5,19 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::ReplicaState;
 use kafka_protocol::messages::{
-    DescribeClusterRequest, DescribeQuorumRequest, RequestHeader, ResponseHeader,
-    SaslAuthenticateRequest, SaslHandshakeRequest, TopicName,
+    BrokerRegistrationRequest, DescribeClusterRequest, DescribeQuorumRequest, RequestHeader,
+    ResponseHeader, SaslAuthenticateRequest, SaslHandshakeRequest, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion as _, Request, StrBytes};
+use kraftd::types::Uuid;
+use kraftd::types::features::supported_features;
 
+use super::kind::CLUSTER_ID;
+use super::ports::free_port;
 use super::wait::until;
 
 /// Long enough for a local response on a busy machine. A paused process times out.
@@ -129,6 +134,25 @@ pub(crate) fn call<R: Request>(
     let response = R::Response::decode(&mut body, version).map_err(invalid)?;
     assert!(!body.has_remaining(), "a response of the right length");
     Ok(response)
+}
+
+/// The registration of a broker without a process.
+pub(crate) fn registration(id: i32) -> BrokerRegistrationRequest {
+    let features = supported_features(true).into_iter().map(|(name, _, max)| {
+        let feature = Feature::default().with_name(name.into());
+        feature.with_max_supported_version(max)
+    });
+    let listener = Listener::default()
+        .with_name("PLAINTEXT".into())
+        .with_host("localhost".into())
+        .with_port(free_port());
+    BrokerRegistrationRequest::default()
+        .with_broker_id(id.into())
+        .with_cluster_id(CLUSTER_ID.into())
+        .with_incarnation_id(Uuid::new_v4())
+        .with_listeners(vec![listener])
+        .with_features(features.collect())
+        .with_log_dirs(vec![Uuid::new_v4()])
 }
 
 /// The status and the body of a route; `None` if the node does not respond.

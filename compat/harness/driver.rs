@@ -20,12 +20,17 @@ struct Jvm {
     options: String,
     child: Child,
     stdin: ChildStdin,
-    stdout: Receiver<String>,
+    /// The lock lets threads share a cluster.
+    stdout: Mutex<Receiver<String>>,
 }
 
 /// A helper JVM that one test has to itself. A later test gets it if no client is left in it.
 pub(crate) struct Driver {
-    /// `None` only while it is dropped.
+    release: &'static str,
+    options: String,
+    /// The file with which its clients log in.
+    login: Option<String>,
+    /// `None` until it is needed.
     jvm: Option<Jvm>,
     /// The running job.
     job: Option<String>,
@@ -64,7 +69,7 @@ impl Jvm {
             options: options.to_owned(),
             child,
             stdin,
-            stdout: lines,
+            stdout: Mutex::new(lines),
         }
     }
 }
@@ -76,14 +81,36 @@ impl Driver {
 
     /// With more options for the JVM. Jobs may use only the APIs of this release.
     pub(crate) fn start_on(release: &'static str, options: &str) -> Self {
-        let fits = |it: &mut Jvm| it.release == release && it.options == options;
+        let mut driver = Self::on_demand(release, options, None);
+        driver.jvm = Some(driver.find_jvm());
+        driver
+    }
+
+    /// The same, but only the first job takes a JVM.
+    pub(crate) fn on_demand(release: &'static str, options: &str, login: Option<String>) -> Self {
+        Self {
+            release,
+            options: options.to_owned(),
+            login,
+            jvm: None,
+            job: None,
+        }
+    }
+
+    fn find_jvm(&self) -> Jvm {
+        let fits = |jvm: &mut Jvm| jvm.release == self.release && jvm.options == self.options;
         let idle = IDLE.lock().expect("no panic").extract_if(.., fits).next();
-        let jvm = Some(idle.unwrap_or_else(|| Jvm::spawn(release, options)));
-        Self { jvm, job: None }
+        idle.unwrap_or_else(|| Jvm::spawn(self.release, &self.options))
     }
 
     /// Starts a job; its lines are read by [`Self::next_line`] or [`Self::finish`].
     pub(crate) fn begin(&mut self, words: &[&str]) {
+        if self.jvm.is_none() {
+            self.jvm = Some(self.find_jvm());
+        }
+        if let Some(file) = self.login.take() {
+            self.job(&["clients", &file]);
+        }
         let job = self.job.insert(words.join("\t"));
         let stdin = &mut self.jvm.as_mut().expect("in use").stdin;
         writeln!(stdin, "{job}").expect("the helper JVM runs");
@@ -92,7 +119,7 @@ impl Driver {
     /// The next line of the running job; none when it is done, an error when it failed.
     pub(crate) fn next_line(&mut self) -> Result<Option<String>, String> {
         let stdout = &self.jvm.as_ref().expect("in use").stdout;
-        let line = stdout.recv_timeout(STEP_MAX);
+        let line = stdout.lock().expect("no panic").recv_timeout(STEP_MAX);
         let line = line.unwrap_or_else(|e| panic!("no line of {:?}: {e}", self.job));
         if let Some(text) = line.strip_prefix("| ") {
             return Ok(Some(text.to_owned()));
@@ -143,7 +170,7 @@ impl Driver {
         let stdin = stdin
             .map(|path| path.display().to_string())
             .unwrap_or_default();
-        let main = main_class(self.jvm.as_ref().expect("in use").release, main);
+        let main = main_class(self.release, main);
         let words = [&["tool", main, &stdin], args].concat();
         let mut output = ToolOutput {
             out: Vec::new(),
@@ -164,6 +191,9 @@ impl Driver {
 
 impl Drop for Driver {
     fn drop(&mut self) {
+        if self.jvm.is_none() {
+            return;
+        }
         let is_clean =
             !thread::panicking() && self.job.is_none() && self.try_job(&["reset"]).is_ok();
         let mut jvm = self.jvm.take().expect("in use");

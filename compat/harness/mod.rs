@@ -1,13 +1,13 @@
 //! Starts and stops the processes of a scenario, each in a temporary directory. There are no fixed
 //! sleeps: each wait has a condition and a timeout.
 
-mod brokers;
 mod client;
 mod cluster;
 mod driver;
 pub(crate) mod gate;
 mod guide;
 mod java;
+mod kind;
 pub(crate) mod kubernetes;
 mod link;
 mod machine;
@@ -17,7 +17,6 @@ mod platform;
 #[path = "../../protocol-tests/harness/ports.rs"]
 mod ports;
 mod process;
-mod quorum;
 pub(crate) mod security;
 pub(crate) mod stores;
 #[path = "../../protocol-tests/harness/timeout.rs"]
@@ -26,23 +25,24 @@ pub(crate) mod tls;
 mod tokens;
 mod wait;
 
-pub(crate) use brokers::Brokers;
 pub(crate) use client::{
     Login, View, call, connect, describe_quorum, describe_quorum_on, http_get, read_frame,
+    registration,
 };
 pub(crate) use cluster::{
-    Broker, CLUSTER_ID, Controller, Kind, Release, SHUTDOWN_GRANTED, SMALL_LOG, Setup, kraftd,
+    BROKER, Builder, CONTROLLER, Cluster, JAVA_STARTED, Roles, Row, SMALL_LOG, SOLE_BROKER, Voters,
+    extends_cluster, test_name,
 };
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use guide::{Block, block};
 pub(crate) use java::{OLDEST, SCRIPTS, release, run_java, script_of, shell, tool_script};
+pub(crate) use kind::{CLUSTER_ID, Kind, Release, SHUTDOWN_GRANTED, kraftd};
 pub(crate) use link::hold;
 pub(crate) use machine::Machine;
 pub(crate) use network::Network;
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, run};
-pub(crate) use quorum::{BROKER, Quorum, Voters};
 pub(crate) use timeout::{Timeout, now};
 pub(crate) use wait::{until, until_connects, until_ok, within};
 

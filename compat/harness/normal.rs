@@ -2,7 +2,7 @@
 
 use regex::Regex;
 
-use crate::harness::{Setup, ToolOutput};
+use crate::harness::{CONTROLLER, Cluster, SOLE_BROKER, ToolOutput};
 
 /// Replaces values that differ in every run by names in angle brackets.
 pub(crate) struct Normal {
@@ -11,10 +11,10 @@ pub(crate) struct Normal {
 }
 
 impl Normal {
-    pub(crate) fn new(setup: &Setup) -> Self {
+    pub(crate) fn new(cluster: &Cluster) -> Self {
         let ports = [
-            (setup.controller_port.to_string(), "<controller>"),
-            (setup.broker_port.to_string(), "<broker>"),
+            (cluster.port(CONTROLLER).to_string(), "<controller>"),
+            (cluster.port(SOLE_BROKER).to_string(), "<broker>"),
         ];
         Self {
             ports: ports.to_vec(),

@@ -6,10 +6,10 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
-use super::cluster::{CLUSTER_ID, Kind};
+use super::cluster::Cluster;
 use super::java::{java, strimzi_jars};
+use super::kind::{CLUSTER_ID, Kind};
 use super::kubernetes::Api;
-use super::process::Server;
 
 /// Its arguments are options of the JVM.
 const RUN_CLASS: &str = r#"set -e
@@ -57,12 +57,13 @@ pub(crate) enum Platform {
 }
 
 impl Platform {
-    /// Puts the certificates in `dir` into the secrets that the controllers read.
-    pub(crate) fn strimzi(dir: &Path, ids: &[i32]) -> Self {
+    /// Puts the cluster's certificates into the secrets that the controllers read.
+    pub(crate) fn strimzi(cluster: &Cluster) -> Self {
+        let dir = &cluster.path("");
         let api = Api::start(dir);
         let ca = fs::read_to_string(dir.join("ca.pem")).expect("a CA");
         api.put("trustbundle", &[("ca.crt", &ca), ("ca.password", "hush")]);
-        for id in ids {
+        for id in cluster.controllers() {
             let name = format!("controller-{id}");
             api.put_pem(&name, &dir.join(format!("{name}.pem")));
         }
@@ -95,7 +96,7 @@ impl Platform {
     }
 
     /// `log` is the node's `__cluster_metadata-0`.
-    pub(super) fn start(&self, kind: Kind, config: &Path, log: &Path) -> Server {
+    pub(super) fn command(&self, kind: Kind, config: &Path, log: &Path) -> Command {
         let jvm = java("4.4.0", "server", "");
         let words: Vec<_> = jvm.get_args().collect();
         let [options @ .., _, jars, _] = &words[..] else {
@@ -126,11 +127,6 @@ impl Platform {
             }
             script.env("JAVA_HOME", home);
         }
-        let name = config.file_stem().expect("a file").display();
-        let mut server = Server::start(&format!("{kind:?} {name}"), &mut script);
-        if kind == Kind::Kraftd {
-            server.until_says("kraftd runs in the place of Java");
-        }
-        server
+        script
     }
 }

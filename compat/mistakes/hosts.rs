@@ -17,7 +17,7 @@ pub(super) const ODD: i32 = 1;
 pub(super) const CLONE: i32 = 4;
 pub(super) const BROKER: i32 = 100;
 pub(super) const SECOND_BROKER: i32 = 101;
-const ALL: [i32; 6] = [1, 2, 3, CLONE, BROKER, SECOND_BROKER];
+pub(super) const ALL: [i32; 6] = [1, 2, 3, CLONE, BROKER, SECOND_BROKER];
 
 pub(super) enum Hosts {
     /// One machine, with a port for each node. It needs no rights, but cannot cut a link.

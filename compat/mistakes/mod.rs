@@ -8,35 +8,32 @@ mod play;
 mod remedies;
 mod requests;
 mod scene;
-mod site;
+mod stage;
 mod twins;
 
 use self::hosts::{Hosts, ODD};
 use self::outcome::{Outcome, WATCH, recorded};
 use self::remedies::{Operator, Remedy};
 use self::scene::{Cast, MOMENTS, Mistake, Plot, Scene};
-use self::site::Site;
+use self::stage::Stage;
 use crate::harness::Voters;
 
 /// Plays a scene that needs no namespaces. Pauses do not count beside other tests.
 fn play(voters: Voters, mistake: Mistake, logged: &str) -> Vec<Remedy> {
     let plot = Plot::Mistake(mistake, MOMENTS[0]);
     let scene = Scene { voters, plot };
-    let mut site = Site::new(scene, Cast::Kraftd, Hosts::loopback());
-    site.play();
-    site.servers
-        .get_mut(&ODD)
-        .expect("started")
-        .until_says(logged);
+    let mut stage = Stage::new(scene, Cast::Kraftd, Hosts::loopback());
+    stage.play();
+    stage[ODD].until_says(logged);
     let (own, java) = (
-        Outcome::watch(&mut site, WATCH / 4),
+        Outcome::watch(&mut stage, WATCH / 4),
         recorded()[&scene.to_string()],
     );
     assert!(
         own.keeps_topic && own.facts() >= java.facts(),
         "{own:?}, but Java {java:?}"
     );
-    let mut operator = Operator::repair(&mut site, true);
+    let mut operator = Operator::repair(&mut stage, true);
     operator.check(own);
     Vec::from_iter(operator.done.iter().map(|(remedy, _)| *remedy))
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::hosts::{BROKER, VOTERS};
-use super::site::{ORDERS, Site, slowly};
+use super::stage::{ORDERS, Stage, slowly};
 use crate::harness::{now, release, within};
 
 /// Twice the time in which a voter with another history decides whether the quorum stops.
@@ -33,14 +33,14 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    pub(super) fn watch(site: &mut Site, duration: Duration) -> Self {
+    pub(super) fn watch(stage: &mut Stage, duration: Duration) -> Self {
         let (mut position, mut moved, mut pause) = (None, now(), Duration::ZERO);
         let as_pause = |gap: Duration| if gap > GAP_MAX { gap } else { Duration::ZERO };
         let mut leader = None;
         within(
             duration,
             slowly(|| {
-                if let Some(view) = site.leader()
+                if let Some(view) = stage.leader_view()
                     && position.replace(view.high_watermark) != Some(view.high_watermark)
                 {
                     pause += as_pause(moved.elapsed());
@@ -56,16 +56,16 @@ impl Outcome {
             && within(
                 BROKER_TIMEOUT,
                 slowly(|| {
-                    if !site.runs(BROKER) && std::mem::take(&mut may_restart) {
-                        site.spawn(BROKER);
+                    if !stage.runs(BROKER) && std::mem::take(&mut may_restart) {
+                        stage.boot(BROKER);
                     }
-                    site.try_write("after", BROKER)
+                    stage.try_write("after", BROKER)
                 }),
             );
         let logs = leader.map_or_else(|| VOTERS.to_vec(), |id| vec![id]);
         Self {
-            keeps_topic: site.never_had_orders
-                || (site.broker_has_orders() && logs.iter().any(|id| site.log_has(*id, ORDERS))),
+            keeps_topic: stage.never_had_orders
+                || (stage.broker_has_orders() && logs.iter().any(|id| stage.log_has(*id, ORDERS))),
             commits: leader.is_some(),
             broker_follows,
             pause_seconds: pause.as_secs(),

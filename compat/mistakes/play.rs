@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::hosts::{BROKER, CLONE, ODD, SECOND_BROKER, VOTERS};
+use super::hosts::{ALL, BROKER, CLONE, ODD, SECOND_BROKER, VOTERS};
 use super::requests;
 use super::scene::{Cast, Files, MOMENTS, Mistake, Moment, Plot};
-use super::site::{ORDERS, OTHER, Site, TIMEOUT, slowly, until};
+use super::stage::{ORDERS, OTHER, Stage, TIMEOUT, slowly, until};
 use crate::harness::{run, within};
 
 /// The cluster's epoch is between these two.
@@ -25,9 +25,9 @@ pub(super) fn copy(from: &Path, to: &Path) {
     assert_eq!(ended.code, Some(0), "{}", ended.err);
 }
 
-impl Site {
+impl Stage {
     pub(super) fn play(&mut self) {
-        self.format(BROKER);
+        self.set_up_disk(BROKER);
         match self.scene.plot {
             Plot::Files(files) => self.start_with(files),
             Plot::Mistake(Mistake::GrownInWrongOrder, _) => self.grow_in_wrong_order(),
@@ -36,7 +36,7 @@ impl Site {
                 self.make(mistake, moment);
                 within(2 * ALONE, || !self.runs(2) && !self.runs(3));
                 let ended = Vec::from_iter(VOTERS.into_iter().filter(|id| !self.runs(*id)));
-                self.start(&ended);
+                self.boot_all(&ended);
             }
             Plot::Mistake(mistake, moment) => self.make(mistake, moment),
         }
@@ -45,17 +45,17 @@ impl Site {
     /// Right files format, so that only the controller judges the others.
     fn start_with(&mut self, files: Files) {
         self.scene.plot = Plot::Mistake(Mistake::FormattedAgain, MOMENTS[0]);
-        VOTERS.into_iter().for_each(|id| self.format(id));
+        VOTERS.into_iter().for_each(|id| self.set_up_disk(id));
         self.scene.plot = Plot::Files(files);
         if !files.is_complete {
             self.lists.insert(ODD, vec![1, 2]);
         }
-        self.start(&VOTERS);
-        within(TIMEOUT, slowly(|| self.leader().is_some()));
-        self.spawn(BROKER);
+        self.boot_all(&VOTERS);
+        within(TIMEOUT, slowly(|| self.leader_view().is_some()));
+        self.boot(BROKER);
         self.never_had_orders = !within(TIMEOUT / 2, slowly(|| self.try_write(ORDERS, BROKER)));
         // The second leader is found by the addresses that the voters have advertised.
-        if let Some(view) = self.leader() {
+        if let Some(view) = self.leader_view() {
             self.cause_election(view.epoch + 1);
         }
     }
@@ -69,12 +69,12 @@ impl Site {
 
     /// Returns the leader.
     fn set_up(&mut self, odd_leads: bool) -> i32 {
-        VOTERS.into_iter().for_each(|id| self.format(id));
-        self.start(&VOTERS);
+        VOTERS.into_iter().for_each(|id| self.set_up_disk(id));
+        self.boot_all(&VOTERS);
         loop {
             let view = self.settle();
             if view.epoch > LOW_EPOCH && (view.leader == ODD) == odd_leads {
-                self.spawn(BROKER);
+                self.boot(BROKER);
                 return view.leader;
             }
             assert!(view.epoch < HIGH_EPOCH / 2, "the same voters always win");
@@ -97,8 +97,8 @@ impl Site {
     /// Returns the volume of the odd voter. kraftd plays this life for all casts, to save time.
     fn live_earlier(&mut self, epoch: Option<i32>, broker: i32) -> PathBuf {
         let cast = std::mem::replace(&mut self.cast, Cast::Kraftd);
-        VOTERS.into_iter().for_each(|id| self.format(id));
-        self.start(&VOTERS);
+        VOTERS.into_iter().for_each(|id| self.set_up_disk(id));
+        self.boot_all(&VOTERS);
         if let Some(epoch) = epoch {
             self.settle();
             self.cause_election(epoch);
@@ -110,17 +110,17 @@ impl Site {
         });
         self.settle();
         self.age();
-        self.stop(ODD);
-        self.servers.clear();
+        self.shut_down(ODD);
+        self.kill_all(&ALL);
         self.cast = cast;
         self.move_away(&self.log_dir(ODD))
     }
 
     fn snapshot_machine(&self, host: i32) -> PathBuf {
         let snapshot = self.path("snapshot");
-        self.servers[&host].signal(Signal::STOP);
+        self[host].signal(Signal::STOP);
         copy(&self.log_dir(host), &snapshot);
-        self.servers[&host].signal(Signal::CONT);
+        self[host].signal(Signal::CONT);
         snapshot
     }
 
@@ -152,13 +152,14 @@ impl Site {
         self.set_up(moment.has_led);
         self.age();
         let snapshot = (mistake == Mistake::MachineSnapshot).then(|| self.snapshot_machine(ODD));
-        self.write(ORDERS, BROKER);
+        self.write_message(ORDERS, BROKER);
         let host = if mistake == Mistake::Clone {
             CLONE
         } else {
             ODD
         };
         self.kill(host);
+        self.prepare(host);
         let mount = |volume: PathBuf| {
             if host == ODD {
                 self.move_away(&self.log_dir(ODD));
@@ -166,7 +167,7 @@ impl Site {
             fs::rename(volume, self.log_dir(host)).expect("a directory");
         };
         match mistake {
-            Mistake::FormattedAgain => self.format(ODD),
+            Mistake::FormattedAgain => self.set_up_disk(ODD),
             Mistake::FormattedStandalone => self.format_with(ODD, &["--standalone"]),
             Mistake::FormattedWithoutVoters => self.format_with(ODD, &["--no-initial-controllers"]),
             Mistake::MachineSnapshot => self.roll_back(&snapshot.expect("taken")),
@@ -176,10 +177,10 @@ impl Site {
             _ => mount(old.expect("an earlier life")),
         }
         if !moment.runs_alone {
-            return self.start(&[host]);
+            return self.boot_all(&[host]);
         }
         self.hosts.set_link(host, false);
-        self.start(&[host]);
+        self.boot_all(&[host]);
         within(ALONE, || !self.runs(host));
         self.hosts.set_link(host, true);
     }
@@ -189,32 +190,32 @@ impl Site {
         let third = if leader == 2 { 3 } else { 2 };
         let snapshot = self.snapshot_machine(ODD);
         self.kill(third);
-        self.write(ORDERS, BROKER);
+        self.write_message(ORDERS, BROKER);
         self.kill(ODD);
-        self.stop(leader);
+        self.shut_down(leader);
         self.roll_back(&snapshot);
-        self.start(&[ODD, third]);
+        self.boot_all(&[ODD, third]);
         self.settle();
-        self.start(&[leader]);
+        self.boot_all(&[leader]);
     }
 
     /// The first broker keeps running, and its file still lists only the first voter.
     fn grow_in_wrong_order(&mut self) {
         self.lists.extend([(ODD, vec![ODD]), (BROKER, vec![ODD])]);
-        self.format(ODD);
-        self.spawn(BROKER);
-        self.start(&[ODD]);
-        self.write(ORDERS, BROKER);
-        self.stop(ODD);
+        self.set_up_disk(ODD);
+        self.boot(BROKER);
+        self.boot_all(&[ODD]);
+        self.write_message(ORDERS, BROKER);
+        self.shut_down(ODD);
         self.lists.clear();
         [2, 3, SECOND_BROKER]
             .into_iter()
-            .for_each(|id| self.format(id));
-        self.start(&[2, 3]);
+            .for_each(|id| self.set_up_disk(id));
+        self.boot_all(&[2, 3]);
         // With a higher epoch, the first voter could win by chance.
         self.cause_election(self.settle().epoch + LOW_EPOCH);
-        self.spawn(SECOND_BROKER);
-        self.write(OTHER, SECOND_BROKER);
-        self.start(&[ODD]);
+        self.boot(SECOND_BROKER);
+        self.write_message(OTHER, SECOND_BROKER);
+        self.boot_all(&[ODD]);
     }
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::hosts::{BROKER, CLONE, ODD, SECOND_BROKER, VOTERS};
+use super::hosts::{ALL, BROKER, CLONE, ODD, VOTERS};
 use super::outcome::Outcome;
 use super::play::copy;
 use super::requests;
 use super::scene::{Cast, Mistake, Plot};
-use super::site::{ORDERS, OTHER, Site, until};
+use super::stage::{ORDERS, OTHER, Stage, until};
 use crate::harness::{Voters, kraftd, release, run, run_java, within};
 
 /// The operator acts only on a finding that outlasts an election.
@@ -41,7 +41,7 @@ struct Finding {
 }
 
 pub(super) struct Operator<'a> {
-    site: &'a mut Site,
+    stage: &'a mut Stage,
     /// Where there is a choice, the operator keeps the history with [`ORDERS`], or the other one.
     wants_orders: bool,
     pub(super) had_choice: bool,
@@ -54,9 +54,9 @@ pub(super) struct Operator<'a> {
 
 impl<'a> Operator<'a> {
     /// Afterwards three voters work, and the broker has the history that the operator wants.
-    pub(super) fn repair(site: &'a mut Site, wants_orders: bool) -> Self {
+    pub(super) fn repair(stage: &'a mut Stage, wants_orders: bool) -> Self {
         let mut operator = Self {
-            site,
+            stage,
             wants_orders,
             had_choice: false,
             has_leader: false,
@@ -69,7 +69,7 @@ impl<'a> Operator<'a> {
             let findings = findings(&report);
             let is_leaderless = |finding: &Finding| finding.check == "no-leader";
             operator.has_leader = !findings.iter().any(is_leaderless);
-            if findings.is_empty() && !operator.site.runs(CLONE) {
+            if findings.is_empty() && !operator.stage.runs(CLONE) {
                 return operator;
             }
             let lasts = |finding: &&Finding| {
@@ -82,7 +82,7 @@ impl<'a> Operator<'a> {
                 .any(|finding| operator.follow(finding));
             earlier = if has_acted { Vec::new() } else { findings };
             if look > 0 {
-                operator.site.kill(CLONE);
+                operator.stage.kill(CLONE);
             }
             within(PAUSE, || false);
         }
@@ -93,7 +93,7 @@ impl<'a> Operator<'a> {
     }
 
     fn report(&self) -> Value {
-        let addresses = VOTERS.map(|id| self.site.hosts.address(id)).join(",");
+        let addresses = VOTERS.map(|id| self.stage.hosts.address(id)).join(",");
         let ended = run(kraftd().args(["quorum", "--json", "--bootstrap-controller", &addresses]));
         serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{ended:?}"))
     }
@@ -103,7 +103,7 @@ impl<'a> Operator<'a> {
         Some(match &*finding.check {
             _ if !VOTERS.contains(&node) => return None,
             "two-histories" if !finding.commands.is_empty() => {
-                return (self.site.cast == Cast::Kraftd).then_some(Remedy::KeepHistory);
+                return (self.stage.cast == Cast::Kraftd).then_some(Remedy::KeepHistory);
             }
             _ if says("fatal fault")
                 && let Some(remedy) = self.after_fatal_fault(node) =>
@@ -115,18 +115,18 @@ impl<'a> Operator<'a> {
             }
             _ if says("move its __cluster_metadata-0 away") => match self.has_leader {
                 true => Remedy::MoveLogAway,
-                false if VOTERS.into_iter().all(|id| self.site.runs(id)) => {
+                false if VOTERS.into_iter().all(|id| self.stage.runs(id)) => {
                     Remedy::RecoverFromOther
                 }
                 false => return None,
             },
             _ if says("format it with --no-initial-controllers") => Remedy::FormatWithoutVoters,
             _ if says("replace the voter") => Remedy::ReplaceVoter,
-            _ if says("controller.quorum.voters") && !self.site.lists.is_empty() => {
+            _ if says("controller.quorum.voters") && !self.stage.lists.is_empty() => {
                 Remedy::CorrectList
             }
-            "unreachable" if !self.site.runs(node) => {
-                let last_words = self.site.servers[&node].lines_with("--no-initial-controllers");
+            "unreachable" if !self.stage.runs(node) => {
+                let last_words = self.stage[node].lines_with("--no-initial-controllers");
                 match self.done.contains(&(Remedy::Start, node)) {
                     _ if !last_words.is_empty() => Remedy::FormatWithoutVoters,
                     true => Remedy::NewDisk,
@@ -143,8 +143,8 @@ impl<'a> Operator<'a> {
 
     /// "Java voters" in docs/recovery.md.
     fn after_fatal_fault(&self, node: i32) -> Option<Remedy> {
-        self.site.servers[&node].lines_with("fatal fault").first()?;
-        let has_orders = |id| self.site.log_has(id, ORDERS);
+        self.stage[node].lines_with("fatal fault").first()?;
+        let has_orders = |id| self.stage.log_has(id, ORDERS);
         match has_orders(node) {
             true => (!VOTERS.into_iter().all(has_orders)).then_some(Remedy::LostMajority),
             false => Some(Remedy::NewDisk),
@@ -155,7 +155,7 @@ impl<'a> Operator<'a> {
         self.had_choice = true;
         let is_main = match self.has_same_topics() {
             true => host != ODD,
-            false => self.site.log_has(host, ORDERS),
+            false => self.stage.log_has(host, ORDERS),
         };
         is_main == self.wants_orders
     }
@@ -163,13 +163,13 @@ impl<'a> Operator<'a> {
     /// The odd voter has led alone, and only idle records tell the histories apart.
     const fn has_same_topics(&self) -> bool {
         matches!(
-            self.site.scene.plot,
+            self.stage.scene.plot,
             Plot::Mistake(Mistake::OutdatedList, _)
         )
     }
 
     fn topics_of(&self, host: i32) -> [bool; 2] {
-        TOPICS.map(|topic| self.site.log_has(host, topic))
+        TOPICS.map(|topic| self.stage.log_has(host, topic))
     }
 
     /// Returns whether the finding has a remedy.
@@ -186,36 +186,36 @@ impl<'a> Operator<'a> {
                 self.recover_from(source.expect("a voter with the other history"));
             }
             Remedy::ReplaceVoter => self.replace_voter(finding),
-            Remedy::MoveLogAway => {
-                self.restart(node, |site| drop(site.move_away(&site.metadata_dir(node))))
-            }
-            Remedy::NewDisk if self.site.scene.voters == Voters::Static => {
-                self.restart(node, |site| site.format(node))
+            Remedy::MoveLogAway => self.restart(node, |stage| {
+                drop(stage.move_away(&stage.metadata_dir(node)))
+            }),
+            Remedy::NewDisk if self.stage.scene.voters == Voters::Static => {
+                self.restart(node, |stage| stage.set_up_disk(node))
             }
             Remedy::FormatWithoutVoters | Remedy::NewDisk => {
-                self.restart(node, |site| {
-                    site.format_with(node, &["--no-initial-controllers"])
+                self.restart(node, |stage| {
+                    stage.format_with(node, &["--no-initial-controllers"])
                 });
             }
             Remedy::CorrectList => {
-                for changed in std::mem::take(&mut self.site.lists).into_keys() {
+                for changed in std::mem::take(&mut self.stage.lists).into_keys() {
                     self.restart(changed, |_| ());
                 }
             }
-            Remedy::Start => self.site.start(&[node]),
+            Remedy::Start => self.stage.boot_all(&[node]),
         }
         true
     }
 
-    fn restart(&mut self, node: i32, change: impl FnOnce(&Site)) {
-        self.site.stop(node);
-        change(self.site);
-        self.site.start(&[node]);
+    fn restart(&mut self, node: i32, change: impl FnOnce(&mut Stage)) {
+        self.stage.shut_down(node);
+        change(self.stage);
+        self.stage.boot_all(&[node]);
     }
 
-    fn replace_voter(&self, finding: &Finding) {
+    fn replace_voter(&mut self, finding: &Finding) {
         let placeholder = format!("SERVER_PROPERTIES_OF_NODE_{}", finding.node);
-        let config = self.site.config(finding.node).display().to_string();
+        let config = self.stage.prepare(finding.node).display().to_string();
         for command in &finding.commands {
             let command = command.replace(&placeholder, &config);
             let args = command
@@ -231,11 +231,6 @@ impl<'a> Operator<'a> {
         }
     }
 
-    fn brokers(&self) -> Vec<i32> {
-        let all = [BROKER, SECOND_BROKER].into_iter();
-        Vec::from_iter(all.filter(|id| self.site.servers.contains_key(id)))
-    }
-
     /// "Two histories" in docs/recovery.md.
     fn keep_history(&mut self, commands: &[String]) {
         let holder = |command: &str| command.rsplit([' ', '@']).nth(1)?.parse().ok();
@@ -243,65 +238,65 @@ impl<'a> Operator<'a> {
         let command = offers.find(|command| self.wants(holder(command).expect("a voter")));
         let command = command.unwrap_or_else(|| panic!("the same history twice: {commands:?}"));
         self.chosen = holder(command).map(|id| self.topics_of(id));
-        let mut stopped = self.brokers();
-        stopped.retain(|id| self.has_same_topics() || !(self.site.runs(*id) && self.wants(*id)));
+        let mut stopped = self.stage.started_brokers();
+        stopped.retain(|id| self.has_same_topics() || !(self.stage.runs(*id) && self.wants(*id)));
         for &broker in &stopped {
-            self.site.kill(broker);
-            self.site.move_away(&self.site.metadata_dir(broker));
+            self.stage.kill(broker);
+            self.stage.move_away(&self.stage.metadata_dir(broker));
         }
-        self.site.lists.clear();
+        self.stage.lists.clear();
         for id in VOTERS {
-            self.site.stop(id);
+            self.stage.shut_down(id);
             let command = command.replace(
                 "SERVER_PROPERTIES",
-                &self.site.config(id).display().to_string(),
+                &self.stage.prepare(id).display().to_string(),
             );
-            self.site
-                .spawn_kraftd(id, &Vec::from_iter(command.split(' ').skip(1)));
+            self.stage
+                .boot_with(id, kraftd().args(command.split(' ').skip(1)));
         }
-        self.site.settle();
-        stopped.into_iter().for_each(|id| self.site.spawn(id));
+        self.stage.settle();
+        stopped.into_iter().for_each(|id| self.stage.boot(id));
     }
 
     /// "Lost majority" in docs/guide/emergencies.md.
     fn recover_from(&mut self, source: i32) {
         self.chosen = Some(self.topics_of(source));
-        let (brokers, site) = (self.brokers(), &mut *self.site);
-        site.servers.clear();
-        site.lists.clear();
-        let voters = VOTERS.map(|id| match site.scene.voters {
+        let (brokers, stage) = (self.stage.started_brokers(), &mut *self.stage);
+        stage.kill_all(&ALL);
+        stage.lists.clear();
+        let voters = VOTERS.map(|id| match stage.scene.voters {
             Voters::Static => id.to_string(),
-            Voters::Dynamic => format!("{id}@{}", site.hosts.address(id)),
+            Voters::Dynamic => format!("{id}@{}", stage.hosts.address(id)),
         });
-        let (mut command, new) = (kraftd(), site.path("new"));
+        let (mut command, new) = (kraftd(), stage.path("new"));
         command
             .arg("recover")
-            .arg(site.log_dir(source))
+            .arg(stage.log_dir(source))
             .arg("--to")
             .arg(&new);
         let ended = run(command.args(["--voters", &voters.join(",")]));
         assert_eq!(ended.code, Some(0), "{ended:?}");
         for id in VOTERS {
-            site.move_away(&site.log_dir(id));
-            copy(&new.join(format!("node-{id}")), &site.log_dir(id));
+            stage.move_away(&stage.log_dir(id));
+            copy(&new.join(format!("node-{id}")), &stage.log_dir(id));
         }
-        site.start(&VOTERS);
-        brokers.into_iter().for_each(|id| site.spawn(id));
+        stage.boot_all(&VOTERS);
+        brokers.into_iter().for_each(|id| stage.boot(id));
     }
 
     /// The voters and the broker must have the chosen history, or else the one from before the
     /// repair.
     pub(super) fn check(&mut self, before: Outcome) {
-        let (site, done) = (&mut *self.site, &self.done);
-        assert_eq!(site.settle().voters.len(), VOTERS.len(), "after {done:?}");
+        let (stage, done) = (&mut *self.stage, &self.done);
+        assert_eq!(stage.settle().voters.len(), VOTERS.len(), "after {done:?}");
         // "After a loss" in docs/recovery.md: the voters have dropped records that the broker has.
         if self.chosen.is_none() && !before.broker_follows {
-            site.kill(BROKER);
-            site.move_away(&site.metadata_dir(BROKER));
-            site.spawn(BROKER);
+            stage.kill(BROKER);
+            stage.move_away(&stage.metadata_dir(BROKER));
+            stage.boot(BROKER);
         }
-        site.write("repaired", BROKER);
-        let broker = site.hosts.address(BROKER);
+        stage.write_message("repaired", BROKER);
+        let broker = stage.hosts.address(BROKER);
         let known @ [has_orders, _] = TOPICS.map(|topic| requests::knows(&broker, topic));
         assert_eq!(
             VOTERS.map(|id| self.topics_of(id)),
@@ -310,7 +305,7 @@ impl<'a> Operator<'a> {
         );
         assert_eq!(self.chosen.unwrap_or(known), known, "after {done:?}");
         if before.keeps_topic && (self.wants_orders || has_orders) {
-            assert!(self.site.broker_has_orders(), "after {done:?}");
+            assert!(self.stage.broker_has_orders(), "after {done:?}");
             until(&format!("orders after {done:?}"), || {
                 requests::produce(&broker, ORDERS).is_some()
             });

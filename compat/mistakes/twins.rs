@@ -10,7 +10,7 @@ use super::hosts::Hosts;
 use super::outcome::{HEADER, Outcome, WATCH, fixture, recorded};
 use super::remedies::Operator;
 use super::scene::{Cast, Mistake, Plot, Scene};
-use super::site::Site;
+use super::stage::Stage;
 
 /// A scene mostly waits.
 const JOBS: usize = 6;
@@ -64,11 +64,11 @@ fn play_all(casts: fn(Scene) -> Vec<Cast>, play: impl Fn(Scene, Cast) + Sync) ->
     failed.into_inner().expect("no panic")
 }
 
-fn play(scene: Scene, cast: Cast) -> (Site, Outcome) {
-    let mut site = Site::new(scene, cast, Hosts::namespaces());
-    site.play();
-    let outcome = Outcome::watch(&mut site, WATCH);
-    (site, outcome)
+fn play(scene: Scene, cast: Cast) -> (Stage, Outcome) {
+    let mut stage = Stage::new(scene, cast, Hosts::namespaces());
+    stage.play();
+    let outcome = Outcome::watch(&mut stage, WATCH);
+    (stage, outcome)
 }
 
 fn record() -> Vec<String> {
@@ -90,15 +90,15 @@ fn record() -> Vec<String> {
 }
 
 /// Where the operator has a choice, the scene plays again for the other history.
-fn follow_remedies(mut site: Site, outcome: Outcome, wants_orders: bool) {
-    let (scene, cast) = (site.scene, site.cast);
-    let mut operator = Operator::repair(&mut site, wants_orders);
+fn follow_remedies(mut stage: Stage, outcome: Outcome, wants_orders: bool) {
+    let (scene, cast) = (stage.scene, stage.cast);
+    let mut operator = Operator::repair(&mut stage, wants_orders);
     operator.check(outcome);
     println!("repaired\t{scene}/{cast:?}\t{:?}", operator.done);
     if operator.had_choice && wants_orders {
-        drop(site);
-        let (site, outcome) = play(scene, cast);
-        follow_remedies(site, outcome, false);
+        drop(stage);
+        let (stage, outcome) = play(scene, cast);
+        follow_remedies(stage, outcome, false);
     }
 }
 
@@ -106,7 +106,7 @@ fn compare(follows_remedies: bool) -> Vec<String> {
     let (java, tally) = (recorded(), Mutex::new(BTreeMap::<_, usize>::new()));
     let failed = play_all(Scene::casts, |scene, cast| {
         let java = java[&scene.to_string()];
-        let (site, own) = play(scene, cast);
+        let (stage, own) = play(scene, cast);
         let verdict = match own.compare(java) {
             Ordering::Greater => "better",
             Ordering::Equal => "equal",
@@ -115,7 +115,7 @@ fn compare(follows_remedies: bool) -> Vec<String> {
         println!("{verdict}\t{scene}/{cast:?}\t{own}\tJava:\t{java}");
         *tally.lock().expect("no panic").entry(verdict).or_default() += 1;
         if follows_remedies && matches!(scene.plot, Plot::Mistake(..)) {
-            follow_remedies(site, own, true);
+            follow_remedies(stage, own, true);
         }
         let table = include_str!("../../docs/differences.md");
         let is_listed = exception(scene, cast, own, java).is_some_and(|row| table.contains(row));

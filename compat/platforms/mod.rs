@@ -7,29 +7,24 @@ use std::time::Duration;
 use crate::harness::security::Protocol;
 use crate::harness::stores::Store;
 use crate::harness::tls::Clients;
-use crate::harness::{Kind, Platform, Quorum, Voters, free_port, is_full, kraftd, run, until};
-use crate::quorum::{Cluster, JAVA};
+use crate::harness::{
+    Builder, Cluster, Kind, Platform, Voters, free_port, is_full, kraftd, run, until,
+};
+use crate::quorum::{JAVA, Loaded};
 
 /// kraftd reads secrets again every 30 s.
 const RELOAD: Duration = Duration::from_secs(90);
 
-pub(crate) fn strimzi(kinds: &[Kind]) -> Quorum {
-    let mut quorum = Quorum::new(Voters::Static, kinds, &[]).secured(Protocol::Ssl(Store::Pem));
-    quorum.platform = Some(Platform::strimzi(&quorum.path(""), &quorum.ids()));
-    quorum
+pub(crate) fn strimzi(kinds: &[Kind]) -> Builder {
+    let builder = Builder::quorum(Voters::Static, kinds).secured(Protocol::Ssl(Store::Pem));
+    builder.on_platform(Platform::strimzi)
 }
 
 /// Strimzi restarts a pod whose described configuration differs from the desired one.
 #[test]
 fn java_home_alone_switches_a_controller_of_strimzi() {
-    let mut quorum = strimzi(&[JAVA]);
-    let mut driver = quorum.start_driver();
-    let admin = quorum
-        .security
-        .as_ref()
-        .expect("secured")
-        .client_file("admin");
-    let (admin, address) = (admin.display().to_string(), quorum.controller_addresses());
+    let mut cluster = strimzi(&[JAVA]).build();
+    let (admin, address) = (cluster.client_file("admin"), cluster.controller_addresses());
     let node = [
         "--describe",
         "--all",
@@ -49,14 +44,16 @@ fn java_home_alone_switches_a_controller_of_strimzi() {
     ]
     .concat();
     let [java, own] = [JAVA, Kind::under_test()].map(|kind| {
-        if quorum.is_running(1) {
-            quorum.stop(1);
+        if cluster.is_started(1) {
+            cluster.stop(1);
         }
-        quorum.spawn(1, kind);
-        quorum.until_led(&[]);
+        cluster.spawn_as(1, kind);
+        cluster.until_led(&[]);
         let mut lines = Vec::new();
         until("the node has registered", RELOAD, || {
-            let described = driver.tool("org.apache.kafka.tools.ConfigCommand", &args);
+            let described = cluster
+                .driver
+                .tool("org.apache.kafka.tools.ConfigCommand", &args);
             lines = described.out;
             described.code == 0
         });
@@ -74,39 +71,39 @@ fn java_home_alone_switches_a_controller_of_strimzi() {
             .collect()
     };
     assert_eq!(only(&own, &java), only(&java, &own));
-    assert_eq!(quorum.server(1).lines_with("hush"), [""; 0]);
+    assert_eq!(cluster[1].lines_with("hush"), [""; 0]);
     if is_full() {
-        expect_renewal(&quorum);
-        drop(quorum);
-        Cluster::start_on(strimzi(&[JAVA; 3]), "4.4.0").roll_there_and_back();
+        expect_renewal(&cluster);
+        drop(cluster);
+        Loaded::launch(strimzi(&[JAVA; 3]), "4.4.0").roll_there_and_back();
     }
 }
 
 #[track_caller]
-fn expect_renewal(quorum: &Quorum) {
-    let (Some(security), Some(Platform::Strimzi(api))) = (&quorum.security, &quorum.platform)
+fn expect_renewal(cluster: &Cluster) {
+    let (Some(security), Some(Platform::Strimzi(api))) = (&cluster.security, &cluster.platform)
     else {
         panic!("the quorum is Strimzi's");
     };
     let (pem, certificate) = security.renew("controller-1", Store::Pem);
     api.put_pem("controller-1", &pem);
-    let clients = Clients::new(&quorum.path(""));
+    let clients = Clients::new(&cluster.path(""));
     until("the new certificate is in use", RELOAD, || {
-        clients.shown(quorum.member(1).port).as_ref() == Some(&certificate)
+        clients.shown(cluster.port(1)).as_ref() == Some(&certificate)
     });
 }
 
 #[test]
 fn each_failure_of_the_secret_provider_is_one_sentence() {
-    let quorum = strimzi(&[Kind::Kraftd]);
-    let Some(Platform::Strimzi(api)) = &quorum.platform else {
+    let cluster = strimzi(&[Kind::Kraftd]).build();
+    let Some(Platform::Strimzi(api)) = &cluster.platform else {
         panic!("the quorum is Strimzi's");
     };
-    let (config, wrong) = (quorum.config(1), quorum.path("wrong"));
+    let (config, wrong) = (cluster.config(1), cluster.path("wrong"));
     let text = fs::read_to_string(&config).expect("written");
     fs::write(&wrong, "hush-wrong").expect("a writable directory");
     let (closed, wrong) = (free_port().to_string(), wrong.display().to_string());
-    let other_ca = quorum.path("ca.pem").display().to_string();
+    let other_ca = cluster.path("ca.pem").display().to_string();
     let own = "ns/controller-1";
     for (secret, variable, value, words) in [
         (

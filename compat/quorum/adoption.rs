@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::Cluster;
+use super::Loaded;
 use crate::harness::{
-    BROKER, Kind, Quorum, SMALL_LOG, Server, Voters, free_port, is_full, kraftd, now, release, run,
-    run_java, until,
+    BROKER, Builder, Kind, SMALL_LOG, Server, Voters, free_port, is_full, kraftd, now, release,
+    run, run_java, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -37,9 +37,9 @@ fn time_of(line: &str) -> i64 {
         .sum()
 }
 
-impl Cluster {
+impl Loaded {
     fn own_path(&self, name: &str) -> PathBuf {
-        self.quorum.path("observer").join(name)
+        self.path("observer").join(name)
     }
 
     /// With `only_reads`, as a user who can read all files and write none of the broker.
@@ -50,7 +50,7 @@ impl Cluster {
         let lines = fs::File::options()
             .create(true)
             .append(true)
-            .open(self.quorum.path("events"));
+            .open(self.path("events"));
         let mut command = kraftd();
         if only_reads {
             let user = "--reuid=65534 --regid=65534 --clear-groups";
@@ -62,7 +62,7 @@ impl Cluster {
         }
         command.args(["observe", "--follow", "--from=-1", "--rehearse", "--source"]);
         command
-            .arg(self.quorum.broker_dir(BROKER))
+            .arg(self.log_dir(BROKER))
             .arg("--dir")
             .arg(self.own_path("copy"));
         command.arg(format!("--http=127.0.0.1:{}", free_port()));
@@ -77,7 +77,7 @@ impl Cluster {
     /// Compares the newest snapshot of the broker with the observer's log up to that offset.
     fn expect_image_of_broker(&self) {
         until("the observer has the broker's snapshot", TIMEOUT, || {
-            let dir = self.quorum.broker_dir(BROKER).join("__cluster_metadata-0");
+            let dir = self.metadata_dir(BROKER);
             let files = fs::read_dir(dir)
                 .expect("a directory")
                 .flatten()
@@ -109,15 +109,12 @@ impl Cluster {
 
     /// What `--follow` has printed and not taken back equals the history of a controller.
     fn expect_each_change_printed(&self, committed: i64) {
-        let history = run(kraftd()
-            .args(["history", "--json"])
-            .arg(self.quorum.log_dir(2)))
-        .out;
+        let history = run(kraftd().args(["history", "--json"]).arg(self.log_dir(2))).out;
         let events = Vec::from_iter(history.lines().flat_map(serde_json::from_str::<Value>));
         let key = |it: &Value| format!("{} {} {}", it["offset"], it["type"], it["path"]);
         let is_committed = |it: &&Value| it["offset"].as_i64() < Some(committed);
         let expected = BTreeSet::from_iter(events.iter().filter(is_committed).map(key));
-        let text = fs::read_to_string(self.quorum.path("events")).expect("a file");
+        let text = fs::read_to_string(self.path("events")).expect("a file");
         let lines = Vec::from_iter(text.lines().flat_map(serde_json::from_str::<Value>));
         let mut printed = BTreeMap::new();
         for line in lines.iter().filter(is_committed) {
@@ -137,10 +134,7 @@ impl Cluster {
 
     /// Runs `kafka-configs.sh` for the voter, and returns the output.
     fn configs(&self, action: &[&str]) -> String {
-        let address = format!(
-            "--bootstrap-controller={}",
-            self.quorum.controller_addresses()
-        );
+        let address = format!("--bootstrap-controller={}", self.controller_addresses());
         let words = [&address, "--entity-type=brokers", "--entity-name=1"];
         let words = [&words[..], action].concat();
         let ended = run_java(release(), "org.apache.kafka.tools.ConfigCommand", &words);
@@ -150,17 +144,14 @@ impl Cluster {
 
     /// Only kraftd has all committed records. Each time that it has won, it has handed over.
     fn leave_records_to_kraftd(&mut self) {
-        let leader = self.quorum.until_led(&[OWN]).leader;
-        let (other, before) = (
-            5 - leader,
-            self.quorum.server(OWN).lines_with(HANDOVER).len(),
-        );
-        self.quorum.network.cut(other);
+        let leader = self.until_led(&[OWN]).leader;
+        let (other, before) = (5 - leader, self[OWN].lines_with(HANDOVER).len());
+        self.network.cut(other);
         self.until_more_work(3);
-        self.quorum.kill(leader);
-        self.quorum.network.heal();
-        assert_eq!(self.quorum.until_led(&[OWN]).leader, other);
-        let server = self.quorum.server(OWN);
+        self.kill(leader);
+        self.network.heal();
+        assert_eq!(self.until_led(&[OWN]).leader, other);
+        let server = &mut self[OWN];
         let (won, handed) = (
             server.lines_with(r#"to="leader""#),
             server.lines_with(HANDOVER),
@@ -175,34 +166,31 @@ impl Cluster {
             .zip(&handed)
             .map(|(won, handed)| time_of(handed) - time_of(won));
         eprintln!("ms that kraftd has led: {:?}", Vec::from_iter(led));
-        self.quorum.start(leader);
+        self.start(leader);
     }
 
     /// Both Java voters are far away, while the clients keep writing.
     fn hand_over_to_slow_voter(&mut self) {
-        let before = self.quorum.server(OWN).lines_with(HANDOVER).len();
+        let before = self[OWN].lines_with(HANDOVER).len();
         for id in [2, 3] {
-            self.quorum
-                .network
+            self.network
                 .slow_down(id, Duration::from_millis(100), Some(200_000));
         }
         self.configs(&["--alter", "--delete-config", "kraftd.leadership"]);
-        self.quorum.until_led(&[OWN]);
+        self.until_led(&[OWN]);
         self.until_more_work(1);
-        assert!(self.quorum.server(OWN).lines_with(HANDOVER).len() > before);
-        self.quorum.network.heal();
+        assert!(self[OWN].lines_with(HANDOVER).len() > before);
+        self.network.heal();
     }
 
     fn restart_with(&mut self, mode: &str) {
         let line = format!("kraftd.leadership={mode}");
-        self.quorum.stop(OWN);
+        self.stop(OWN);
         // The last line of a key counts.
-        self.quorum.add_line(&line);
-        self.quorum.spawn(OWN, Kind::Kraftd);
-        self.quorum
-            .server(OWN)
-            .until_says(&format!("acts with {line}"));
-        self.quorum.until_caught_up();
+        self.add_to_controllers(&line);
+        self.spawn_as(OWN, Kind::Kraftd);
+        self[OWN].until_says(&format!("acts with {line}"));
+        self.until_caught_up();
     }
 
     fn lead_and_go_back(&mut self) {
@@ -212,7 +200,7 @@ impl Cluster {
             ("prefer", &[2, 3]),
         ] {
             self.restart_with(mode);
-            self.quorum.until_led(followers);
+            self.until_led(followers);
             self.until_more_work(2);
         }
     }
@@ -221,23 +209,21 @@ impl Cluster {
     fn override_the_file(&mut self) {
         self.configs(&["--alter", "--add-config", "kraftd.leadership=prefer"]);
         self.restart_with("avoid");
-        self.quorum
-            .server(OWN)
-            .until_says("overrides \"avoid\" in the file");
-        self.quorum.until_led(&[2, 3]);
+        self[OWN].until_says("overrides \"avoid\" in the file");
+        self.until_led(&[2, 3]);
         self.until_more_work(1);
     }
 
     /// Ends the leader, waits for another Java leader, and starts the old one again.
     fn lose_java_leader(&mut self, is_killed: bool) {
-        let leader = self.quorum.until_led(&[OWN]).leader;
+        let leader = self.until_led(&[OWN]).leader;
         match is_killed {
-            true => self.quorum.kill(leader),
-            false => self.quorum.stop(leader),
+            true => self.kill(leader),
+            false => drop(self.stop(leader)),
         }
-        self.quorum.until_led(&[OWN, leader]);
-        self.quorum.start(leader);
-        self.quorum.until_caught_up();
+        self.until_led(&[OWN, leader]);
+        self.start(leader);
+        self.until_caught_up();
         self.until_more_work(1);
     }
 }
@@ -246,26 +232,23 @@ impl Cluster {
 fn steps_lead_from_a_directory_to_a_leader_and_back() {
     let seconds = std::env::var("ADOPTION_SECONDS").map_or(0, |it| it.parse().expect("a number"));
     let start = now();
-    let mut quorum = Quorum::new(
-        Voters::Dynamic,
-        &[Kind::Java(release()); 3],
-        &[super::LINES],
-    );
-    // While the only broker restarts, and while a Java controller that starts has no metadata.
-    quorum.tolerated = Some("InvalidReplicationFactorException|UnsupportedVersionException");
-    quorum.start_all(&[]);
     // A segment must hold the changes of all partitions.
     let segment = format!(
         "internal.metadata.log.segment.bytes={}",
         12_288 + 30 * seconds
     );
-    quorum.start_broker_with(release(), &[&SMALL_LOG[..], &[&segment]].concat());
-    let mut driver = quorum.start_driver();
-    quorum.start_load(&mut driver, if seconds > 0 { 500 } else { 50 });
-    let mut cluster = Cluster { quorum, driver };
+    let cluster = Builder::quorum(Voters::Dynamic, &[Kind::Java(release()); 3])
+        .controller_lines(&[super::LINES])
+        .brokers(release(), &[BROKER])
+        .broker_lines(&[&SMALL_LOG[..], &[&segment]].concat())
+        .launch(&[]);
+    // While the only broker restarts, and while a Java controller that starts has no metadata.
+    let tolerated = "InvalidReplicationFactorException|UnsupportedVersionException";
+    let pause_ms = if seconds > 0 { 500 } else { 50 };
+    let mut cluster = Loaded::start_clients(cluster, pause_ms, tolerated);
     let observer = cluster.observe_broker(seconds > 0 && rustix::process::geteuid().is_root());
     cluster.until_more_work(10);
-    let (dir, config) = (cluster.quorum.log_dir(OWN), cluster.quorum.config(OWN));
+    let (dir, config) = (cluster.log_dir(OWN), cluster.config(OWN));
     let rehearsed = run(kraftd()
         .arg("rehearse")
         .arg(dir)
@@ -275,7 +258,7 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
 
     let http = format!("127.0.0.1:{}", free_port());
     let listener = format!("kraftd.http.listener={http}");
-    cluster.quorum.add_line(&listener);
+    cluster.add_to_controllers(&listener);
     cluster.restart_with("avoid");
     until("the new voter serves HTTP", TIMEOUT, || {
         run(kraftd().args(["health", "--http", &http])).code == Some(0)
@@ -289,10 +272,7 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
     while rounds < if seconds > 0 { 30 } else { 1 } || start.elapsed().as_secs() < seconds {
         cluster.lose_java_leader(rounds % 2 == 1);
         if rounds % 5 == 4 {
-            cluster.quorum.broker.take().expect("a broker").stop();
-            let mut broker = cluster.quorum.spawn_broker(BROKER, release());
-            broker.until_says("Kafka Server started");
-            cluster.quorum.broker = Some(broker);
+            cluster.restart(BROKER);
             cluster.expect_image_of_broker();
         }
         rounds += 1;
@@ -306,15 +286,15 @@ fn steps_lead_from_a_directory_to_a_leader_and_back() {
         cluster.override_the_file();
         cluster.hand_over_to_slow_voter();
     }
-    cluster.quorum.stop(OWN);
-    cluster.quorum.spawn(OWN, Kind::Java(release()));
-    let committed = cluster.quorum.until_caught_up();
+    cluster.stop(OWN);
+    cluster.spawn_as(OWN, Kind::Java(release()));
+    let committed = cluster.until_caught_up();
     cluster.until_more_work(10);
     cluster.expect_image_of_broker();
     cluster.expect_each_change_printed(committed);
     assert_eq!(observer.lines_with("differently"), [""; 0]);
     eprintln!(
         "{}",
-        run(kraftd().arg("rehearse").arg(cluster.quorum.log_dir(2))).out
+        run(kraftd().arg("rehearse").arg(cluster.log_dir(2))).out
     );
 }

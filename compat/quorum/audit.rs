@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::Cluster;
+use super::Loaded;
 use crate::harness::{Driver, Kind, Server, kraftd, run, until};
 
 /// Turns the records on; Java ignores the key.
@@ -53,23 +53,13 @@ fn creations(dir: &Path) -> Vec<Creation> {
     found
 }
 
-impl Cluster {
+impl Loaded {
     /// Starts `kraftd observe`.
     pub(super) fn observe(&mut self) -> Server {
-        let controllers = self.quorum.controller_addresses();
-        let mut command = kraftd();
-        command.args([
-            "observe",
-            "--http=off",
-            "--bootstrap-controller",
-            &controllers,
-        ]);
-        let server = Server::start(
-            OBSERVER,
-            command.arg("--dir").arg(self.quorum.path(OBSERVER)),
-        );
+        let mut command = self.command(&["observe", "--http=off"]);
+        let server = Server::start(OBSERVER, command.arg("--dir").arg(self.path(OBSERVER)));
         until("the observer has a topic", TIMEOUT, || {
-            !creations(&self.quorum.path(OBSERVER)).is_empty()
+            !creations(&self.path(OBSERVER)).is_empty()
         });
         server
     }
@@ -78,12 +68,12 @@ impl Cluster {
     /// after audit records were written.
     #[track_caller]
     pub(super) fn expect_audited_on_observer(&mut self, kinds: &[Kind]) {
-        let dir = self.quorum.path(OBSERVER);
+        let dir = self.path(OBSERVER);
         let audited = self.expect_audited(&dir, "User:ANONYMOUS");
         let java = kinds.iter().find(|kind| **kind != Kind::Kraftd);
         if let (Some(java), Some(first)) = (java, audited.first()) {
-            let mut later = self.quorum.leaders.range(first.epoch..);
-            if !later.any(|(_, id)| self.quorum.kind(*id) == *java) {
+            let mut later = self.leaders.range(first.epoch..);
+            if !later.any(|(_, id)| self.kind(*id) == *java) {
                 self.until_leads(*java);
             }
         }
@@ -98,15 +88,15 @@ impl Cluster {
         if Kind::under_test() != Kind::Kraftd {
             return Vec::new();
         }
-        let epoch = self.quorum.until_led(&[]).epoch;
+        let epoch = self.until_led(&[]).epoch;
         let mut all = Vec::new();
         until("the log has a topic of the newest epoch", TIMEOUT, || {
             all = creations(dir);
             all.last().is_some_and(|it| it.epoch >= epoch)
         });
         for it in &all {
-            if let Some(leader) = self.quorum.leaders.get(&it.epoch) {
-                let is_kraftd = self.quorum.kind(*leader) == Kind::Kraftd;
+            if let Some(leader) = self.leaders.get(&it.epoch) {
+                let is_kraftd = self.kind(*leader) == Kind::Kraftd;
                 assert_eq!(it.audit.is_object(), is_kraftd, "{it:?}");
             }
         }
@@ -125,17 +115,17 @@ impl Cluster {
     /// Checks that a controller's log names the client behind the broker.
     #[track_caller]
     pub(crate) fn expect_audited_on(&mut self, id: i32, principal: &str) {
-        self.expect_audited(&self.quorum.log_dir(id), principal);
+        self.expect_audited(&self.log_dir(id), principal);
     }
 
     /// `kafka-metadata-shell` reads a copy of the first controller's log.
     #[track_caller]
     fn expect_shown_by_shell(&mut self, topics: &[Creation]) {
         let name = "00000000000000000000.log";
-        let copies = self.quorum.path("shell").join("__cluster_metadata-0");
+        let copies = self.path("shell").join("__cluster_metadata-0");
         fs::create_dir_all(&copies).expect("a writable directory");
-        let (log, copy) = (self.quorum.metadata_dir(1).join(name), copies.join(name));
-        self.quorum.until_caught_up();
+        let (log, copy) = (self.metadata_dir(1).join(name), copies.join(name));
+        self.until_caught_up();
         fs::copy(log, &copy).expect("a writable directory");
         let tree = Driver::start_on(SHELL, "").job(&["shell", &copy.display().to_string()]);
         let nodes: BTreeSet<&str> = tree.iter().map(|line| line.trim()).collect();

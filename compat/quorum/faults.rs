@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::audit::AUDIT_RECORDS;
-use super::{Cluster, JAVA};
-use crate::harness::{Kind, Voters, is_full, now, rows, until, until_ok};
+use super::{JAVA, Loaded};
+use crate::harness::{Builder, Kind, Voters, is_full, now, rows, until, until_ok};
 
 /// What happens to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,13 +63,14 @@ fn run(voters: Voters, kinds: &[Kind], broker: &'static str, plan: &[(Kind, &[Fa
         let index = index(*kind).expect("a kind of this quorum");
         pending.extend(faults.iter().map(|fault| (index, *fault)));
     }
-    let mut cluster = Cluster::start(voters, kinds, &[AUDIT_RECORDS], broker);
+    let builder = Builder::quorum(voters, kinds).controller_lines(&[AUDIT_RECORDS]);
+    let mut cluster = Loaded::launch(builder, broker);
     let observer = cluster.observe();
     // Limits the extra failovers away from a kind that has no fault left.
     let mut moves = 12 + 2 * pending.len();
     while let Some((wanted, _)) = pending.first().copied() {
-        let leader = cluster.quorum.until_led(&[]).leader;
-        let leads = index(cluster.quorum.kind(leader)).expect("a kind of this quorum");
+        let leader = cluster.leader();
+        let leads = index(cluster.kind(leader)).expect("a kind of this quorum");
         let planned = pending.iter().find(|(kind, _)| *kind == leads).copied();
         let fault = match planned {
             Some(found) => {
@@ -90,13 +91,13 @@ fn run(voters: Voters, kinds: &[Kind], broker: &'static str, plan: &[(Kind, &[Fa
     cluster.verify();
 }
 
-impl Cluster {
+impl Loaded {
     /// Forces failovers until a node of this kind leads. Returns its id.
     #[track_caller]
     pub(crate) fn until_leads(&mut self, kind: Kind) -> i32 {
         for _ in 0..8 {
-            let leader = self.quorum.until_led(&[]).leader;
-            if self.quorum.kind(leader) == kind {
+            let leader = self.leader();
+            if self.kind(leader) == kind {
                 return leader;
             }
             self.lose_leader(leader, CutOff, kind);
@@ -108,60 +109,57 @@ impl Cluster {
     /// restores the old leader.
     #[track_caller]
     pub(crate) fn lose_leader(&mut self, leader: i32, fault: Fault, next: Kind) {
-        let quorum = &mut self.quorum;
-        let others: Vec<i32> = quorum
-            .ids()
+        let others: Vec<i32> = self
+            .controllers()
             .into_iter()
             .filter(|id| *id != leader)
             .collect();
         let (wanted, unwanted): (Vec<i32>, Vec<i32>) =
-            others.into_iter().partition(|id| quorum.kind(*id) == next);
+            others.into_iter().partition(|id| self.kind(*id) == next);
         // Without pre-votes, a blocked candidate raises the epoch and delays the others.
-        let knows_pre_vote = !quorum
-            .ids()
+        let knows_pre_vote = !self
+            .controllers()
             .iter()
-            .any(|id| quorum.kind(*id) == Kind::Java("3.9.2"));
+            .any(|id| self.kind(*id) == Kind::Java("3.9.2"));
         if !wanted.is_empty() && knows_pre_vote {
-            quorum.network.bar(unwanted);
+            self.network.bar(unwanted);
         }
         let start = now();
         match fault {
-            Killed => quorum.kill(leader),
-            Stopped => quorum.stop(leader),
-            Paused => quorum.pause(leader),
-            CutOff => quorum.network.cut(leader),
-            Mute => quorum.network.mute(leader),
-            Deaf => quorum.network.deafen(leader),
+            Killed => self.kill(leader),
+            Stopped => drop(self.stop(leader)),
+            Paused => self.pause(leader),
+            CutOff => self.network.cut(leader),
+            Mute => self.network.mute(leader),
+            Deaf => self.network.deafen(leader),
         }
         let mut found = None;
         until("another leader", TIMEOUT, || {
-            let view = quorum.view();
+            let view = self.view();
             let is_elected = view.as_ref().is_some_and(|it| it.leader != leader);
             if is_elected || start.elapsed() > HEAD_START {
-                quorum.network.bar([]);
+                self.network.bar([]);
             }
             found = view.filter(|it| it.leader != leader && it.high_watermark >= 0);
             found.is_some()
         });
         let (view, elected) = (found.expect("the wait ended with one"), start.elapsed());
-        quorum.network.bar([]);
+        self.network.bar([]);
         self.until_broker_works(2);
         let worked = start.elapsed();
-        let quorum = &mut self.quorum;
         match fault {
-            Killed | Stopped => quorum.start(leader),
-            Paused => quorum.go_on(leader),
-            CutOff | Mute | Deaf => quorum.network.heal(),
+            Killed | Stopped => self.start(leader),
+            Paused => self.go_on(leader),
+            CutOff | Mute | Deaf => self.network.heal(),
         }
-        quorum.until_caught_up();
+        self.until_caught_up();
         let caught_up = start.elapsed();
         self.until_more_work(1);
-        let quorum = &self.quorum;
         eprintln!(
             "{:?} {leader} {fault:?}: {:?} {} leads epoch {} after {elected:?}, clients go on \
              after {worked:?}, all have caught up after {caught_up:?}, both clients after {:?}",
-            quorum.kind(leader),
-            quorum.kind(view.leader),
+            self.kind(leader),
+            self.kind(view.leader),
             view.leader,
             view.epoch,
             start.elapsed(),

@@ -17,7 +17,7 @@ mod takeover;
 mod verify;
 mod ways_back;
 
-use crate::harness::{Driver, Kind, Quorum, Voters, is_full};
+use crate::harness::{BROKER, Builder, Cluster, Kind, Release, extends_cluster, is_full};
 
 /// The reference release.
 pub(crate) const JAVA: Kind = Kind::Java("4.4.0");
@@ -27,35 +27,45 @@ const LINES: &str = "broker.session.timeout.ms=30000";
 const PAUSE_MS: u32 = 100;
 const FULL_PAUSE_MS: u32 = 40;
 
-/// A running quorum with its broker and its clients.
-pub(crate) struct Cluster {
-    pub(crate) quorum: Quorum,
-    pub(crate) driver: Driver,
+/// A quorum with one broker, and with clients that work all the time: one creates topics and sets
+/// configs through the broker, another sets configs at the controllers.
+pub(crate) struct Loaded {
+    cluster: Cluster,
 }
 
-impl Cluster {
+extends_cluster!(Loaded);
+
+impl Loaded {
     #[track_caller]
-    fn start(voters: Voters, kinds: &[Kind], lines: &[&str], broker: &'static str) -> Self {
-        Self::start_on(Quorum::new(voters, kinds, lines), broker)
+    pub(crate) fn launch(builder: Builder, broker: Release) -> Self {
+        Self::tolerating("", builder, broker)
     }
 
-    /// Formats and starts a new quorum, its broker and its clients.
+    /// The clients retry after an exception of the class `error`, although it is not retriable.
     #[track_caller]
-    pub(crate) fn start_on(mut quorum: Quorum, broker: &'static str) -> Self {
-        quorum.add_line(LINES);
+    fn tolerating(error: &str, builder: Builder, broker: Release) -> Self {
         let format: &[&str] = match broker {
             "3.9.2" => &["-r", "3.9-IV0"],
             _ => &[],
         };
-        quorum.start_all(format);
-        quorum.start_broker(broker);
-        let mut driver = quorum.start_driver();
-        quorum.start_load(
-            &mut driver,
-            if is_full() { FULL_PAUSE_MS } else { PAUSE_MS },
-        );
-        let mut cluster = Self { quorum, driver };
+        let builder = builder.controller_lines(&[LINES]);
+        let cluster = builder.brokers(broker, &[BROKER]).launch(format);
+        let pause_ms = if is_full() { FULL_PAUSE_MS } else { PAUSE_MS };
+        let mut cluster = Self::start_clients(cluster, pause_ms, error);
         cluster.until_more_work(2);
         cluster
+    }
+
+    fn start_clients(mut cluster: Cluster, pause_ms: u32, tolerated: &str) -> Self {
+        let (ids, controllers) = (cluster.controllers(), cluster.controller_addresses());
+        let has_java = ids.iter().any(|id| cluster.kind(*id) != Kind::Kraftd);
+        let tolerated = match &cluster.security {
+            // A Java controller that starts refuses SCRAM logins until it follows a leader, and the
+            // broker reports that to its clients as an unknown error.
+            Some(security) if has_java && security.protocol.has_scram() => "UnknownServerException",
+            _ => tolerated,
+        };
+        cluster.job("load", &[&controllers, &pause_ms.to_string(), tolerated]);
+        Self { cluster }
     }
 }

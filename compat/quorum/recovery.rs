@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use super::{Cluster, JAVA};
-use crate::harness::{Kind, Quorum, Voters, is_full, rows, run, until};
+use super::{JAVA, Loaded};
+use crate::harness::{Builder, Cluster, JAVA_STARTED, Kind, Voters, is_full, rows, run, until};
 
 pub(super) const RECOVERING: &str = "This node recovers before it votes again";
 pub(super) const RECOVERED: &str = "Recovery complete";
@@ -39,11 +39,11 @@ fn damaged_voter_rejoins_kraftd_voters() {
         cluster.damage_two(damage);
     }
     for damage in rows(&[BothVotesDeleted], &[Moved]) {
-        cluster.quorum.until_caught_up();
-        (1..=3).for_each(|id| cluster.quorum.kill(id));
-        (1..=3).for_each(|id| apply(&mut cluster.quorum, id, damage));
-        cluster.quorum.start_formatted();
-        (1..=3).for_each(|id| cluster.quorum.server(id).until_says(RECOVERED));
+        cluster.until_caught_up();
+        (1..=3).for_each(|id| cluster.kill(id));
+        (1..=3).for_each(|id| apply(&mut cluster, id, damage));
+        cluster.start_controllers();
+        (1..=3).for_each(|id| cluster[id].until_says(RECOVERED));
         cluster.until_more_work(2);
     }
     cluster.verify();
@@ -63,31 +63,29 @@ fn damaged_voter_rejoins_java_leader() {
         }
     }
     // The second copy of the vote is enough.
-    let quorum = &mut cluster.quorum;
-    let vote = quorum.metadata_dir(1).join("quorum-state");
-    quorum.kill(1);
+    let vote = cluster.metadata_dir(1).join("quorum-state");
+    cluster.kill(1);
     fs::remove_file(&vote).expect("it has voted");
-    quorum.start(1);
+    cluster.start(1);
     cluster.until_more_work(2);
-    cluster.quorum.until_caught_up();
-    assert_eq!(cluster.quorum.server(1).lines_with(RECOVERING), [""; 0]);
+    cluster.until_caught_up();
+    assert_eq!(cluster[1].lines_with(RECOVERING), [""; 0]);
     // Java runs beside the files of a repair, and then the copy is not trusted.
     cluster.damage_one(BitsFlipped, false);
-    let quorum = &mut cluster.quorum;
-    quorum.kill(1);
-    quorum.spawn(1, JAVA);
-    quorum.server(1).until_says("Kafka Server started");
-    quorum.kill(1);
+    cluster.kill(1);
+    cluster.spawn_as(1, JAVA);
+    cluster[1].until_says(JAVA_STARTED);
+    cluster.kill(1);
     fs::remove_file(&vote).expect("it has voted");
-    quorum.spawn(1, Kind::Kraftd);
-    quorum.server(1).until_says("its vote is lost");
-    quorum.server(1).until_says(RECOVERED);
-    let epoch = quorum.until_led(&[]).epoch;
+    cluster.spawn_as(1, Kind::Kraftd);
+    cluster[1].until_says("its vote is lost");
+    cluster[1].until_says(RECOVERED);
+    let epoch = cluster.until_led(&[]).epoch;
     assert!(epoch < JUMPED, "the loss of one voter needs no jump");
     // Both kraftd voters need the answer of Java, which must then accept their jump.
     cluster.damage_two(Moved);
     cluster.until_leads(Kind::Kraftd);
-    cluster.quorum.until_caught_up();
+    cluster.until_caught_up();
     for damage in rows(&[OldCopyRestored], &[DirectoryDeleted]) {
         cluster.damage_two(damage);
     }
@@ -95,49 +93,46 @@ fn damaged_voter_rejoins_java_leader() {
 }
 
 /// Nodes 1 and 2 are kraftd. Each has an outdated backup.
-fn start(voters: Voters, third: Kind) -> Cluster {
-    let mut quorum = Quorum::new(voters, &[Kind::Kraftd, Kind::Kraftd, third], &[]);
+fn start(voters: Voters, third: Kind) -> Loaded {
+    let builder = Builder::quorum(voters, &[Kind::Kraftd, Kind::Kraftd, third]);
     // Without a leader, clients ask all controllers. Java refuses them until it has caught up.
-    quorum.tolerated = (third == JAVA).then_some("UnsupportedVersionException");
-    let mut cluster = Cluster::start_on(quorum, "4.4.0");
-    let quorum = &mut cluster.quorum;
+    let error = (third == JAVA).then_some("UnsupportedVersionException");
+    let mut cluster = Loaded::tolerating(error.unwrap_or_default(), builder, "4.4.0");
     for id in [1, 2] {
-        quorum.until_caught_up();
-        quorum.stop(id);
-        copy(&quorum.log_dir(id), &quorum.path(&format!("backup-{id}")));
-        quorum.start(id);
+        cluster.until_caught_up();
+        stop_and_back_up(&mut cluster, id);
+        cluster.start(id);
     }
     cluster.until_more_work(12);
     cluster
 }
 
-impl Cluster {
+impl Loaded {
     /// Node 1 recovers by itself, also if the leader is killed meanwhile.
     fn damage_one(&mut self, damage: Damage, kills_leader: bool) {
         eprintln!("node 1: {damage:?}");
-        let quorum = &mut self.quorum;
-        quorum.until_caught_up();
-        quorum.kill(1);
-        apply(quorum, 1, damage);
-        let leader = quorum.until_led(&[1]).leader;
+        self.until_caught_up();
+        self.kill(1);
+        apply(self, 1, damage);
+        let leader = self.until_led(&[1]).leader;
         let other = if leader == 2 { 3 } else { 2 };
         if kills_leader {
             // Without a new commit, the recovery lasts until the leader is killed.
-            quorum.pause(other);
+            self.pause(other);
         }
-        quorum.spawn(1, Kind::Kraftd);
-        quorum.server(1).until_says(RECOVERING);
+        self.spawn_as(1, Kind::Kraftd);
+        self[1].until_says(RECOVERING);
         if kills_leader {
-            quorum.kill(leader);
-            eprintln!("killed the leader, {:?} {leader}", quorum.kind(leader));
+            self.kill(leader);
+            eprintln!("killed the leader, {:?} {leader}", self.kind(leader));
             // A voter that knows its vote counts towards that commit itself.
             if damage != BitsFlipped {
-                assert_eq!(quorum.server(1).lines_with(RECOVERED), [""; 0]);
+                assert_eq!(self[1].lines_with(RECOVERED), [""; 0]);
             }
-            quorum.go_on(other);
-            quorum.start(leader);
+            self.go_on(other);
+            self.start(leader);
         }
-        quorum.server(1).until_says(RECOVERED);
+        self[1].until_says(RECOVERED);
         self.until_more_work(2);
     }
 
@@ -145,41 +140,46 @@ impl Cluster {
     /// without their logs they wait until the operator accepts the loss on one of them.
     fn damage_two(&mut self, damage: Damage) {
         // Node 3 must have everything that is committed, or no copy of it would be left.
-        self.quorum.until_caught_up();
-        self.quorum.kill(1);
+        self.until_caught_up();
+        self.kill(1);
         self.until_more_work(2);
-        let quorum = &mut self.quorum;
-        let before = quorum.until_led(&[]).epoch;
-        quorum.kill(2);
+        let before = self.until_led(&[]).epoch;
+        self.kill(2);
         // Otherwise they fetch its log before the election.
         let limit = Duration::from_secs(60);
-        until("node 3 does not lead", limit, || quorum.view().is_none());
+        until("node 3 does not lead", limit, || self.view().is_none());
         for id in [1, 2] {
-            apply(quorum, id, damage);
-            quorum.start(id);
+            apply(self, id, damage);
+            self.start(id);
         }
         if matches!(damage, DirectoryDeleted | Formatted) {
-            quorum.server(2).until_says("a majority has lost records");
-            assert_eq!(quorum.view(), None);
-            quorum.kill(1);
-            quorum.spawn_kraftd(1, "--accept-lost-log");
+            self[2].until_says("a majority has lost records");
+            assert_eq!(self.view(), None);
+            self.kill(1);
+            self.spawn_kraftd(1, "--accept-lost-log");
         }
         for id in [1, 2] {
-            quorum.server(id).until_says(RECOVERED);
+            self[id].until_says(RECOVERED);
         }
-        let view = quorum.until_led(&[]);
+        let view = self.until_led(&[]);
         let (leader, epoch) = (view.leader, view.epoch);
-        let kind = quorum.kind(leader);
+        let kind = self.kind(leader);
         eprintln!("nodes 1 and 2: {damage:?} in epoch {before}, {kind:?} {leader} leads {epoch}");
         assert!(epoch > before.max(JUMPED), "no jump");
         assert!(leader == 3 || damage == Moved, "only node 3 has the log");
-        quorum.until_caught_up();
+        self.until_caught_up();
         self.until_more_work(2);
     }
 }
 
-pub(super) fn apply(quorum: &mut Quorum, id: i32, damage: Damage) {
-    let (root, dir) = (quorum.log_dir(id), quorum.metadata_dir(id));
+/// Makes the copy for [`OldCopyRestored`].
+pub(super) fn stop_and_back_up(cluster: &mut Cluster, id: i32) {
+    cluster.stop(id);
+    copy(&cluster.log_dir(id), &cluster.path(&format!("backup-{id}")));
+}
+
+pub(super) fn apply(cluster: &mut Cluster, id: i32, damage: Damage) {
+    let (root, dir) = (cluster.log_dir(id), cluster.metadata_dir(id));
     match damage {
         BothVotesDeleted => {
             for name in ["quorum-state", "kraftd-vote"] {
@@ -196,15 +196,15 @@ pub(super) fn apply(quorum: &mut Quorum, id: i32, damage: Damage) {
         }
         OldCopyRestored => {
             fs::remove_dir_all(&root).expect("a directory");
-            copy(&quorum.path(&format!("backup-{id}")), &root);
+            copy(&cluster.path(&format!("backup-{id}")), &root);
         }
         Moved => {
-            let old = quorum.path("old-volume");
+            let old = cluster.path("old-volume");
             fs::rename(&root, &old).expect("a directory");
             copy(&old, &root);
             fs::remove_dir_all(old).expect("a directory");
         }
-        Formatted => quorum.wipe(id),
+        Formatted => cluster.wipe(id),
     }
 }
 

@@ -12,7 +12,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kraftd::image::configs::BROKER;
 
 use crate::harness::{
-    Kind, OLDEST, Quorum, Voters, call, connect, free_port, kraftd, now, run, until,
+    Builder, Kind, OLDEST, Voters, call, connect, free_port, kraftd, now, run, until,
 };
 
 const OWN: i32 = 1;
@@ -49,27 +49,27 @@ fn write(port: u16, results: &Sender<Option<(Instant, u16)>>) {
 fn preferred_voter_takes_over_from_java_under_writes() {
     for (release, voters) in [(OLDEST, Voters::Static), ("4.4.0", Voters::Dynamic)] {
         let (java, http) = (Kind::Java(release), format!("127.0.0.1:{}", free_port()));
-        let mut quorum = Quorum::new(voters, &[Kind::Kraftd, java, java], &[]);
-        quorum.start_all(&["-r", "3.9-IV0"]);
-        quorum.add_line("kraftd.leadership=prefer");
-        quorum.add_line(&format!("kraftd.http.listener={http}"));
+        let mut cluster =
+            Builder::quorum(voters, &[Kind::Kraftd, java, java]).launch(&["-r", "3.9-IV0"]);
+        cluster.add_to_controllers("kraftd.leadership=prefer");
+        cluster.add_to_controllers(&format!("kraftd.http.listener={http}"));
         let (sender, results) = channel();
-        for id in quorum.ids() {
-            let (port, sender) = (quorum.member(id).port, sender.clone());
+        for id in cluster.controllers() {
+            let (port, sender) = (cluster.port(id), sender.clone());
             thread::spawn(move || write(port, &sender));
         }
-        let own = quorum.member(OWN).port;
+        let own = cluster.port(OWN);
         for start in 1..=STARTS {
-            quorum.until_caught_up();
-            quorum.stop(OWN);
-            let (before, mut writes) = (quorum.until_led(&[OWN]).epoch, Vec::new());
+            cluster.until_caught_up();
+            cluster.stop(OWN);
+            let (before, mut writes) = (cluster.until_led(&[OWN]).epoch, Vec::new());
             results.try_iter().for_each(drop);
             until("Java commits", TIMEOUT, || {
                 writes.extend(results.try_iter().flatten());
                 !writes.is_empty()
             });
             let started = now();
-            quorum.start(OWN);
+            cluster.start(OWN);
             until("kraftd is ready", TIMEOUT, || {
                 run(kraftd().args(["health", "--http", &http])).code == Some(0)
             });
@@ -85,11 +85,11 @@ fn preferred_voter_takes_over_from_java_under_writes() {
                  start; epochs: {}; longest pause of {} commits: {} ms",
                 (led - ready).as_millis(),
                 (led - started).as_millis(),
-                quorum.until_led(&[]).epoch - before,
+                cluster.until_led(&[]).epoch - before,
                 writes.len(),
                 pauses.max().unwrap_or_default().as_millis(),
             );
-            quorum.server(OWN).until_says("it prefers to lead");
+            cluster[OWN].until_says("it prefers to lead");
         }
     }
 }

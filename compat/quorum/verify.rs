@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::Cluster;
-use crate::harness::{kraftd, run, until};
+use super::Loaded;
+use crate::harness::{BROKER, kraftd, run, until};
 
 pub(super) const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
 
@@ -53,28 +53,29 @@ impl Outcomes {
     }
 }
 
-impl Cluster {
+impl Loaded {
     /// Stops clients and servers, and compares the acknowledgements with the logs on disk.
     #[track_caller]
     pub(crate) fn verify(mut self) {
         self.until_work_done(|done, _| done[1] > 5);
-        self.quorum.until_caught_up();
+        self.until_caught_up();
         let outcomes = Outcomes::new(&self.driver.job(&["load-stop"]));
         assert!(outcomes.failures.is_empty(), "{:#?}", outcomes.failures);
         assert!(outcomes.configs.len() > 10, "the clients worked");
         self.expect_kept_by_broker(&outcomes);
-        let committed = self.quorum.until_caught_up();
-        let ids = self.quorum.ids();
-        self.quorum.kill_all();
+        let committed = self.until_caught_up();
+        let ids = self.controllers();
+        self.kill(BROKER);
+        self.kill_controllers();
         let logs: BTreeMap<i32, Vec<Batch>> = ids
             .iter()
-            .map(|id| (*id, self.dump_log(&self.quorum.metadata_dir(*id))))
+            .map(|id| (*id, self.dump_log(&self.metadata_dir(*id))))
             .collect();
         let compared = compare(&logs, committed);
         self.expect_one_leader_an_epoch(&logs);
         for id in ids {
-            let state = expect_kept_on_disk(&outcomes, &self.quorum.log_dir(id));
-            for registered in self.quorum.ids() {
+            let state = expect_kept_on_disk(&outcomes, &self.log_dir(id));
+            for registered in self.controllers() {
                 let controller = &state["cluster"]["controllers"][registered.to_string()];
                 assert!(
                     controller.is_object(),
@@ -82,7 +83,7 @@ impl Cluster {
                 );
             }
         }
-        let epochs = self.quorum.leaders.len();
+        let epochs = self.leaders.len();
         let (topics, configs) = (outcomes.topics.len(), outcomes.configs.len());
         eprintln!(
             "{topics} topics and {configs} configs kept, {compared} batches up to {committed} the \
@@ -93,7 +94,7 @@ impl Cluster {
     /// Waits until the broker has every acknowledged change.
     #[track_caller]
     fn expect_kept_by_broker(&mut self, outcomes: &Outcomes) {
-        let address = self.quorum.broker_address();
+        let address = self.bootstrap();
         let mut missing = Vec::new();
         let limit = Duration::from_secs(30);
         until("the broker knows what was acknowledged", limit, || {
@@ -145,7 +146,7 @@ impl Cluster {
     /// Checks every LeaderChange record on any disk, and every node that reported itself as leader.
     #[track_caller]
     fn expect_one_leader_an_epoch(&self, logs: &BTreeMap<i32, Vec<Batch>>) {
-        let mut leaders = self.quorum.leaders.clone();
+        let mut leaders = self.leaders.clone();
         let mut changes = 0;
         for (id, batch) in logs
             .iter()

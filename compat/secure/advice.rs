@@ -7,38 +7,33 @@ use serde_json::Value;
 use crate::harness::security::Protocol;
 use crate::harness::stores::Store;
 use crate::harness::{
-    BROKER, Driver, Kind, OLDEST, Quorum, Voters, free_port, is_full, kraftd, release, run, shell,
-    tool_script, until,
+    BROKER, Builder, Cluster, Kind, OLDEST, Voters, is_full, kraftd, release, run, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 struct Operator {
-    quorum: Quorum,
-    driver: Driver,
+    cluster: Cluster,
     file: String,
 }
 
 impl Operator {
     fn kraftd(&self, words: &[&str]) -> String {
-        let address = self.quorum.controller_addresses();
-        let cluster = [
+        let address = self.cluster.controller_addresses();
+        let connection = [
             "--bootstrap-controller",
             &address,
             "--command-config",
             &self.file,
         ];
-        run(kraftd().args(words).args(cluster)).out
+        run(kraftd().args(words).args(connection)).out
     }
 
     #[track_caller]
     fn sh(&self, script: &str) {
-        let mut shell = shell(&self.quorum.path(""), tool_script);
-        shell
-            .env("BOOTSTRAP", self.quorum.broker_address())
-            .env("COMMAND_CONFIG", &self.file);
-        let ended = run(shell.arg(script));
-        assert_eq!(ended.code, Some(0), "{script}: {ended:?}");
+        let broker = self.cluster.address(BROKER);
+        let variables = [("BOOTSTRAP", &*broker), ("COMMAND_CONFIG", &self.file)];
+        self.cluster.sh(script, &variables);
     }
 
     /// Runs the commands that `find` takes from the status, and waits until it finds no more.
@@ -67,24 +62,16 @@ impl Operator {
         });
     }
 
-    fn create(&mut self, topic: &[&str]) {
-        let address = self.quorum.broker_address();
-        self.driver
-            .job(&[&["create-assigned", &address], topic].concat());
-    }
-
     fn lose_a_broker(&mut self) {
         let (dead, spare) = (BROKER + 1, BROKER + 2);
-        let mut brokers = [dead, spare].map(|id| {
-            self.quorum.format_broker(id, free_port(), release(), &[]);
-            self.quorum.spawn_broker(id, release())
-        });
-        for broker in &mut brokers {
-            broker.until_says("Kafka Server started");
+        for id in [dead, spare] {
+            self.cluster.add_broker(id, release());
         }
-        self.create(&["pair", &format!("{BROKER},{dead}")]);
-        self.create(&["single", &dead.to_string()]);
-        brokers[0].stop();
+        self.cluster.launch_nodes(&[dead, spare]);
+        self.cluster
+            .create("pair", &format!("{BROKER},{dead}"), &[]);
+        self.cluster.create("single", &dead.to_string(), &[]);
+        self.cluster.stop(dead);
         // `ghost-broker` prints this after an hour.
         let unregister = "kafka-cluster.sh unregister --bootstrap-server $BOOTSTRAP";
         self.sh(&format!("{unregister} -c \"$COMMAND_CONFIG\" --id {dead}"));
@@ -98,23 +85,21 @@ impl Operator {
 
 #[test]
 fn printed_commands_log_in() {
-    let quorum = Quorum::new(Voters::Dynamic, &[Kind::under_test()], &[]);
-    let mut quorum = quorum.secured(Protocol::Ssl(Store::Pem));
     let before_newest = if release() == OLDEST { "3.8" } else { "4.2" };
-    quorum.start_all(&["--release-version", before_newest]);
-    quorum.start_broker(release());
-    let (own, security) = (
-        quorum.path("it's mine"),
-        quorum.security.as_ref().expect("secured"),
-    );
-    std::fs::copy(security.client_file("admin"), &own).expect("a file");
+    let cluster = Builder::quorum(Voters::Dynamic, &[Kind::under_test()])
+        .secured(Protocol::Ssl(Store::Pem))
+        .brokers(release(), &[BROKER])
+        .launch(&["--release-version", before_newest]);
+    let own = cluster.path("it's mine");
+    std::fs::copy(cluster.client_file("admin"), &own).expect("a file");
     let mut operator = Operator {
-        driver: quorum.start_driver(),
         file: own.display().to_string(),
-        quorum,
+        cluster,
     };
     let throttle = "leader.replication.throttled.replicas";
-    operator.create(&["orders", &BROKER.to_string(), &format!("{throttle}=*")]);
+    operator
+        .cluster
+        .create("orders", &BROKER.to_string(), &[&format!("{throttle}=*")]);
     operator.follow_check(&[], "topic-throttle");
     operator.sh(&operator.kraftd(&["history", "--undo", "--topic=orders", "--type=config"]));
     assert!(
@@ -123,7 +108,7 @@ fn printed_commands_log_in() {
             .contains(throttle)
     );
     if is_full() {
-        let brokers = ["--bootstrap-server", &operator.quorum.broker_address()];
+        let brokers = ["--bootstrap-server", &operator.cluster.address(BROKER)];
         operator.follow_check(&brokers, "upgrade-available");
         operator.lose_a_broker();
     }

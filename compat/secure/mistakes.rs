@@ -7,8 +7,7 @@ use std::time::Duration;
 use crate::harness::security::{Protocol, password};
 use crate::harness::stores::Ca;
 use crate::harness::{
-    BROKER, CLUSTER_ID, Kind, Quorum, Voters, free_port, hold, kraftd, now, release, rows, run,
-    until_ok,
+    BROKER, Builder, CLUSTER_ID, Cluster, Kind, Voters, hold, now, release, rows, run, until_ok,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -46,7 +45,7 @@ const ALL: [(Mistake, &str); 11] = [
 
 impl Mistake {
     /// The lines that override those of a correct file.
-    fn lines(self, quorum: &Quorum) -> String {
+    fn lines(self, cluster: &Cluster) -> String {
         let login = |bits: u32, user: &str, password: &str| {
             format!(
                 "sasl.mechanism.controller.protocol=SCRAM-SHA-{bits}\n\
@@ -59,7 +58,7 @@ impl Mistake {
         match self {
             OtherClusterId | CopiedDirectory => String::new(),
             CopiedNodeId => format!("node.id={BROKER}"),
-            CopiedAddress => format!("advertised.listeners=CLIENTS://{}", quorum.broker_address()),
+            CopiedAddress => format!("advertised.listeners=CLIENTS://{}", cluster.address(BROKER)),
             NoTls => map("SASL_PLAINTEXT,CLIENTS:SASL_SSL"),
             NoSasl => map("SSL,CLIENTS:SASL_SSL"),
             NeedlessTls => map("SASL_SSL,CLIENTS:SASL_PLAINTEXT"),
@@ -67,7 +66,7 @@ impl Mistake {
             WrongMechanism => login(256, "broker", &password("broker")),
             UserWithoutRights => login(512, "guest", &password("guest")),
             WrongTrustStore => {
-                let other = Ca::new(&quorum.path(""), "other-ca").certificate();
+                let other = Ca::new(&cluster.path(""), "other-ca").certificate();
                 format!(
                     "listener.name.controller.ssl.truststore.location={}",
                     other.display()
@@ -76,8 +75,8 @@ impl Mistake {
         }
     }
 
-    fn change_directory(self, quorum: &Quorum) {
-        let path = |id| quorum.broker_dir(id).join("meta.properties");
+    fn change_directory(self, cluster: &Cluster) {
+        let path = |id| cluster.log_dir(id).join("meta.properties");
         let read = |id| fs::read_to_string(path(id)).expect("a formatted directory");
         let text = match self {
             OtherClusterId => read(NEW).replace(CLUSTER_ID, "BBECAwQFBgcICQoLDA0ODw"),
@@ -96,41 +95,38 @@ fn status_names_the_mistake_of_a_broker() {
         } else {
             Protocol::Scram
         };
-        let mut quorum = Quorum::new(Voters::Static, &[Kind::Kraftd], &[]).secured(protocol);
-        quorum.start_all(&[]);
+        let mut cluster = Builder::quorum(Voters::Static, &[Kind::Kraftd])
+            .secured(protocol)
+            .launch(&[]);
         if matches!(mistake, CopiedNodeId | CopiedDirectory | CopiedAddress) {
-            quorum.start_broker(release());
+            cluster.add_broker(BROKER, release());
+            cluster.launch_nodes(&[BROKER]);
         }
-        let file = quorum
-            .security
-            .as_ref()
-            .expect("secured")
-            .client_file("admin");
-        let address = format!("--bootstrap-controller={}", quorum.controller_addresses());
-        let until_status = |is_right: &dyn Fn(&str) -> bool| {
+        let mut status = cluster.command(&["status"]);
+        let mut until_status = |is_right: &dyn Fn(&str) -> bool| {
             until_ok(TIMEOUT, || {
                 hold(Duration::from_millis(500));
-                let ended = run(kraftd()
-                    .args(["status", &address, "--command-config"])
-                    .arg(&file));
+                let ended = run(&mut status);
                 is_right(&ended.out)
                     .then_some(())
                     .ok_or_else(|| format!("{mistake:?}: {ended:?}"))
             });
         };
-        quorum.format_broker(NEW, free_port(), release(), &[&mistake.lines(&quorum)]);
-        mistake.change_directory(&quorum);
-        let (mut broker, start) = (quorum.spawn_broker(NEW, release()), now());
+        cluster.add_broker(NEW, release());
+        cluster.add_to(NEW, &mistake.lines(&cluster));
+        cluster.format(NEW, &[]);
+        mistake.change_directory(&cluster);
+        cluster.spawn(NEW);
+        let start = now();
         until_status(&|out| out.contains(cause));
         println!(
             "{mistake:?}: named {:.1?} after the start of the JVM",
             start.elapsed()
         );
-        broker.kill();
-        fs::remove_dir_all(quorum.broker_dir(NEW)).expect("a directory");
-        quorum.format_broker(NEW, free_port(), release(), &[]);
-        let mut broker = quorum.spawn_broker(NEW, release());
-        broker.until_says("Kafka Server started");
+        cluster.kill(NEW);
+        cluster.add_broker(NEW, release());
+        cluster.wipe(NEW);
+        cluster.start(NEW);
         until_status(&|out| out.starts_with("Healthy"));
     }
 }

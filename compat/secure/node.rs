@@ -2,11 +2,10 @@
 //! clients.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::PathBuf;
 
 use crate::harness::stores::{Ca, Store};
-use crate::harness::{Controller, Kind, Setup, free_port, until_connects};
+use crate::harness::{Builder, CONTROLLER, Cluster, Kind, free_port, until_connects};
 
 /// Name, protocol and lines of each listener. `CONTROLLER` is the one for the node itself, and
 /// `DIR` stands for the directory.
@@ -60,8 +59,7 @@ const OAUTH: &str = "oauthbearer.sasl.jaas.config=org.apache.kafka.common.securi
 /// A running controller.
 pub(super) struct Node {
     ports: BTreeMap<&'static str, u16>,
-    pub(super) controller: Controller,
-    setup: Setup,
+    pub(super) cluster: Cluster,
 }
 
 impl Node {
@@ -69,8 +67,8 @@ impl Node {
     /// `stranger` of another CA, and starts the controller.
     #[track_caller]
     pub(super) fn start(kind: Kind) -> Self {
-        let setup = Setup::new();
-        let dir = setup.path("");
+        let mut cluster = Builder::standalone(kind).build();
+        let dir = cluster.path("");
         let ca = Ca::new(&dir, "ca");
         ca.issue("server");
         ca.issue("admin");
@@ -78,21 +76,16 @@ impl Node {
         ca.issue_expired("expired");
         Ca::new(&dir, "other-ca").issue("stranger");
         let port = |name| match name {
-            "CONTROLLER" => setup.controller_port,
+            "CONTROLLER" => cluster.port(CONTROLLER),
             _ => free_port(),
         };
         let ports: BTreeMap<&str, u16> = LISTENERS.map(|(name, ..)| (name, port(name))).into();
-        fs::write(setup.controller_config(), config(&setup, &ports)).expect("writable");
+        cluster.add_to(CONTROLLER, &config(&cluster, &ports));
         let user = "SCRAM-SHA-512=[name=ann,password=ann-secret]";
-        setup.format(kind, &["--add-scram", user]);
-        let controller = setup.start_controller(kind);
+        cluster.launch(&["--add-scram", user]);
         // Java opens the others once it knows the ACLs.
         ports.values().copied().for_each(until_connects);
-        Self {
-            ports,
-            controller,
-            setup,
-        }
+        Self { ports, cluster }
     }
 
     pub(super) fn port(&self, listener: &str) -> u16 {
@@ -100,11 +93,11 @@ impl Node {
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.setup.path(name)
+        self.cluster.path(name)
     }
 }
 
-fn config(setup: &Setup, ports: &BTreeMap<&str, u16>) -> String {
+fn config(cluster: &Cluster, ports: &BTreeMap<&str, u16>) -> String {
     let list = |item: &dyn Fn(&str, &str) -> String| {
         let items = LISTENERS.map(|(name, protocol, _)| item(name, protocol));
         items.join(",")
@@ -112,13 +105,8 @@ fn config(setup: &Setup, ports: &BTreeMap<&str, u16>) -> String {
     let names = list(&|name, _| name.to_owned());
     let listeners = list(&|name, _| format!("{name}://localhost:{}", ports[name]));
     let protocols = list(&|name, protocol| format!("{name}:{protocol}"));
-    let quorum = setup.controller_address();
     let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let mut lines = vec![
-        "process.roles=controller".to_owned(),
-        "node.id=1".to_owned(),
-        format!("controller.quorum.bootstrap.servers={quorum}"),
-        format!("log.dirs={}", setup.controller_dir().display()),
         format!("controller.listener.names={names}"),
         format!("listeners={listeners}"),
         format!("listener.security.protocol.map={protocols}"),
@@ -127,9 +115,9 @@ fn config(setup: &Setup, ports: &BTreeMap<&str, u16>) -> String {
         // The node itself connects anonymously.
         "super.users=User:ANONYMOUS;User:ann".to_owned(),
     ];
-    let (key, ca) = (setup.path("server.pem"), setup.path("ca.pem"));
+    let (key, ca) = (cluster.path("server.pem"), cluster.path("ca.pem"));
     lines.extend(Store::Pem.lines(&key, &ca));
-    let dir = setup.path("").display().to_string();
+    let dir = cluster.path("").display().to_string();
     let dir = dir.trim_end_matches('/');
     for (name, _, own) in LISTENERS {
         let prefix = format!("listener.name.{}", name.to_lowercase());

@@ -1,10 +1,9 @@
 //! The log lines of a controller that cannot connect to another one.
 
-use std::fs;
 use std::path::Path;
 
 use super::node::Node;
-use crate::harness::{Kind, Server, free_port};
+use crate::harness::{Builder, Cluster, Kind, Roles, Voters};
 
 /// A controller whose settings do not fit those of the other one.
 struct Misfit {
@@ -18,6 +17,7 @@ struct Misfit {
     log: [&'static str; 2],
 }
 
+const OBSERVER: i32 = 2;
 const KEY: &str = "ssl.keystore.location=DIR/admin.pem";
 const CA: &str = "ssl.truststore.location=DIR/ca.pem";
 const TLS_FAILED: &str = "SSL handshake failed";
@@ -109,13 +109,14 @@ fn controller_that_cannot_connect_logs_the_reason() {
     let start = |misfit: &'static Misfit| {
         let port = node.port(misfit.listener);
         let own = (misfit.protocol, misfit.lines);
-        let server = start_observer(kind, &node.path(""), misfit.name, own, port);
-        (misfit, server)
+        let cluster = start_observer(kind, &node.path(""), own, port);
+        (misfit, cluster)
     };
-    let started: Vec<(&Misfit, Server)> = MISFITS.iter().map(start).collect();
-    for (misfit, mut server) in started {
+    let started: Vec<(&Misfit, Cluster)> = MISFITS.iter().map(start).collect();
+    for (misfit, mut cluster) in started {
         let [kraftd, java] = misfit.log;
-        server.until_says(match kind {
+        println!("{}", misfit.name);
+        cluster[OBSERVER].until_says(match kind {
             Kind::Kraftd => kraftd,
             Kind::Java(_) => java,
         });
@@ -128,17 +129,11 @@ fn controller_that_cannot_connect_logs_the_reason() {
 pub(super) fn start_observer(
     kind: Kind,
     dir: &Path,
-    name: &str,
     (protocol, own): (&str, &[&str]),
     other: u16,
-) -> Server {
+) -> Cluster {
     let mut lines = vec![
-        "process.roles=controller".to_owned(),
-        "node.id=2".to_owned(),
         format!("controller.quorum.bootstrap.servers=localhost:{other}"),
-        format!("log.dirs={}", dir.join(name).display()),
-        "controller.listener.names=CONTROLLER".to_owned(),
-        format!("listeners=CONTROLLER://localhost:{}", free_port()),
         format!("listener.security.protocol.map=CONTROLLER:{protocol}"),
         "ssl.keystore.type=PEM".to_owned(),
         "ssl.truststore.type=PEM".to_owned(),
@@ -150,8 +145,10 @@ pub(super) fn start_observer(
     }
     let own = own.iter().map(|line| line.replace("DIR", stores));
     lines.extend(own.map(|line| format!("listener.name.controller.{line}")));
-    let config = dir.join(format!("{name}.properties"));
-    fs::write(&config, lines.join("\n") + "\n").expect("a writable directory");
-    kind.format(&config, &["--no-initial-controllers"]);
-    kind.start(name, &config, "")
+    let builder = Builder::new(Voters::Dynamic).nodes(Roles::Controller, kind, &[OBSERVER]);
+    let mut cluster = builder.lines(&[&lines.join("\n")]).build();
+    cluster.node_mut(OBSERVER).is_voter = false;
+    cluster.format(OBSERVER, &[]);
+    cluster.spawn(OBSERVER);
+    cluster
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::{replaced, sessions};
 use crate::harness::security::Protocol;
 use crate::harness::stores::Store;
-use crate::harness::{Kind, Quorum, Release, Voters, is_full, rows, until};
+use crate::harness::{Builder, Kind, Release, Voters, is_full, rows, until};
 use crate::quorum::audit::AUDIT_RECORDS;
 use crate::quorum::faults::Fault;
-use crate::quorum::{Cluster, JAVA};
+use crate::quorum::{JAVA, Loaded};
 
 /// The timeout for logins between nodes.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,15 +49,17 @@ fn run(protocol: Protocol) {
 #[track_caller]
 fn lead_in_turn(protocol: Protocol, kinds: &[Kind], broker: Release) {
     eprintln!("--- {protocol:?}, {kinds:?}, broker {broker}");
-    let quorum = Quorum::new(Voters::Dynamic, kinds, &[AUDIT_RECORDS]).secured(protocol);
-    let mut cluster = Cluster::start_on(quorum, broker);
+    let builder = Builder::quorum(Voters::Dynamic, kinds)
+        .controller_lines(&[AUDIT_RECORDS])
+        .secured(protocol);
+    let mut cluster = Loaded::launch(builder, broker);
     if let Protocol::Ssl(store) = protocol {
         replaced::replace_all(&mut cluster, store);
     }
     let mut kinds = kinds.to_vec();
     kinds.dedup();
     for kind in kinds {
-        let leader = cluster.quorum.until_led(&[]).leader;
+        let leader = cluster.leader();
         cluster.lose_leader(leader, Fault::Stopped, kind);
         cluster.until_leads(kind);
     }
@@ -70,14 +72,13 @@ fn lead_in_turn(protocol: Protocol, kinds: &[Kind], broker: Release) {
 
 /// With SCRAM, controllers know no users before they have read their own logs.
 #[track_caller]
-fn restart_all(cluster: &mut Cluster) {
-    let quorum = &mut cluster.quorum;
-    for id in quorum.ids() {
-        quorum.stop(id);
+fn restart_all(cluster: &mut Loaded) {
+    for id in cluster.controllers() {
+        cluster.stop(id);
     }
-    quorum.start_formatted();
-    quorum.until_led(&[]);
-    quorum.until_caught_up();
+    cluster.start_controllers();
+    cluster.until_led(&[]);
+    cluster.until_caught_up();
     cluster.until_more_work(2);
 }
 
@@ -85,19 +86,21 @@ fn restart_all(cluster: &mut Cluster) {
 /// one.
 #[track_caller]
 fn expect_no_election_with_scram_alone() {
-    let mut quorum = Quorum::new(Voters::Dynamic, &[JAVA; 3], &[]).secured(Protocol::Scram);
-    for id in quorum.ids() {
-        quorum.format(id, &[]);
+    let mut cluster = Builder::quorum(Voters::Dynamic, &[JAVA; 3])
+        .secured(Protocol::Scram)
+        .build();
+    for id in cluster.controllers() {
+        cluster.format(id, &[]);
     }
-    quorum.start_formatted();
-    for id in quorum.ids() {
-        let server = quorum.server(id);
+    cluster.start_controllers();
+    for id in cluster.controllers() {
+        let server = &mut cluster[id];
         until("controllers refuse each other's logins", TIMEOUT, || {
             server.lines_with("SCRAM-SHA-512").len() > 10
         });
     }
     assert_eq!(
-        quorum.view(),
+        cluster.view(),
         None,
         "a quorum of Java's elects with SCRAM alone"
     );

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::node::Node;
 use crate::harness::stores::Store;
-use crate::harness::{Driver, Kind, until};
+use crate::harness::{CONTROLLER, Driver, Kind, until};
 
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 
@@ -85,7 +85,7 @@ fn refused_client_and_log_name_the_reason() {
     let node = Node::start(kind);
     let mut driver = Driver::start();
     for refused in &REFUSED {
-        let lines = || node.controller.server.lines_with("from 127.0.0.1:");
+        let lines = || node.cluster[CONTROLLER].lines_with("from 127.0.0.1:");
         let before = lines().len();
         let address = format!("localhost:{}", node.port(refused.listener));
         // A client that gets no answer tries again until its timeout.

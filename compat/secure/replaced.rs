@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::outgoing::start_observer;
 use crate::harness::stores::{Ca, Store};
 use crate::harness::tls::{Clients, Witness, certificate};
-use crate::harness::{Kind, Setup, until};
-use crate::quorum::Cluster;
+use crate::harness::{Kind, until};
+use crate::quorum::Loaded;
 
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 /// kraftd checks the files every few seconds.
@@ -20,18 +20,18 @@ fn outgoing_connections_use_a_new_certificate() {
         // Java controllers use the old certificate until they restart.
         return;
     }
-    let setup = Setup::new();
-    let dir = setup.path("");
-    let ca = Ca::new(&dir, "ca");
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let dir = folder.path();
+    let ca = Ca::new(dir, "ca");
     ca.issue("server");
     let own = ca.issue("own");
-    let witness = Witness::start(&Clients::new(&dir));
+    let witness = Witness::start(&Clients::new(dir));
     let lines = [
         "ssl.keystore.location=DIR/own.pem",
         "ssl.truststore.location=DIR/ca.pem",
     ];
     let old = certificate(&own);
-    let _observer = start_observer(Kind::Kraftd, &dir, "node", ("SSL", &lines), witness.port);
+    let _observer = start_observer(Kind::Kraftd, dir, ("SSL", &lines), witness.port);
     until("a connection", TIMEOUT, || {
         witness.last() == Some(old.clone())
     });
@@ -45,13 +45,11 @@ fn outgoing_connections_use_a_new_certificate() {
 /// Gives every controller a new key, in its old file and in another one in turn. Java's controllers
 /// look at their files only when a configuration of their own changes.
 #[track_caller]
-pub(super) fn replace_all(cluster: &mut Cluster, store: Store) {
-    let Cluster { quorum, driver } = cluster;
-    let security = quorum.security.as_ref().expect("secured");
-    let (controllers, admin) = (quorum.controller_addresses(), security.client_file("admin"));
-    let admin = admin.display().to_string();
-    let clients = Clients::new(&quorum.path(""));
-    for id in quorum.ids() {
+pub(super) fn replace_all(cluster: &mut Loaded, store: Store) {
+    let (controllers, admin) = (cluster.controller_addresses(), cluster.client_file("admin"));
+    let clients = Clients::new(&cluster.path(""));
+    for id in cluster.controllers() {
+        let security = cluster.security.as_ref().expect("secured");
         let (file, certificate) = security.renew(&format!("controller-{id}"), store);
         let change = match id % 2 {
             0 => format!(
@@ -59,20 +57,20 @@ pub(super) fn replace_all(cluster: &mut Cluster, store: Store) {
                 file.display()
             ),
             _ => {
-                let old = quorum.path("").join(file.file_name().expect("a file"));
+                let old = cluster.path("").join(file.file_name().expect("a file"));
                 fs::rename(file, old).expect("a writable directory");
                 "log.cleaner.threads=1".to_owned()
             }
         };
-        if id % 2 == 0 || quorum.kind(id) != Kind::Kraftd {
+        if id % 2 == 0 || cluster.kind(id) != Kind::Kraftd {
             let connect = ["--bootstrap-controller", &controllers, "--command-config"];
             let of = ["--entity-type", "brokers", "--entity-name", &id.to_string()];
             let change = ["--alter", "--add-config", &change];
             let args = [&connect[..], &[&admin], &of, &change].concat();
-            let output = driver.tool(CONFIGS, &args);
+            let output = cluster.driver.tool(CONFIGS, &args);
             assert_eq!(output.code, 0, "{output:#?}");
         }
-        let port = quorum.member(id).port;
+        let port = cluster.port(id);
         until(&format!("{id} shows its new certificate"), TIMEOUT, || {
             clients.shown(port).as_ref() == Some(&certificate)
         });

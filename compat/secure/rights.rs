@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::harness::security::{GUEST, Protocol};
-use crate::harness::{Driver, Kind, Quorum, ToolOutput, Voters, until_ok};
+use crate::harness::{BROKER, Builder, Cluster, Driver, Kind, ToolOutput, Voters, until_ok};
 
 const ACLS: &str = "org.apache.kafka.tools.AclCommand";
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
@@ -91,10 +91,11 @@ const STEPS: [(&str, &[Tool]); 6] = [
 #[test]
 fn tools_are_served_with_rights_and_with_a_token_of_their_owner() {
     let kinds = [Kind::under_test()];
-    let mut quorum = Quorum::new(Voters::Dynamic, &kinds, &[]).secured(Protocol::Scram);
-    quorum.start_all(&[]);
-    quorum.start_broker("4.4.0");
-    let mut tools = Tools::new(&quorum);
+    let cluster = Builder::quorum(Voters::Dynamic, &kinds)
+        .secured(Protocol::Scram)
+        .brokers("4.4.0", &[BROKER])
+        .launch(&[]);
+    let mut tools = Tools::new(&cluster);
     for (round, (right, commands)) in STEPS.iter().enumerate() {
         for (tool, command, error) in *commands {
             let refused = tools.run(GUEST, tool, command);
@@ -114,12 +115,12 @@ fn tools_are_served_with_rights_and_with_a_token_of_their_owner() {
             });
         }
     }
-    expect_login_with_token(&quorum, &mut tools);
+    expect_login_with_token(&cluster, &mut tools);
 }
 
 /// The guest may find the controllers by now.
 #[track_caller]
-fn expect_login_with_token(quorum: &Quorum, tools: &mut Tools) {
+fn expect_login_with_token(cluster: &Cluster, tools: &mut Tools) {
     let created = tools.run(GUEST, TOKENS, "BROKER --create --max-life-time-period -1");
     let mut rows = created.out.iter().map(|row| row.split_whitespace());
     let token = rows.find_map(|mut row| {
@@ -127,7 +128,7 @@ fn expect_login_with_token(quorum: &Quorum, tools: &mut Tools) {
         (owner == format!("User:{GUEST}")).then_some((id, hmac))
     });
     let (id, hmac) = token.unwrap_or_else(|| panic!("no token: {created:#?}"));
-    let security = quorum.security.as_ref().expect("secured");
+    let security = cluster.security.as_ref().expect("secured");
     let file = security.token_file(id, hmac).display().to_string();
     tools.files.insert(TOKEN, file);
     let list = (ACLS, ["BROKER --list", "CONTROLLER --list"]);
@@ -167,13 +168,12 @@ struct Tools {
 }
 
 impl Tools {
-    fn new(quorum: &Quorum) -> Self {
-        let security = quorum.security.as_ref().expect("secured");
-        let file = |user| security.client_file(user).display().to_string();
+    fn new(cluster: &Cluster) -> Self {
+        let file = |user| cluster.client_file(user);
         Self {
-            driver: quorum.start_driver(),
-            broker: quorum.broker_address(),
-            controllers: quorum.controller_addresses(),
+            driver: Driver::start_on("4.4.0", ""),
+            broker: cluster.bootstrap(),
+            controllers: cluster.controller_addresses(),
             files: ["admin", GUEST].map(|user| (user, file(user))).into(),
         }
     }

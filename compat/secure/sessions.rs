@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::harness::security::Protocol;
-use crate::harness::{Kind, Quorum, Voters, now};
+use crate::harness::{Builder, Kind, Voters, now};
 use crate::quorum::JAVA;
 
 const TOKEN_SECONDS: i64 = 20;
@@ -13,16 +13,18 @@ const WATCHED: Duration = Duration::from_secs(70);
 
 pub(super) fn expect_leader_stays_while_tokens_are_renewed() {
     let kinds = [Kind::under_test(), Kind::under_test(), JAVA];
-    let mut quorum = Quorum::new(Voters::Dynamic, &kinds, &[]).secured(Protocol::OAuth);
-    let security = quorum.security.as_ref().expect("secured");
+    let mut cluster = Builder::quorum(Voters::Dynamic, &kinds)
+        .secured(Protocol::OAuth)
+        .build();
+    let security = cluster.security.as_ref().expect("secured");
     let _renewal = security.renew_tokens(TOKEN_SECONDS);
-    quorum.start_all(&[]);
-    quorum.until_caught_up();
-    let first = quorum.until_led(&[]);
+    cluster.launch(&[]);
+    cluster.until_caught_up();
+    let first = cluster.until_led(&[]);
     let start = now();
     while start.elapsed() < WATCHED {
-        let view = quorum.until_led(&[]);
+        let view = cluster.until_led(&[]);
         assert_eq!(view.epoch, first.epoch, "after {:?}", start.elapsed());
-        quorum.until_caught_up();
+        cluster.until_caught_up();
     }
 }

@@ -5,16 +5,15 @@ use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
 use serde_json::Value;
 
 use super::clients::{Clients, KEY, get};
 use super::fault::{self, Health};
 use super::judge::{DETECTION, Truth, shared_epochs};
 use super::plan::{BrokerFault, Plan, Round};
-use super::{leader_first, number, within};
-use crate::harness::{Ended, Kind, Quorum, kraftd, now, run};
-use crate::quorum::messages::site::{BROKERS, Site, TIMEOUT};
+use super::{leader_first, number};
+use crate::harness::{Builder, Ended, Kind, kraftd, now, run, within};
+use crate::quorum::messages::producing::{BROKERS, Producing, TIMEOUT};
 
 /// After this time, the next seed gets a new cluster.
 const SEED_TIME_MAX: Duration = Duration::from_secs(450);
@@ -79,7 +78,7 @@ struct Run<'a> {
     place: String,
     plan: Plan,
     clients: Clients,
-    site: Site,
+    cluster: Producing,
     totals: &'a mut Totals,
 }
 
@@ -88,18 +87,17 @@ impl<'a> Run<'a> {
         let plan = Plan::new(seed, has_java);
         let (kinds, voters, protocol) = (&plan.kinds, plan.voters, plan.protocol);
         println!("SEED={seed}: {kinds:?}, {voters:?}, security {protocol:?}");
-        let mut quorum = Quorum::new(voters, kinds, &LINES);
+        let mut builder = Builder::quorum(voters, kinds).controller_lines(&LINES);
         if let Some(protocol) = protocol {
-            quorum = quorum.secured(protocol);
+            builder = builder.secured(protocol);
         }
-        quorum.start_on_machines();
-        let site = Site::start_on(quorum, &[], PRODUCER_PAUSE_MS);
+        let cluster = Producing::launch(builder.controllers_on_machines(), PRODUCER_PAUSE_MS);
         let mut run = Self {
             seed,
             place: format!("SEED={seed} start"),
-            clients: Clients::start(&site.quorum),
+            clients: Clients::start(&cluster),
             plan,
-            site,
+            cluster,
             totals,
         };
         run.until_recovered();
@@ -115,11 +113,11 @@ impl<'a> Run<'a> {
 
     fn round(&mut self, number: usize) {
         self.place = format!("SEED={} round {number}", self.seed);
-        let voters = leader_first(&mut self.site.quorum);
+        let voters = leader_first(&mut self.cluster);
         let round = self.plan.round(&voters, &BROKERS);
         let time = jiff::Timestamp::now().strftime("%T");
         println!("{time} {}: leader {}, {round:?}", self.place, voters[0]);
-        let health = |id: &i32| (*id, round.health(*id, self.site.quorum.kind(*id)));
+        let health = |id: &i32| (*id, round.health(*id, self.cluster.kind(*id)));
         let has_java = self.plan.kinds.iter().any(|it| *it != Kind::Kraftd);
         let is_slow = |it: &(i32, fault::Fault)| matches!(it.1, fault::Fault::SlowDisk { .. });
         let truth = Truth {
@@ -163,49 +161,36 @@ impl<'a> Run<'a> {
     /// Returns the time of the first fault.
     fn begin(&mut self, round: &Round) -> Instant {
         for (id, fault) in &round.voters {
-            fault.prepare(&mut self.site.quorum, *id);
+            fault.prepare(&mut self.cluster, *id);
         }
         let start = now();
         match round.broker {
-            Some((id, BrokerFault::Paused)) => self.site.broker(id).signal(Signal::STOP),
-            Some((id, BrokerFault::Killed)) => self.site.kill_broker(id),
+            Some((id, BrokerFault::Paused)) => self.cluster.pause(id),
+            Some((id, BrokerFault::Killed)) => self.cluster.kill(id),
             None => {}
         }
         for (id, fault) in &round.voters {
-            fault.begin(&mut self.site.quorum, *id);
+            fault.begin(&mut self.cluster, *id);
         }
         start
     }
 
     fn heal(&mut self, round: &Round) {
-        fault::heal(&mut self.site.quorum);
+        fault::heal(&mut self.cluster);
         match round.broker {
-            Some((id, BrokerFault::Paused)) => self.site.broker(id).signal(Signal::CONT),
-            Some((id, BrokerFault::Killed)) => self.site.spawn_broker(id),
+            Some((id, BrokerFault::Paused)) => self.cluster.go_on(id),
+            Some((id, BrokerFault::Killed)) => self.cluster.spawn(id),
             None => {}
         }
     }
 
     /// The running kraftd voters with their HTTP ports.
     fn http_ports(&self) -> Vec<(i32, u16)> {
-        let quorum = &self.site.quorum;
-        let ids = quorum.ids().into_iter();
-        let ids = ids.filter(|id| quorum.kind(*id) == Kind::Kraftd && quorum.is_running(*id));
-        let ports = ids.filter_map(|id| Some((id, quorum.member(id).http_port?)));
+        let cluster = &self.cluster;
+        let ids = cluster.controllers().into_iter();
+        let ids = ids.filter(|id| cluster.kind(*id) == Kind::Kraftd && cluster.is_started(*id));
+        let ports = ids.filter_map(|id| Some((id, cluster.node(id).http_port?)));
         ports.collect()
-    }
-
-    /// The command of kraftd for this cluster.
-    fn tool(&self, args: &[&str]) -> std::process::Command {
-        let quorum = &self.site.quorum;
-        let mut command = kraftd();
-        command.args(args).arg("--bootstrap-controller");
-        command.arg(quorum.controller_addresses());
-        if self.plan.protocol.is_some() {
-            command.arg("--command-config");
-            command.arg(quorum.path("admin.properties"));
-        }
-        command
     }
 
     /// `quorum` must report a voter that is out, and `can-stop` must refuse the nodes that are
@@ -216,11 +201,13 @@ impl<'a> Run<'a> {
         let broker = BROKERS.into_iter().find(|id| truth.needs(*id));
         let mut ports = self.http_ports();
         ports.retain(|(id, _)| !round.voters.contains(&(*id, fault::Fault::Paused)));
-        let mut describe = self.tool(&["quorum"]);
+        let mut describe = self.cluster.command(&["quorum"]);
         let (described, wrong): (Ended, Vec<Option<String>>) = thread::scope(|scope| {
             let mut calls = Vec::new();
             for node in voter.into_iter().chain(broker) {
-                let mut command = self.tool(&["can-stop", "--node", &node.to_string()]);
+                let mut command = self
+                    .cluster
+                    .command(&["can-stop", "--node", &node.to_string()]);
                 calls.push(scope.spawn(move || {
                     let Ended { code, out, .. } = run(&mut command);
                     (code == Some(0))
@@ -264,8 +251,8 @@ impl<'a> Run<'a> {
 
     /// Waits until writes and messages flow, and every answer is positive again.
     fn until_recovered(&mut self) {
-        self.site.quorum.until_caught_up();
-        self.site.until_progress();
+        self.cluster.until_caught_up();
+        self.cluster.until_progress();
         let (from, ports) = (now(), self.http_ports());
         let (voter, port) = ports[0];
         let mut problem = String::new();
@@ -286,7 +273,7 @@ impl<'a> Run<'a> {
                 problem = format!("{answer:?}");
                 return false;
             }
-            let described = run(&mut self.tool(&["quorum", "--timeout", "20s"]));
+            let described = run(&mut self.cluster.command(&["quorum", "--timeout", "20s"]));
             problem = format!("{described:?}");
             described.code == Some(0) && self.clients.history().first_write(from, None).is_some()
         });
@@ -300,16 +287,16 @@ impl<'a> Run<'a> {
     /// Every acknowledged message and write must be there, on the disk of each voter.
     fn finish(mut self) {
         self.place = format!("SEED={} end", self.seed);
-        self.totals.messages += self.site.expect_messages_kept().len();
+        self.totals.messages += self.cluster.expect_messages_kept().len();
         let mut history = std::mem::take(&mut *self.clients.history());
         self.totals.writes += history.writes.len();
-        let quorum = &mut self.site.quorum;
-        quorum.until_caught_up();
-        quorum.kill_all();
-        history.leaders.extend(quorum.leaders.clone());
+        let cluster = &mut self.cluster;
+        cluster.until_caught_up();
+        cluster.kill_controllers();
+        history.leaders.extend(cluster.leaders.clone());
         let mut found = shared_epochs(&history.leaders);
-        for id in quorum.ids() {
-            let dir = quorum.log_dir(id);
+        for id in cluster.controllers() {
+            let dir = cluster.log_dir(id);
             let ended = run(kraftd().arg("state").arg(dir).args(["configs", "--json"]));
             let state: Value = serde_json::from_str(&ended.out).unwrap_or_default();
             let groups = history.writes.iter().map(|it| &it.group);

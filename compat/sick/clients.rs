@@ -14,7 +14,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kraftd::keys::GROUP;
 
-use crate::harness::{Kind, Login, Quorum, call, connect, describe_quorum, now, until};
+use crate::harness::{Cluster, Kind, Login, call, connect, describe_quorum, now, until};
 
 /// Each write sets this key of a new group, which costs the brokers little.
 pub(super) const KEY: &str = "consumer.session.timeout.ms";
@@ -85,14 +85,14 @@ struct Target {
 }
 
 impl Clients {
-    pub(super) fn start(quorum: &Quorum) -> Self {
+    pub(super) fn start(cluster: &Cluster) -> Self {
         let history = Arc::default();
-        for voter in quorum.ids() {
-            let member = quorum.member(voter);
+        for voter in cluster.controllers() {
+            let member = cluster.node(voter);
             let target = Target {
                 voter,
                 port: member.view_port,
-                login: quorum.login(),
+                login: cluster.login(),
                 http: member.http_port.filter(|_| member.kind == Kind::Kraftd),
                 history: Arc::downgrade(&history),
             };
@@ -198,12 +198,12 @@ fn set(
 
 /// Adds 2 MB to the log, in batches of 50 kB. The metadata grows only by the first batch.
 #[track_caller]
-pub(super) fn write_backlog(quorum: &mut Quorum) {
+pub(super) fn write_backlog(cluster: &mut Cluster) {
     let groups = Vec::from_iter((0..10).map(|it| format!("{it:x<5000}")));
     for batch in 0..40 {
         until("a batch of the backlog", 2 * RESPONSE_TIMEOUT, || {
-            let leader = quorum.until_led(&[]).leader;
-            let stream = open(quorum.member(leader).view_port, quorum.login().as_ref());
+            let leader = cluster.leader();
+            let stream = open(cluster.node(leader).view_port, cluster.login().as_ref());
             stream
                 .is_some_and(|mut it| set(&mut it, groups.clone(), 50_000 + batch).unwrap_or(false))
         });

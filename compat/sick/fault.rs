@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::clients;
-use crate::harness::{Kind, Quorum};
+use crate::harness::{Cluster, Kind};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -64,50 +64,50 @@ impl Fault {
     }
 
     /// The part that needs a working quorum, before any fault of the round begins.
-    pub(super) fn prepare(self, quorum: &mut Quorum, id: i32) {
+    pub(super) fn prepare(self, cluster: &mut Cluster, id: i32) {
         if let Self::Behind { .. } = self {
-            quorum.pause(id);
-            clients::write_backlog(quorum);
+            cluster.pause(id);
+            clients::write_backlog(cluster);
         }
     }
 
-    pub(super) fn begin(self, quorum: &mut Quorum, id: i32) {
-        let network = quorum.network.clone();
+    pub(super) fn begin(self, cluster: &mut Cluster, id: i32) {
+        let network = cluster.network.clone();
         match self {
-            Self::SlowDisk { ms } => quorum.machine(id).slow_disk(ms),
-            Self::HungDisk => quorum.machine(id).hang_disk(),
+            Self::SlowDisk { ms } => cluster.machine(id).slow_disk(ms),
+            Self::HungDisk => cluster.machine(id).hang_disk(),
             Self::Delay { ms } => network.slow_down(id, Duration::from_millis(ms), None),
             Self::Rate { bytes_per_second } => {
                 network.slow_down(id, Duration::ZERO, Some(bytes_per_second));
             }
             Self::Behind { bytes_per_second } => {
-                Self::Rate { bytes_per_second }.begin(quorum, id);
-                quorum.go_on(id);
+                Self::Rate { bytes_per_second }.begin(cluster, id);
+                cluster.go_on(id);
             }
             Self::Mute => network.mute(id),
             Self::Deaf => network.deafen(id),
             Self::Cut => network.cut(id),
-            Self::Clock { seconds } => quorum.machine(id).step_clock(seconds),
-            Self::SlowResolver { ms } => quorum.machine(id).slow_resolver(ms),
-            Self::Paused => quorum.pause(id),
-            Self::Killed => quorum.kill(id),
-            Self::Stopped => quorum.stop(id),
+            Self::Clock { seconds } => cluster.machine(id).step_clock(seconds),
+            Self::SlowResolver { ms } => cluster.machine(id).slow_resolver(ms),
+            Self::Paused => cluster.pause(id),
+            Self::Killed => cluster.kill(id),
+            Self::Stopped => drop(cluster.stop(id)),
             Self::Restarted => {
-                quorum.kill(id);
-                quorum.spawn(id, quorum.kind(id));
+                cluster.kill(id);
+                cluster.spawn(id);
             }
         }
     }
 }
 
 /// Ends all faults of all voters.
-pub(super) fn heal(quorum: &mut Quorum) {
-    quorum.network.heal();
-    for id in quorum.ids() {
-        quorum.machine(id).heal();
-        match quorum.is_running(id) {
-            true => quorum.go_on(id),
-            false => quorum.spawn(id, quorum.kind(id)),
+pub(super) fn heal(cluster: &mut Cluster) {
+    cluster.network.heal();
+    for id in cluster.controllers() {
+        cluster.machine(id).heal();
+        match cluster.is_started(id) {
+            true => cluster.go_on(id),
+            false => cluster.spawn(id),
         }
     }
 }

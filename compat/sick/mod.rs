@@ -8,7 +8,7 @@ mod judge;
 mod plan;
 mod scenes;
 
-use crate::harness::{Quorum, within};
+use crate::harness::Cluster;
 
 /// A number from the environment.
 fn number(name: &str, default: u64) -> u64 {
@@ -19,9 +19,9 @@ fn number(name: &str, default: u64) -> u64 {
 }
 
 /// The voters, with the leader first.
-fn leader_first(quorum: &mut Quorum) -> Vec<i32> {
-    let leader = quorum.until_led(&[]).leader;
-    let mut ids = quorum.ids();
+fn leader_first(cluster: &mut Cluster) -> Vec<i32> {
+    let leader = cluster.leader();
+    let mut ids = cluster.controllers();
     let at = ids.iter().position(|id| *id == leader);
     ids.rotate_left(at.expect("a voter leads"));
     ids

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::clients::Clients;
 use super::fault::Fault;
-use super::{leader_first, number, within};
-use crate::harness::{Kind, Quorum, Voters, now};
+use super::{leader_first, number};
+use crate::harness::{Builder, Kind, Voters, now, within};
 use crate::quorum::JAVA;
 
 /// A scene without a write in this time has failed.
@@ -55,18 +55,18 @@ const SCENES: [Scene; 3] = [
 impl Scene {
     /// `None` without a write within [`LIMIT`].
     fn play(&self, kind: Kind) -> Option<Duration> {
-        let mut quorum = Quorum::new(Voters::Dynamic, &[kind; 3], &[]);
-        quorum.start_on_machines();
-        quorum.until_caught_up();
-        let clients = Clients::start(&quorum);
+        let builder = Builder::quorum(Voters::Dynamic, &[kind; 3]);
+        let mut cluster = builder.controllers_on_machines().launch(&[]);
+        cluster.until_caught_up();
+        let clients = Clients::start(&cluster);
         let await_writes = |count: usize| {
             let wanted = clients.history().writes.len() + count;
             within(LIMIT, || clients.history().writes.len() >= wanted)
         };
         assert!(await_writes(HEALTHY_WRITES), "a healthy quorum commits");
         for (at, fault) in self.before {
-            let id = quorum.ids()[*at];
-            fault.begin(&mut quorum, id);
+            let id = cluster.controllers()[*at];
+            fault.begin(&mut cluster, id);
         }
         if !await_writes(SICK_WRITES) {
             println!(
@@ -75,12 +75,12 @@ impl Scene {
             );
             return None;
         }
-        let voters = leader_first(&mut quorum);
+        let voters = leader_first(&mut cluster);
         for (at, fault) in self.faults {
-            fault.prepare(&mut quorum, voters[*at]);
+            fault.prepare(&mut cluster, voters[*at]);
         }
         for (at, fault) in self.faults {
-            fault.begin(&mut quorum, voters[*at]);
+            fault.begin(&mut cluster, voters[*at]);
         }
         let (start, not_by) = (now(), self.needs_new_leader.then_some(voters[0]));
         let mut time = None;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::files::ADMIN;
 use super::record::Record;
-use super::site::Site;
+use super::trial::Trial;
 use crate::harness::security::{GUEST, password};
 use crate::harness::within;
 
@@ -16,18 +16,23 @@ const APPLY_MAX: Duration = Duration::from_secs(8);
 const QUORUM_IS_CALM: &str = "kraftd quorum > report || { cat report; \
     [ \"$(grep -oE '^[a-z-]+: ' report | sort -u)\" = 'ghost-registration: ' ]; }";
 
-impl Site {
+impl Trial {
     /// Runs a job of the helper JVM at the brokers that serve.
     fn job(&mut self, job: &str, args: &[&str]) -> Result<Vec<String>, String> {
         let serving = self.serving();
-        let address = self.files.client_addresses(&serving);
-        let result = self.driver.try_job(&[&[job, &address], args].concat());
+        let address = self.cluster.addresses(&serving);
+        let result = self
+            .cluster
+            .driver
+            .try_job(&[&[job, &address], args].concat());
         result.map_err(|error| format!("{job} {} fails: {error}", args.join(" ")))
     }
 
     fn log_in(&mut self, user: &str) {
-        let file = self.files.broker_login(user);
-        self.driver.job(&["clients", &file.to_string_lossy()]);
+        let file = self.broker_login(user);
+        self.cluster
+            .driver
+            .job(&["clients", &file.to_string_lossy()]);
     }
 
     fn serving(&mut self) -> Vec<i32> {
@@ -118,7 +123,7 @@ impl Site {
 
     /// The folders that brokers have set aside.
     pub(super) fn strays(&self) -> Vec<String> {
-        let dirs = self.brokers.iter().map(|id| self.files.dir(*id));
+        let dirs = self.brokers.iter().map(|id| self.cluster.log_dir(*id));
         let entries = dirs.flat_map(|dir| fs::read_dir(dir).expect("a log directory"));
         let names = entries.map(|entry| entry.expect("an entry").file_name());
         let names = names.map(|name| name.to_string_lossy().into_owned());

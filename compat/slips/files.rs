@@ -1,15 +1,13 @@
-//! The addresses and the first files of a cluster. Clients log in with SCRAM, and all nodes have
+//! The nodes and the first files of a cluster. Clients log in with SCRAM, and all nodes have
 //! the authorizer.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use tempfile::TempDir;
-
-use crate::harness::security::password;
+use super::trial::{Trial, copy};
+use crate::harness::security::{GUEST, password};
 use crate::harness::stores::{Ca, Store};
-use crate::harness::{Voters, free_port};
+use crate::harness::{Builder, Cluster, Kind, Roles, Voters, release};
 
 /// The ids of brokers and combined nodes.
 pub(super) const BROKERS: [i32; 3] = [1, 2, 3];
@@ -37,28 +35,6 @@ const COMMON: [&str; 13] = [
     "message.max.bytes=2000000",
 ];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Roles {
-    Broker,
-    Controller,
-    Combined,
-}
-
-struct Ports {
-    client: u16,
-    controller: u16,
-    http: u16,
-}
-
-/// Dropping it removes all files.
-pub(super) struct Files {
-    pub(super) quorum: Voters,
-    /// With mutual TLS on the controller listener, and a key store for each machine.
-    has_tls: bool,
-    ports: BTreeMap<i32, Ports>,
-    dir: TempDir,
-}
-
 /// Each machine is a loopback address.
 fn host(id: i32) -> String {
     format!("127.0.0.{}", id % 10)
@@ -69,137 +45,75 @@ pub(super) fn write(path: &Path, lines: &[String]) {
     fs::write(path, lines.join("\n") + "\n").expect("a writable directory");
 }
 
-impl Files {
-    pub(super) fn new(quorum: Voters) -> Self {
-        let ports = |id| {
-            let [client, controller, http] = [(); 3].map(|()| free_port());
-            let ports = Ports {
-                client,
-                controller,
-                http,
-            };
-            (id, ports)
-        };
-        Self {
-            quorum,
-            has_tls: false,
-            ports: BROKERS.into_iter().chain(CONTROLLERS).map(ports).collect(),
-            dir: TempDir::with_prefix("kraftd-slips-").expect("a temporary directory"),
-        }
+/// All nodes that a procedure can have. The files list these voters.
+pub(super) fn nodes(quorum: Voters, roles: Roles, kind: Kind, voters: &[i32]) -> Cluster {
+    let mut cluster = Builder::new(quorum)
+        .nodes(roles, Kind::Java(release()), &BROKERS)
+        .nodes(Roles::Controller, kind, &CONTROLLERS)
+        .http()
+        .client_listener("CLIENT")
+        .lines(&COMMON)
+        .broker_lines(&[
+            "inter.broker.listener.name=CLIENT",
+            "sasl.enabled.mechanisms=SCRAM-SHA-512",
+            "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512",
+            &format!("listener.name.client.scram-sha-512.{}", jaas(ADMIN)),
+        ])
+        .build();
+    for id in BROKERS.into_iter().chain(CONTROLLERS) {
+        let node = cluster.node_mut(id);
+        (node.host, node.is_voter) = (host(id), voters.contains(&id));
+        node.listed = Some(voters.to_vec());
     }
+    cluster
+}
 
+impl Trial {
     /// Also adds a value that the files take from another file.
     pub(super) fn with_tls(mut self) -> Self {
-        let ca = Ca::new(self.dir.path(), "ca");
+        let ca = Ca::new(&self.cluster.path(""), "ca");
         ca.issue(ADMIN);
         for id in BROKERS {
             ca.issue_for(&format!("machine-{id}"), &host(id));
         }
-        write(&self.path("values"), &["lifetime=123456789".to_owned()]);
+        self.cluster.write("values", "lifetime=123456789\n");
         self.has_tls = true;
         self
     }
 
-    pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
-    pub(super) fn config(&self, id: i32) -> PathBuf {
-        self.path(&format!("machine/{id}/server.properties"))
-    }
-
     /// The file that the node had first, as a tool for configuration keeps it.
     pub(super) fn first_config(&self, id: i32) -> PathBuf {
-        self.path(&format!("first/{id}.properties"))
+        self.cluster.path(&format!("first/{id}.properties"))
     }
 
-    /// A node's only log directory.
-    pub(super) fn dir(&self, id: i32) -> PathBuf {
-        self.path(&format!("machine/{id}/data"))
-    }
-
-    pub(super) fn http_port(&self, id: i32) -> u16 {
-        self.ports[&id].http
-    }
-
-    pub(super) fn http_address(&self, id: i32) -> String {
-        format!("127.0.0.1:{}", self.http_port(id))
-    }
-
-    pub(super) fn client_addresses(&self, ids: &[i32]) -> String {
-        let address = |id: &i32| format!("{}:{}", host(*id), self.ports[id].client);
-        Vec::from_iter(ids.iter().map(address)).join(",")
-    }
-
-    pub(super) fn controller_addresses(&self, ids: &[i32]) -> String {
-        let address = |id: &i32| format!("{}:{}", host(*id), self.ports[id].controller);
-        Vec::from_iter(ids.iter().map(address)).join(",")
-    }
-
-    /// As `ID@HOST:PORT,...`.
-    pub(super) fn voters(&self, ids: &[i32]) -> String {
-        let voter = |id: &i32| format!("{id}@{}", self.controller_addresses(&[*id]));
-        Vec::from_iter(ids.iter().map(voter)).join(",")
-    }
-
-    /// "A minimal file" of docs/configuration.md, with HTTP, for any roles.
-    pub(super) fn minimal_lines(&self, id: i32, roles: Roles, voters: &[i32]) -> Vec<String> {
-        let client = format!("CLIENT://{}", self.client_addresses(&[id]));
-        let controller = format!("CONTROLLER://{}", self.controller_addresses(&[id]));
-        let (names, listeners) = match roles {
-            Roles::Broker => ("broker", client),
-            Roles::Controller => ("controller", controller),
-            Roles::Combined => ("broker,controller", format!("{client},{controller}")),
-        };
-        let quorum = match self.quorum {
-            Voters::Static => format!("voters={}", self.voters(voters)),
-            Voters::Dynamic => format!("bootstrap.servers={}", self.controller_addresses(voters)),
-        };
-        let mut lines = vec![
-            format!("process.roles={names}"),
-            format!("node.id={id}"),
-            "controller.listener.names=CONTROLLER".to_owned(),
-            format!("listeners={listeners}"),
-            format!("controller.quorum.{quorum}"),
-            format!("log.dirs={}", self.dir(id).display()),
-        ];
-        if roles == Roles::Controller {
-            lines.push(format!("kraftd.http.listener={}", self.http_address(id)));
-        }
-        lines
-    }
-
-    /// Writes a node's complete file.
-    pub(super) fn write_config(&self, id: i32, roles: Roles, voters: &[i32]) {
-        let mut lines = self.minimal_lines(id, roles, voters);
-        lines.extend(COMMON.map(String::from));
+    /// Writes a node's first file, and formats its directory.
+    pub(super) fn set_up(&mut self, id: i32) {
         let (protocol, nodes) = match self.has_tls {
             true => ("SSL", "User:machine"),
             false => ("PLAINTEXT", "User:ANONYMOUS"),
         };
-        lines.extend([
+        let mut lines = vec![
             format!("listener.security.protocol.map=CONTROLLER:{protocol},CLIENT:SASL_PLAINTEXT"),
             format!("super.users={nodes};User:{ADMIN}"),
-        ]);
-        if roles != Roles::Controller {
-            let login = jaas(ADMIN);
-            lines.extend([
-                "inter.broker.listener.name=CLIENT".to_owned(),
-                "sasl.enabled.mechanisms=SCRAM-SHA-512".to_owned(),
-                "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512".to_owned(),
-                format!("listener.name.client.scram-sha-512.{login}"),
-            ]);
-        }
+        ];
         if self.has_tls {
             lines.extend(self.tls_lines(id));
         }
-        write(&self.config(id), &lines);
-        write(&self.first_config(id), &lines);
+        self.cluster.node_mut(id).lines = lines;
+        let [admin, guest] = [ADMIN, GUEST].map(|user| {
+            let password = password(user);
+            format!("--add-scram=SCRAM-SHA-512=[name={user},password={password}]")
+        });
+        match self.voters.contains(&id) {
+            true => self.cluster.format(id, &[&admin, &guest]),
+            false => self.cluster.format(id, &[]),
+        }
+        copy(&self.cluster.config_path(id), &self.first_config(id));
     }
 
     /// The line whose value comes from another file.
     pub(super) fn reference(&self) -> String {
-        let values = self.path("values");
+        let values = self.cluster.path("values");
         let key = "delegation.token.max.lifetime.ms";
         format!("{key}=${{file:{}:lifetime}}", values.display())
     }
@@ -222,7 +136,10 @@ impl Files {
     }
 
     fn store_lines(&self, name: &str) -> Vec<String> {
-        Store::Pem.lines(&self.path(&format!("{name}.pem")), &self.path("ca.pem"))
+        Store::Pem.lines(
+            &self.cluster.path(&format!("{name}.pem")),
+            &self.cluster.path("ca.pem"),
+        )
     }
 
     /// Writes a user's client file for the brokers.
@@ -232,7 +149,7 @@ impl Files {
             "sasl.mechanism=SCRAM-SHA-512".to_owned(),
             jaas(user),
         ];
-        let path = self.path(&format!("logins/{user}.properties"));
+        let path = self.cluster.path(&format!("logins/{user}.properties"));
         write(&path, &lines);
         path
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::files::{ADMIN, write};
+use super::files::{ADMIN, CONTROLLERS, write};
 use super::record::Answer;
-use super::site::Site;
+use super::trial::Trial;
 pub(super) use crate::harness::{Block, block};
 use crate::harness::{CLUSTER_ID, Timeout, run, shell, tool_script};
 
@@ -15,27 +15,31 @@ const SETTLE_MAX: Duration = Duration::from_secs(15);
 
 const SAVE_PROFILE: Block = block("first-look.md", "Save a profile", 0);
 
-impl Site {
+impl Trial {
     /// Runs a block on a node, with more variables than those of the guide's first page.
     pub(super) fn step(&mut self, block: Block, id: i32, more: &[(&str, &str)]) -> Answer {
         self.command(&block.text(), id, more)
     }
 
     pub(super) fn command(&mut self, script: &str, id: i32, more: &[(&str, &str)]) -> Answer {
-        let files = &self.files;
-        let controller_login = files.path("logins/controllers.properties");
-        write(&controller_login, &files.controller_login_lines());
-        let mut shell = shell(&files.path(""), tool_script);
+        let cluster = &self.cluster;
+        let controller_login = cluster.path("logins/controllers.properties");
+        write(&controller_login, &self.controller_login_lines());
+        let mut shell = shell(&cluster.path(""), tool_script);
         shell
             .args([LIMITED, script])
-            .env("KRAFTD_PROFILES", files.path("profiles"))
-            .env("CONTROLLERS", files.controller_addresses(&self.voters))
-            .env("BROKER", files.client_addresses(&self.brokers))
+            .env("KRAFTD_PROFILES", cluster.path("profiles"))
+            .env("CONTROLLERS", cluster.quorum_addresses(&self.voters))
+            .env("BROKER", cluster.addresses(&self.brokers))
             .env("CONTROLLER_LOGIN", controller_login)
-            .env("BROKER_LOGIN", files.broker_login(ADMIN))
-            .env("CONFIG", files.config(id))
-            .env("DIR", files.dir(id))
-            .env("HTTP", files.http_address(id))
+            .env("BROKER_LOGIN", self.broker_login(ADMIN))
+            .env("CONFIG", cluster.config_path(id))
+            .env("DIR", cluster.log_dir(id))
+            .envs(
+                CONTROLLERS
+                    .contains(&id)
+                    .then(|| ("HTTP", cluster.http_address(id))),
+            )
             .env("CLUSTER_ID", CLUSTER_ID)
             .env("ID", id.to_string())
             .envs(more.iter().copied());
@@ -61,6 +65,6 @@ impl Site {
     /// The block ends with `kraftd status`, whose verdict does not matter here.
     pub(super) fn save_profile(&mut self) {
         let (Ok(text) | Err(text)) = self.step(SAVE_PROFILE, self.voters[0], &[]);
-        assert!(self.files.path("profiles").exists(), "{text}");
+        assert!(self.cluster.path("profiles").exists(), "{text}");
     }
 }

@@ -14,15 +14,15 @@ mod record;
 mod recovery;
 mod secured;
 mod short_stop;
-mod site;
 mod switch;
+mod trial;
 mod voters;
 
 use std::sync::Mutex;
 use std::{env, thread};
 
 use self::record::Outcome::{self, Cured, Harmless, Refused};
-use self::site::Site;
+use self::trial::Trial;
 use crate::harness::Voters::{Dynamic, Static};
 use crate::harness::{now, release};
 
@@ -32,7 +32,7 @@ const JOBS: usize = 3;
 struct Slip {
     name: &'static str,
     expected: Outcome,
-    play: fn() -> Site,
+    play: fn() -> Trial,
 }
 
 #[rustfmt::skip]

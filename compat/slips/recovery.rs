@@ -5,7 +5,7 @@ use std::fs;
 use super::files::METADATA;
 use super::guide::{Block, block};
 use super::record::Answer;
-use super::site::{Site, copy};
+use super::trial::{Trial, copy};
 
 const COMPARE: Block = block("emergencies.md", "Lost majority", 0);
 const RECOVER: Block = block("emergencies.md", "Lost majority", 1);
@@ -23,43 +23,43 @@ pub(super) struct Recovery {
 impl Recovery {
     /// The cure for a quorum that runs with too little metadata: all steps with the directory of
     /// `source`, and then "Stray partitions".
-    pub(super) fn cure(site: &mut Site, source: i32) {
+    pub(super) fn cure(trial: &mut Trial, source: i32) {
         let recovery = Self {
             source,
             other: source,
             folder: "cure",
         };
-        let (brokers, voters) = (site.brokers.clone(), site.voters.clone());
-        site.stop(&brokers);
-        site.stop(&voters);
-        recovery.write(site).expect("new directories");
+        let (brokers, voters) = (trial.brokers.clone(), trial.voters.clone());
+        trial.stop(&brokers);
+        trial.stop(&voters);
+        recovery.write(trial).expect("new directories");
         for id in voters {
-            let answer = recovery.apply(site, &[id]);
-            if site.refuses(&answer, "--accept-loss") {
+            let answer = recovery.apply(trial, &[id]);
+            if trial.refuses(&answer, "--accept-loss") {
                 let accept = r#"kraftd apply "cure/node-$ID" "$CONFIG" --accept-loss"#;
-                site.command(accept, id, &[]).expect("a stopped voter");
+                trial.command(accept, id, &[]).expect("a stopped voter");
             }
         }
-        if !site.strays().is_empty() {
-            brokers.into_iter().for_each(|id| restore_strays(site, id));
+        if !trial.strays().is_empty() {
+            brokers.into_iter().for_each(|id| restore_strays(trial, id));
         }
-        start(site);
+        start(trial);
     }
 
-    fn step(self, site: &mut Site, block: Block) -> Answer {
-        let [source, other] = [self.source, self.other].map(|id| site.files.dir(id));
+    fn step(self, trial: &mut Trial, block: Block) -> Answer {
+        let [source, other] = [self.source, self.other].map(|id| trial.cluster.log_dir(id));
         let variables = [
             ("SOURCE", &*source.to_string_lossy()),
             ("OTHER", &other.to_string_lossy()),
-            ("VOTERS", &site.files.voters(&site.voters)),
+            ("VOTERS", &trial.cluster.voter_list(&trial.voters)),
             ("NEW", self.folder),
         ];
-        site.step(block, self.source, &variables)
+        trial.step(block, self.source, &variables)
     }
 
     /// Step 2: takes the other copy as the source if the report says that it is newer.
-    pub(super) fn compare(mut self, site: &mut Site) -> Self {
-        let report = self.step(site, COMPARE).expect("a report");
+    pub(super) fn compare(mut self, trial: &mut Trial) -> Self {
+        let report = self.step(trial, COMPARE).expect("a report");
         if report.contains("is newer") {
             (self.source, self.other) = (self.other, self.source);
         }
@@ -67,38 +67,38 @@ impl Recovery {
     }
 
     /// Step 3.
-    pub(super) fn write(self, site: &mut Site) -> Answer {
-        self.step(site, RECOVER)
+    pub(super) fn write(self, trial: &mut Trial) -> Answer {
+        self.step(trial, RECOVER)
     }
 
     /// Step 5, until a voter refuses.
-    pub(super) fn apply(self, site: &mut Site, ids: &[i32]) -> Answer {
+    pub(super) fn apply(self, trial: &mut Trial, ids: &[i32]) -> Answer {
         // `NEW` itself is the folder of a single voter. The operator gives it the block's path.
-        let folder = site.files.path(self.folder);
-        if let [id] = site.voters[..]
+        let folder = trial.cluster.path(self.folder);
+        if let [id] = trial.voters[..]
             && folder.join("meta.properties").exists()
         {
-            let moved = site.files.path("single");
+            let moved = trial.cluster.path("single");
             fs::rename(&folder, &moved).expect("a folder");
             copy(&moved, &folder.join(format!("node-{id}")));
         }
-        let apply = |id: &i32| site.step(APPLY, *id, &[("NEW", self.folder)]);
+        let apply = |id: &i32| trial.step(APPLY, *id, &[("NEW", self.folder)]);
         ids.iter().map(apply).collect()
     }
 }
 
-fn restore_strays(site: &mut Site, broker: i32) {
+fn restore_strays(trial: &mut Trial, broker: i32) {
     let away = format!(r#"mv "$DIR/{METADATA}" "wrong-$ID""#);
-    site.command(&away, broker, &[]).expect("a metadata log");
-    let strays = site.files.dir(broker).join("*-stray");
-    let answer = site.step(COPY_BACK, broker, &[("STRAYS", &strays.to_string_lossy())]);
+    trial.command(&away, broker, &[]).expect("a metadata log");
+    let strays = trial.cluster.log_dir(broker).join("*-stray");
+    let answer = trial.step(COPY_BACK, broker, &[("STRAYS", &strays.to_string_lossy())]);
     assert_eq!(answer.as_deref(), Ok(""), "the loop skips no folder");
 }
 
 /// Step 6, for the nodes that do not run. The final check reports a node that does not serve.
-pub(super) fn start(site: &mut Site) {
-    for mut ids in [site.voters.clone(), site.brokers.clone()] {
-        ids.retain(|id| !site.runs(*id));
-        drop(site.start(&ids));
+pub(super) fn start(trial: &mut Trial) {
+    for mut ids in [trial.voters.clone(), trial.brokers.clone()] {
+        ids.retain(|id| !trial.cluster.runs(*id));
+        drop(trial.start(&ids));
     }
 }

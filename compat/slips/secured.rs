@@ -5,10 +5,10 @@ use std::fs;
 
 use kraftd::keys::{self, Reader};
 
-use super::files::{BROKERS, CONTROLLERS, Files, write};
+use super::files::{BROKERS, CONTROLLERS, write};
 use super::short_stop::Move;
-use super::site::Site;
 use super::switch::{PROTECTIONS, create_login, grant};
+use super::trial::Trial;
 use crate::harness::{OLDEST, Voters, release};
 
 /// Ids, addresses and directories, which a move must change.
@@ -44,24 +44,30 @@ const OTHER_IN_OLDEST: [&str; 5] = [
 type Settings = BTreeMap<String, String>;
 
 /// The effective settings that each voter's controller reads, in the order of the machines.
-fn settings(site: &mut Site) -> Vec<Settings> {
-    let addresses = site.files.controller_addresses(&site.voters);
-    let mut lines = site.files.controller_login_lines();
+fn settings(trial: &mut Trial) -> Vec<Settings> {
+    let addresses = trial.cluster.quorum_addresses(&trial.voters);
+    let mut lines = trial.controller_login_lines();
     lines.push(format!("bootstrap.controllers={addresses}"));
-    let file = site.files.path("logins/settings.properties");
+    let file = trial.cluster.path("logins/settings.properties");
     write(&file, &lines);
-    site.driver.job(&["clients", &file.to_string_lossy()]);
+    trial
+        .cluster
+        .driver
+        .job(&["clients", &file.to_string_lossy()]);
     let is_compared = |name: &str| {
         let is_read = keys::find_prefixed(name).is_some_and(|key| key.reader != Reader::Brokers);
         is_read && !OWN.contains(&name) && !name.starts_with("kraftd.")
     };
     let of_voter = |id: &i32| {
-        let lines = site.driver.job(&["settings", &addresses, &id.to_string()]);
+        let lines = trial
+            .cluster
+            .driver
+            .job(&["settings", &addresses, &id.to_string()]);
         let pairs = lines.iter().filter_map(|line| line.split_once('='));
         let pairs = pairs.filter(|(name, _)| is_compared(name));
         Settings::from_iter(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())))
     };
-    site.voters.iter().map(of_voter).collect()
+    trial.voters.iter().map(of_voter).collect()
 }
 
 /// The settings of `before` that have another value in `after`.
@@ -81,31 +87,33 @@ fn changes(before: &[Settings], after: &[Settings]) -> Vec<String> {
     changes
 }
 
-pub(super) fn there_and_back(quorum: Voters) -> Site {
-    let mut site = Site::combined(3, Files::new(quorum).with_tls());
-    let before = settings(&mut site);
+pub(super) fn there_and_back(quorum: Voters) -> Trial {
+    let mut trial = Trial::combined(3, quorum).with_tls().launch();
+    let before = settings(&mut trial);
     assert_eq!(before[2]["delegation.token.max.lifetime.ms"], "123456789");
     let store = &before[2]["listener.name.controller.ssl.keystore.location"];
     assert!(store.ends_with("machine-3.pem"), "{store}");
 
-    site.save_profile();
-    let login = create_login(&mut site);
-    Move::out_with(&mut site, 3, &login).finish(&mut site);
-    site.save_profile();
-    drop(grant(&mut site, |site| site.settled("kraftd protections")));
-    let answer = site.step(PROTECTIONS, CONTROLLERS[0], &[]);
+    trial.save_profile();
+    let login = create_login(&mut trial);
+    Move::out_with(&mut trial, 3, &login).finish(&mut trial);
+    trial.save_profile();
+    drop(grant(&mut trial, |trial| {
+        trial.settled("kraftd protections")
+    }));
+    let answer = trial.step(PROTECTIONS, CONTROLLERS[0], &[]);
     answer.expect("all protections");
-    let moved = changes(&before, &settings(&mut site));
-    assert!(!site.is_harmed(), "{:?}", site.record.passing_harms);
-    site.work();
+    let moved = changes(&before, &settings(&mut trial));
+    assert!(!trial.is_harmed(), "{:?}", trial.record.passing_harms);
+    trial.work();
 
-    Move::back(&mut site).finish(&mut site);
-    let returned = settings(&mut site);
+    Move::back(&mut trial).finish(&mut trial);
+    let returned = settings(&mut trial);
     assert_eq!(moved, [""; 0]);
     assert_eq!(returned, before);
     for id in BROKERS.into_iter().chain(CONTROLLERS) {
-        let text = fs::read_to_string(site.files.config(id)).expect("a file");
-        assert!(text.contains(&site.files.reference()), "{text}");
+        let text = fs::read_to_string(trial.cluster.config_path(id)).expect("a file");
+        assert!(text.contains(&trial.reference()), "{text}");
     }
-    site
+    trial
 }

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use super::site::Site;
 use super::steps::Step::{self, *};
 use super::terms::{A, ALL, B, C, TIMEOUT};
-use crate::harness::{Driver, Ended, Kind, kraftd, now, release, run, until};
+use super::twin::Twin;
+use crate::harness::{Driver, Kind, now, release, until};
 
 const TOPIC: &str = "orders";
 const SETTINGS: &[&str] = &[
@@ -31,23 +31,23 @@ enum Fencing {
 
 #[test]
 fn unclean_election_loses_the_writes_after_an_early_fencing() {
-    let site = start(Kind::Kraftd, &[EARLY_FENCING]);
-    assert!(lost_messages(site, Fencing::Early, EARLY_FENCING) > 0);
+    let twin = start(Kind::Kraftd, &[EARLY_FENCING]);
+    assert!(lost_messages(twin, Fencing::Early, EARLY_FENCING) > 0);
 }
 
 #[test]
 fn advised_default_prevents_the_loss() {
-    let mut site = start(Kind::Kraftd, &[]);
-    let is_advised = |site: &Site| command(site, &["status", "--json"]).out.contains(KEY);
-    site.run("alter", &["BROKER", "", EARLY_FENCING]);
-    assert!(is_advised(&site));
-    site.run("alter", &["BROKER", "", KEY]);
-    assert!(!is_advised(&site));
+    let mut twin = start(Kind::Kraftd, &[]);
+    let is_advised = |twin: &Twin| twin.kraftd(&["status", "--json"]).out.contains(KEY);
+    twin.run("alter", &["BROKER", "", EARLY_FENCING]);
+    assert!(is_advised(&twin));
+    twin.run("alter", &["BROKER", "", KEY]);
+    assert!(!is_advised(&twin));
     until("`protections` names the topic", TIMEOUT, || {
-        let table = command(&site, &["protections"]);
+        let table = twin.kraftd(&["protections"]);
         table.code == Some(0) && table.out.contains(TOPIC)
     });
-    assert_eq!(lost_messages(site, Fencing::Late, "defaults"), 0);
+    assert_eq!(lost_messages(twin, Fencing::Late, "defaults"), 0);
 }
 
 #[test]
@@ -60,22 +60,15 @@ fn java_loses_them_only_with_a_short_session() {
     assert!(lost_messages(start(java, SHORT_SESSION), Fencing::Early, SHORT_SESSION[0]) > 0);
 }
 
-fn play(site: &mut Site, steps: &[Step]) {
-    steps.iter().for_each(|step| step.play(site));
+fn play(twin: &mut Twin, steps: &[Step]) {
+    steps.iter().for_each(|step| step.play(twin));
 }
 
-fn start(kind: Kind, lines: &[&'static str]) -> Site {
+fn start(kind: Kind, lines: &[&'static str]) -> Twin {
     println!();
-    let mut site = Site::start(kind, 1, release(), lines);
-    play(&mut site, &[Start(ALL), Create(TOPIC, ALL, SETTINGS)]);
-    site
-}
-
-fn command(site: &Site, words: &[&str]) -> Ended {
-    let address = site.quorum.controller_addresses();
-    run(kraftd()
-        .args(words)
-        .args(["--bootstrap-controller", &address]))
+    let mut twin = Twin::launch(kind, 1, release(), lines);
+    play(&mut twin, &[Start(ALL), Create(TOPIC, ALL, SETTINGS)]);
+    twin
 }
 
 /// The number in a line that begins with `PARTITION OFFSET NUMBER`.
@@ -92,38 +85,38 @@ fn newly_acknowledged(producer: &mut Driver) -> Vec<String> {
 }
 
 /// No disk loses anything, and all brokers return.
-fn lost_messages(mut site: Site, fencing: Fencing, label: &str) -> usize {
+fn lost_messages(mut twin: Twin, fencing: Fencing, label: &str) -> usize {
     let (mut producer, mut acknowledged) = (Driver::start(), BTreeSet::new());
-    producer.job(&["numbered", &site.addresses(), TOPIC, "1", PAUSE_MS]);
+    producer.job(&["numbered", &twin.servers(), TOPIC, "1", PAUSE_MS]);
     until("the producer writes", TIMEOUT, || {
         acknowledged.extend(newly_acknowledged(&mut producer));
         acknowledged.len() >= 100
     });
-    play(&mut site, &[InSync, Crash(A)]);
+    play(&mut twin, &[InSync, Crash(A)]);
     let crashed = now();
     acknowledged.extend(newly_acknowledged(&mut producer));
     let before = acknowledged.len();
-    Seconds(3).play(&mut site);
+    Seconds(3).play(&mut twin);
     // A busy machine needs longer, so the result names the real gap.
     until("the next leader takes writes", TIMEOUT, || {
         acknowledged.extend(newly_acknowledged(&mut producer));
         fencing == Fencing::Late || acknowledged.len() > before + 20
     });
     let gap = crashed.elapsed();
-    play(&mut site, &[Crash(B), Seconds(3), Crash(C)]);
+    play(&mut twin, &[Crash(B), Seconds(3), Crash(C)]);
     until("the partition is offline", TIMEOUT, || {
-        command(&site, &["elect"]).code == Some(2)
+        twin.kraftd(&["elect"]).code == Some(2)
     });
     acknowledged.extend(newly_acknowledged(&mut producer));
     drop(producer);
-    play(&mut site, &[Start(&[A]), InSync, Start(&[B, C]), InSync]);
+    play(&mut twin, &[Start(&[A]), InSync, Start(&[B, C]), InSync]);
     // Once this write is committed, the high watermark covers all older messages.
     // Its four bytes read as a number.
-    site.run("send", &[TOPIC, "last"]);
-    let read = site.run("numbered-read", &[TOPIC, "1"]);
+    twin.run("send", &[TOPIC, "last"]);
+    let read = twin.run("numbered-read", &[TOPIC, "1"]);
     let read = BTreeSet::from_iter(read.iter().map(|line| number(line)));
     let (lost, all) = (acknowledged.difference(&read).count(), acknowledged.len());
-    site.print(&format!(
+    twin.print(&format!(
         "{label}, second crash after {gap:.1?}: {lost} of {all} acknowledged messages are lost"
     ));
     lost

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::terms::{NEWEST, TIMEOUT, TWINS};
-use crate::harness::{Driver, Kind, Quorum, Voters, now, until};
+use crate::harness::{BROKER, Builder, Driver, Kind, Voters, now, until};
 use crate::platforms::strimzi;
 
 const ROUNDS: usize = 5;
@@ -14,24 +14,23 @@ fn admin_clients_that_start_during_an_election_get_an_answer() {
     println!();
     let mut driver = Driver::start_on(NEWEST, "");
     for kind in TWINS {
-        let mut quorum = Quorum::new(Voters::Static, &[kind; 3], &[]);
-        quorum.start_all(&[]);
-        let job = ["new-admins", &quorum.controller_addresses(), CLIENTS];
+        let mut cluster = Builder::quorum(Voters::Static, &[kind; 3]).launch(&[]);
+        let job = ["new-admins", &cluster.controller_addresses(), CLIENTS];
         // Loads the classes.
         driver.job(&job);
         let mut outcomes: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         for _ in 0..ROUNDS {
-            quorum.until_caught_up();
-            let leader = quorum.until_led(&[]).leader;
+            cluster.until_caught_up();
+            let leader = cluster.leader();
             driver.begin(&job);
             driver.next_line().expect("clients have started");
-            quorum.stop(leader);
+            cluster.stop(leader);
             for line in driver.finish().expect("outcomes") {
                 let (ms, outcome) = line.split_once(' ').expect("two words");
                 let times = outcomes.entry(outcome.to_owned()).or_default();
                 times.push(ms.parse().expect("a number"));
             }
-            quorum.start(leader);
+            cluster.start(leader);
         }
         for (outcome, times) in &mut outcomes {
             times.sort_unstable();
@@ -46,20 +45,14 @@ fn admin_clients_that_start_during_an_election_get_an_answer() {
 #[test]
 fn broker_leaves_a_leader_before_the_address_of_its_pod_vanishes() {
     println!();
-    // Kafka's defaults, in place of the short ones of the harness.
-    let lines = [
-        "controller.socket.timeout.ms=30000",
-        "socket.connection.setup.timeout.ms=10000",
-    ];
     for kind in TWINS {
-        let mut quorum = strimzi(&[kind; 3]);
-        quorum.start_all(&[]);
-        quorum.start_broker_with(NEWEST, &lines);
-        quorum.until_caught_up();
-        let (old, start) = (quorum.until_led(&[]).leader, now());
-        quorum.stop(old);
-        quorum.network.cut(old);
-        let broker = quorum.broker.as_ref().expect("started");
+        let builder = strimzi(&[kind; 3]).brokers(NEWEST, &[BROKER]);
+        let mut cluster = builder.default_timeouts().launch(&[]);
+        cluster.until_caught_up();
+        let (old, start) = (cluster.leader(), now());
+        cluster.stop(old);
+        cluster.network.cut(old);
+        let broker = &cluster[BROKER];
         until("the heartbeats go to the new leader", TIMEOUT, || {
             let found = broker.lines_with("Recorded new KRaft controller");
             found

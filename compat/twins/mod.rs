@@ -9,22 +9,22 @@ mod differences;
 mod elections;
 mod everyday;
 mod job;
-mod site;
 mod steps;
 mod terms;
+mod twin;
 
-use self::site::Site;
 use self::steps::Step;
 use self::terms::{Outcome, SESSION, TWINS};
+use self::twin::Twin;
 use crate::harness::Release;
 
 /// Plays a scene under both controllers. The brokers and `metadata.version` begin at `release`.
 fn play(voters: usize, release: Release, steps: &[Step]) -> [Outcome; 2] {
     println!();
     let [java, own] = TWINS.map(|kind| {
-        let mut site = Site::start(kind, voters, release, &[]);
-        steps.iter().for_each(|step| step.play(&mut site));
-        site.finish()
+        let mut twin = Twin::launch(kind, voters, release, &[]);
+        steps.iter().for_each(|step| step.play(&mut twin));
+        twin.finish()
     });
     for waits in java.waits.iter().zip(&own.waits) {
         if let (Some(java), Some(own)) = waits {

@@ -8,8 +8,8 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::job::{Job, PARTITIONS, TOPICS};
-use super::site::{Site, minor};
 use super::terms::{Fate, NEWEST, TIMEOUT};
+use super::twin::{Twin, minor};
 use crate::brokers::segments;
 use crate::harness::{Kind, hold, until};
 
@@ -73,7 +73,7 @@ pub(super) enum Step {
     RemoveLeader,
     /// Waits for the fencing.
     Fenced(i32),
-    /// See [`Site::until_in_sync`].
+    /// See [`Twin::until_in_sync`].
     InSync,
     /// The fate of a topic under Java's controller and under kraftd.
     Expect(&'static str, [Fate; 2]),
@@ -84,21 +84,21 @@ pub(super) enum Step {
 }
 
 impl Step {
-    pub(super) fn play(self, site: &mut Site) {
-        let disk = |id| site.quorum.broker_dir(id);
+    pub(super) fn play(self, twin: &mut Twin) {
+        let disk = |id| twin.log_dir(id);
         let folder = |id, topic| disk(id).join(format!("{topic}-0"));
         match self {
-            Self::Start(ids) => site.start_brokers(ids),
-            Self::StartLoading(ids) => site.start_loading(ids),
-            Self::FinishLoading(ids) => site.finish_loading(ids),
+            Self::Start(ids) => twin.launch_nodes(ids),
+            Self::StartLoading(ids) => twin.start_loading(ids),
+            Self::FinishLoading(ids) => twin.finish_loading(ids),
             Self::Trim(id, topic) => trim(&folder(id, topic)),
-            Self::Purge(topic) => purge(site, topic),
+            Self::Purge(topic) => purge(twin, topic),
             Self::ForgetStop(id) => {
                 fs::remove_file(disk(id).join(".kafka_cleanshutdown")).expect("a clean stop")
             }
-            Self::Stop(id) => drop(site.retire(id).stop()),
-            Self::Crash(id) => site.retire(id).kill(),
-            Self::Silence(id) => site.retire(id).signal(Signal::STOP),
+            Self::Stop(id) => drop(twin.retire(id).stop()),
+            Self::Crash(id) => twin.retire(id).kill(),
+            Self::Silence(id) => twin.retire(id).signal(Signal::STOP),
             Self::EmptyDisk(id) => fs::remove_dir_all(disk(id)).expect("a disk"),
             Self::CopyDisk(id) => {
                 fs::remove_file(disk(id).join("meta.properties")).expect("a disk")
@@ -108,57 +108,56 @@ impl Step {
             Self::AddTail(id, topic, count) => segments::add_tail(&folder(id, topic), count),
             Self::Seconds(seconds) => hold(Duration::from_secs(seconds)),
             Self::Create(topic, ids, settings) => {
-                create(site, topic, &replicas(ids, 0), settings);
-                site.written.insert(topic, Vec::new());
+                create(twin, topic, &replicas(ids, 0), settings);
+                twin.written.insert(topic, Vec::new());
             }
-            Self::Write => site.written.clone().keys().for_each(|it| write(site, it)),
-            Self::WriteTo(topic) => write(site, topic),
+            Self::Write => twin.written.clone().keys().for_each(|it| write(twin, it)),
+            Self::WriteTo(topic) => write(twin, topic),
             Self::CreateJob(ids) => {
                 let lists = Vec::from_iter((0..PARTITIONS).map(|it| replicas(ids, it)));
                 for topic in TOPICS {
-                    create(site, topic, &lists.join(";"), &["min.insync.replicas=2"]);
+                    create(twin, topic, &lists.join(";"), &["min.insync.replicas=2"]);
                 }
             }
-            Self::StartJob => {
-                site.job = Some(Job::start(site.addresses(), &site.quorum.path("job")))
-            }
-            Self::EndJob => site.job = None,
-            Self::Reassign(ids) => reassign(site, ids),
-            Self::ElectUnclean => elect(site, "--all-topic-partitions"),
-            Self::ElectUncleanOf(topic) => elect(site, &format!("--topic {topic} --partition 0")),
+            Self::StartJob => twin.job = Some(Job::start(twin.servers(), &twin.path("job"))),
+            Self::EndJob => twin.job = None,
+            Self::Reassign(ids) => reassign(twin, ids),
+            Self::ElectUnclean => elect(twin, "--all-topic-partitions"),
+            Self::ElectUncleanOf(topic) => elect(twin, &format!("--topic {topic} --partition 0")),
             Self::Trust(id) => {
                 let setting = format!("kraftd.trusted.disk.brokers={id}");
-                site.run("alter", &["BROKER", "", &setting]);
+                twin.run("alter", &["BROKER", "", &setting]);
             }
-            Self::OptOut(obstacle) => site.opt_out(obstacle),
-            Self::InstallNewest => site.release = NEWEST,
-            Self::UpgradeFeatures => upgrade_features(site),
-            Self::CrashLeader => crash_leader(site),
-            Self::AddVoter => add_voter(site),
-            Self::RemoveLeader => remove_leader(site),
+            Self::OptOut(obstacle) => twin.opt_out(obstacle),
+            Self::InstallNewest => {
+                for id in twin.brokers() {
+                    twin.node_mut(id).kind = Kind::Java(NEWEST);
+                }
+            }
+            Self::UpgradeFeatures => upgrade_features(twin),
+            Self::CrashLeader => crash_leader(twin),
+            Self::AddVoter => add_voter(twin),
+            Self::RemoveLeader => remove_leader(twin),
             Self::Fenced(id) => until("the broker is fenced", TIMEOUT, || {
-                let views = site.views();
+                let views = twin.views();
                 views.is_some_and(|it| it[0].brokers.iter().all(|it| it.node_id.0 != id))
             }),
-            Self::InSync => site.until_in_sync(None),
+            Self::InSync => twin.until_in_sync(None),
             Self::Expect(topic, fates) => {
-                site.expect(topic, fates[usize::from(site.kind == Kind::Kraftd)])
+                twin.expect(topic, fates[usize::from(twin.kind == Kind::Kraftd)])
             }
-            Self::Count(topic) => site.count(topic),
+            Self::Count(topic) => twin.count(topic),
             Self::ExactlyOnce => {
-                let report = site.job.as_mut().expect("started").expect_exactly_once();
-                site.print(&report);
+                let report = twin.job.as_mut().expect("started").expect_exactly_once();
+                twin.print(&report);
             }
         }
     }
 }
 
-fn crash_leader(site: &mut Site) {
-    site.quorum.until_caught_up();
-    let leader = site.quorum.until_led(&[]).leader;
-    site.quorum.kill(leader);
-    site.quorum.until_led(&[leader]);
-    site.quorum.start(leader);
+fn crash_leader(twin: &mut Twin) {
+    twin.until_caught_up();
+    twin.fail_over();
 }
 
 /// Each broker in turn is the first replica.
@@ -167,20 +166,20 @@ fn replicas(ids: Brokers, partition: usize) -> String {
     Vec::from_iter(rotated.map(i32::to_string)).join(",")
 }
 
-fn create(site: &mut Site, topic: &str, lists: &str, settings: &[&str]) {
-    site.run("create-assigned", &[&[topic, lists], settings].concat());
-    site.until_in_sync(Some(topic));
+fn create(twin: &mut Twin, topic: &str, lists: &str, settings: &[&str]) {
+    twin.run("create-assigned", &[&[topic, lists], settings].concat());
+    twin.until_in_sync(Some(topic));
 }
 
-fn write(site: &mut Site, topic: &'static str) {
+fn write(twin: &mut Twin, topic: &'static str) {
     let values = Vec::from_iter(
-        (site.written[topic].len()..)
+        (twin.written[topic].len()..)
             .take(50)
             .map(|it| it.to_string()),
     );
     let args = [topic].into_iter().chain(values.iter().map(String::as_str));
-    let sent = site.run("send", &Vec::from_iter(args));
-    site.written.entry(topic).or_default().extend(sent);
+    let sent = twin.run("send", &Vec::from_iter(args));
+    twin.written.entry(topic).or_default().extend(sent);
 }
 
 fn trim(folder: &Path) {
@@ -191,9 +190,9 @@ fn trim(folder: &Path) {
     }
 }
 
-fn purge(site: &mut Site, topic: &str) {
+fn purge(twin: &mut Twin, topic: &str) {
     let (file, partition) = (
-        site.quorum.path("purge.json"),
+        twin.path("purge.json"),
         json!({"topic": topic, "partition": 0, "offset": -1}),
     );
     fs::write(
@@ -201,74 +200,59 @@ fn purge(site: &mut Site, topic: &str) {
         json!({"version": 1, "partitions": [partition]}).to_string(),
     )
     .expect("writable");
-    site.tool(
+    twin.run_tool(
         "DeleteRecordsCommand",
         &format!("--offset-json-file {}", file.display()),
     );
 }
 
-fn elect(site: &mut Site, partitions: &str) {
+fn elect(twin: &mut Twin, partitions: &str) {
     let words = format!("--election-type unclean {partitions}");
-    site.tool("LeaderElectionCommand", &words);
+    twin.run_tool("LeaderElectionCommand", &words);
 }
 
-fn reassign(site: &mut Site, ids: Brokers) {
+fn reassign(twin: &mut Twin, ids: Brokers) {
     for topic in TOPICS {
         for index in 0..PARTITIONS {
-            site.run(
+            twin.run(
                 "reassign",
                 &[topic, &index.to_string(), &replicas(ids, index)],
             );
         }
-        site.targets.insert(topic, ids);
+        twin.targets.insert(topic, ids);
     }
 }
 
-fn upgrade_features(site: &mut Site) {
+fn upgrade_features(twin: &mut Twin) {
     let release = minor(NEWEST);
-    site.tool(
+    twin.run_tool(
         "FeatureCommand",
         &format!("upgrade --release-version {release}"),
     );
     until("the new metadata.version", TIMEOUT, || {
-        let described = site.tool("FeatureCommand", "describe");
+        let described = twin.run_tool("FeatureCommand", "describe");
         described.contains(&format!("FinalizedVersionLevel: {release}-"))
     });
 }
 
-fn add_voter(site: &mut Site) {
-    let id = site.quorum.start_observer(site.kind);
-    site.quorum.until_caught_up();
-    let config = site.quorum.config(id);
-    site.tool(
+fn add_voter(twin: &mut Twin) {
+    let id = twin.cluster.start_observer(twin.kind);
+    twin.until_caught_up();
+    let config = twin.config(id);
+    twin.run_tool(
         QUORUM_TOOL,
         &format!("--command-config {} add-controller", config.display()),
     );
-    assert!(
-        site.quorum
-            .until_led(&[])
-            .voters
-            .iter()
-            .any(|it| it.0 == id)
-    );
+    assert!(twin.until_led(&[]).voters.iter().any(|it| it.0 == id));
 }
 
-fn remove_leader(site: &mut Site) {
-    let id = site.quorum.until_led(&[]).leader;
-    let meta = fs::read_to_string(site.quorum.log_dir(id).join("meta.properties"));
-    let meta = meta.expect("formatted");
-    let directory = meta.lines().find_map(|it| it.strip_prefix("directory.id="));
-    let directory = directory.expect("a directory id");
-    site.tool(
+fn remove_leader(twin: &mut Twin) {
+    let id = twin.leader();
+    let directory = twin.directory_id(id);
+    twin.run_tool(
         QUORUM_TOOL,
         &format!("remove-controller -i {id} --controller-directory-id={directory}"),
     );
-    assert!(
-        site.quorum
-            .until_led(&[id])
-            .voters
-            .iter()
-            .all(|it| it.0 != id)
-    );
-    site.quorum.stop(id);
+    assert!(twin.until_led(&[id]).voters.iter().all(|it| it.0 != id));
+    twin.stop(id);
 }

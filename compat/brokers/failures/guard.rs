@@ -6,9 +6,9 @@ use std::time::Duration;
 use regex::Regex;
 use rustix::process::Signal;
 
-use super::cluster::{Cluster, Row};
+use super::cluster::{DEFAULT_SESSION, builder};
 use super::status::{CONFIGS, eventually};
-use crate::harness::{Kind, kraftd, run, until};
+use crate::harness::{Cluster, Kind, Row, until};
 
 const BROKERS: [i32; 3] = [2, 3, 4];
 const ROUNDS: usize = 3;
@@ -19,28 +19,23 @@ fn set_limit(cluster: &mut Cluster, ms: u32) {
     cluster.tool(CONFIGS, &Vec::from_iter(words.split(' ')));
 }
 
-fn output(cluster: &Cluster, command: &str) -> String {
-    let address = cluster.controller_address();
-    run(kraftd().args([command, "--bootstrap-controller", &address])).out
-}
-
 /// Topic `a` has three replicas and a minimum of two, and broker `stopped` does not run.
 pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32) {
     set_limit(cluster, 120_000);
-    cluster.broker(waiting).signal(Signal::TERM);
+    cluster[waiting].signal(Signal::TERM);
     let sentence = format!(
         "broker {waiting} waits up to 2 min for broker {stopped}: a-0 would reject acks=all."
     );
     eventually(|| {
-        let text = output(cluster, "status");
+        let text = cluster.kraftd(&["status"]).out;
         text.contains(&sentence).then_some(()).ok_or(text)
     });
-    let address = cluster.address_of(waiting);
+    let address = cluster.address(waiting);
     (cluster.driver).job(&["produce", &address, "a", "40", "idempotent"]);
-    assert!(cluster.broker(waiting).is_running());
+    assert!(cluster[waiting].is_running());
     set_limit(cluster, 0);
-    cluster.broker(waiting).until_ends();
-    assert!(output(cluster, "status").contains("[guard-off]"));
+    cluster[waiting].until_ends();
+    assert!(cluster.kraftd(&["status"]).out.contains("[guard-off]"));
     for (entity, value, why) in [
         ("--entity-default", "-1", "it must be"),
         ("--entity-name=1", "5", "it is a default of all brokers"),
@@ -48,7 +43,7 @@ pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32
         let words = format!(
             "--bootstrap-controller={} --alter --entity-type=brokers {entity} \
              --add-config=kraftd.shutdown.guard.ms={value}",
-            cluster.controller_address()
+            cluster.controller_addresses()
         );
         let ended = (cluster.driver).tool(CONFIGS, &Vec::from_iter(words.split(' ')));
         let text = [ended.out, ended.err].concat().join("\n");
@@ -58,11 +53,11 @@ pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32
 
 /// SIGTERM to all brokers under load; each starts again when it has ended.
 pub(super) fn restart_all_at_once() {
-    let mut cluster = Cluster::new(Kind::under_test(), &BROKERS);
-    // With a short session, one pause of a busy JVM fences a broker, which no guard can prevent.
-    cluster.use_default_session();
-    cluster.launch(&[]);
-    let addresses = BROKERS.map(|id| cluster.address_of(id)).join(",");
+    let mut cluster = builder(Kind::under_test(), &BROKERS)
+        // With a short session, one pause of a busy JVM fences a broker, despite any guard.
+        .lines(&[DEFAULT_SESSION])
+        .launch(&[]);
+    let addresses = cluster.addresses(&BROKERS);
     let (replicas, config) = ("2,3,4;3,4,2;4,2,3", "min.insync.replicas=2");
     (cluster.driver).job(&["create-assigned", &addresses, "t", replicas, config]);
     set_limit(&mut cluster, 120_000);
@@ -70,11 +65,10 @@ pub(super) fn restart_all_at_once() {
     for _ in 0..ROUNDS {
         longest_wait(&mut cluster);
         let mut left = Vec::from(BROKERS);
-        left.iter()
-            .for_each(|id| cluster.broker(*id).signal(Signal::TERM));
+        left.iter().for_each(|id| cluster[*id].signal(Signal::TERM));
         until("all brokers have ended", Duration::from_secs(300), || {
             left.retain(|id| {
-                let runs = cluster.broker(*id).is_running();
+                let runs = cluster[*id].is_running();
                 if !runs {
                     cluster.spawn(*id);
                 }
@@ -87,7 +81,7 @@ pub(super) fn restart_all_at_once() {
         println!("longest wait of a write: {} ms", longest_wait(&mut cluster));
     }
     let (log, isr) = (
-        output(&cluster, "dump"),
+        cluster.kraftd(&["dump"]).out,
         Regex::new(r#"isr"?[=:] ?\[([^]]*)]"#),
     );
     let isr = isr.expect("a valid pattern");

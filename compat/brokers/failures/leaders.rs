@@ -3,64 +3,65 @@
 
 use rustix::process::Signal;
 
-use super::cluster::{Cluster, Row};
+use super::cluster::builder;
 use super::status::{CONFIGS, eventually, status};
-use crate::harness::{Kind, rows};
+use crate::harness::{CONTROLLER, Cluster, Kind, Row, rows};
 
-impl Cluster {
-    /// A default of all brokers, with Kafka's tool.
-    fn set_default(&mut self, change: &str) {
-        let option = if change.contains('=') {
-            "--add-config"
-        } else {
-            "--delete-config"
-        };
-        self.tool(
-            CONFIGS,
-            &[
-                "--alter",
-                "--entity-type",
-                "brokers",
-                "--entity-default",
-                option,
-                change,
-            ],
-        );
-    }
+/// A default of all brokers, with Kafka's tool.
+fn set_default(cluster: &mut Cluster, change: &str) {
+    let option = if change.contains('=') {
+        "--add-config"
+    } else {
+        "--delete-config"
+    };
+    cluster.tool(
+        CONFIGS,
+        &[
+            "--alter",
+            "--entity-type",
+            "brokers",
+            "--entity-default",
+            option,
+            change,
+        ],
+    );
+}
 
-    #[track_caller]
-    fn until_finding(&self, check: &str) {
-        eventually(|| {
-            let findings = status(self, &[])["findings"].to_string();
-            findings
-                .contains(&format!(r#""check":"{check}""#))
-                .then_some(())
-                .ok_or(findings)
-        });
-    }
+#[track_caller]
+fn until_finding(cluster: &Cluster, check: &str) {
+    eventually(|| {
+        let findings = status(cluster, &[])["findings"].to_string();
+        findings
+            .contains(&format!(r#""check":"{check}""#))
+            .then_some(())
+            .ok_or(findings)
+    });
 }
 
 #[test]
 fn crash_new_disk_demotion_and_limits() {
-    let mut cluster = Cluster::new(Kind::Kraftd, &[2, 3, 4]);
-    // Only the crash detection can fence in time.
-    cluster.add_to_all("broker.session.timeout.ms=600000");
-    cluster.setup.add_controller_line(
-        "auto.leader.rebalance.enable=true\nleader.imbalance.election.algorithm=wait-for-sync",
-    );
-    cluster.launch(&[]);
+    let mut cluster = builder(Kind::Kraftd, &[2, 3, 4])
+        // Only the crash detection can fence in time.
+        .lines(&["broker.session.timeout.ms=600000"])
+        .controller_lines(&[
+            "auto.leader.rebalance.enable=true\nleader.imbalance.election.algorithm=wait-for-sync",
+        ])
+        .launch(&[]);
     cluster.create("orders", "3,2,4;2,4,3", &[]);
     cluster.create("pair", "3,4", &[]);
     cluster.job("send", &["pair", "kept"]);
 
-    cluster.set_default("kraftd.demoted.brokers=[3,4]");
+    set_default(&mut cluster, "kraftd.demoted.brokers=[3,4]");
     cluster.until_rows("3 hands over", "orders", |it| it.leader == Some(2));
-    cluster.until_finding("broker-demoted");
-    cluster.set_default("kraftd.demoted.brokers=4");
+    until_finding(&cluster, "broker-demoted");
+    set_default(&mut cluster, "kraftd.demoted.brokers=4");
     cluster.until_rows("leadership returns", "orders", Row::is_led_by_preferred);
 
-    cluster.set_default("kraftd.protected.topics=[pa.*,x],kraftd.max.partitions=3");
-    let address = cluster.address();
+    set_default(
+        &mut cluster,
+        "kraftd.protected.topics=[pa.*,x],kraftd.max.partitions=3",
+    );
+    let address = cluster.bootstrap();
     for (job, key) in [
         (["delete", &address, "pair", ""], "kraftd.protected.topics"),
         (["grow", &address, "pair", "2"], "kraftd.max.partitions"),
@@ -71,17 +72,17 @@ fn crash_new_disk_demotion_and_limits() {
             "{error}"
         );
     }
-    cluster.until_finding("partition-limit");
+    until_finding(&cluster, "partition-limit");
 
     cluster.job("alter", &["BROKER", "", "kraftd.max.partitions"]);
     cluster.job("reassign", &["pair", "0", "3,2"]);
     cluster.until_rows("2 has the messages", "pair", |it| {
         it.isr == [2, 3] && it.replicas.len() == 2
     });
-    cluster.kill_broker(2);
+    cluster.kill(2);
     cluster.until_rows("2 is fenced at once", "pair", |it| it.isr == [3]);
-    assert_eq!(cluster.controller().lines_with("it has crashed").len(), 1);
-    cluster.start_broker(2);
+    assert_eq!(cluster[CONTROLLER].lines_with("it has crashed").len(), 1);
+    cluster.start(2);
     cluster.until_rows(
         "leadership returns without the periodic check",
         "orders",
@@ -98,26 +99,26 @@ fn replaced_disk_erases_no_other_replica() {
         (Kind::Java("4.4.0"), "3.9"),
     ];
     for (kind, version) in rows(&[(Kind::Kraftd, "4.4")], &long) {
-        let mut cluster = Cluster::new(kind, &[2, 3]);
-        cluster.add_to_all("broker.session.timeout.ms=1500");
-        cluster.launch(&["--release-version", version]);
+        let mut cluster = builder(kind, &[2, 3])
+            .lines(&["broker.session.timeout.ms=1500"])
+            .launch(&["--release-version", version]);
         cluster.create("pair", "3,2", &[]);
         cluster.create("other", "2,3", &[]);
         cluster.job("send", &["pair", "1", "2", "3"]);
-        cluster.broker(2).signal(Signal::STOP);
+        cluster[2].signal(Signal::STOP);
         eventually(|| {
             let isr = cluster
                 .kraftd(&["state", "--json", "topics/byName/pair/0"])
                 .out;
             isr.contains(r#""isr":[3]"#).then_some(()).ok_or(isr)
         });
-        cluster.stop_broker(3);
-        cluster.broker(2).signal(Signal::CONT);
+        cluster.stop(3);
+        cluster[2].signal(Signal::CONT);
         cluster.until_rows("no replica is in sync", "pair", |it| it.leader.is_none());
-        cluster.replace_disks(3);
-        cluster.start_broker(3);
-        if cluster.is_kraftd() {
-            cluster.until_finding("disk-replaced");
+        cluster.wipe(3);
+        cluster.start(3);
+        if cluster.kind(CONTROLLER) == Kind::Kraftd {
+            until_finding(&cluster, "disk-replaced");
             let elect = |topic| {
                 [
                     "--election-type",
@@ -136,12 +137,18 @@ fn replaced_disk_erases_no_other_replica() {
         } else {
             // Java elects only in an unfencing that follows the report of the new directory. At the
             // first start, they come in any order.
-            cluster.stop_broker(3);
-            cluster.start_broker(3);
+            cluster.restart(3);
         }
         cluster.until_rows("both are in sync", "pair", Row::is_all_in_sync);
         let left = cluster.job("read", &["pair"]).len();
         println!("{kind:?} at {version}: {left} of 3 messages survive");
-        assert_eq!(left, if cluster.is_kraftd() { 3 } else { 0 });
+        assert_eq!(
+            left,
+            if cluster.kind(CONTROLLER) == Kind::Kraftd {
+                3
+            } else {
+                0
+            }
+        );
     }
 }

@@ -9,10 +9,10 @@ use kraftd::types::SplitMix;
 use serde_json::{Value, json};
 
 use super::REASSIGN;
-use super::cluster::{Cluster, Row};
+use super::cluster::builder;
 use super::guard;
 use super::status::eventually;
-use crate::harness::{Kind, Server, is_full, kraftd};
+use crate::harness::{Cluster, Kind, Row, Server, is_full, kraftd};
 
 /// Name, number of replicas, and `min.insync.replicas`.
 const TOPICS: [(&str, usize, usize); 5] = [
@@ -39,7 +39,7 @@ fn stops_end_as_forecast_and_plans_execute() {
     let mut rng = SplitMix::new(7);
     for format in formats {
         let mut scene = Scene {
-            cluster: Cluster::start_with(brokers, format),
+            cluster: builder(Kind::under_test(), brokers).launch(format),
             brokers: brokers.to_vec(),
             topics: Vec::new(),
         };
@@ -62,20 +62,20 @@ fn stops_end_as_forecast_and_plans_execute() {
 /// The session is so long that the broker would give up if it had to wait for it.
 #[test]
 fn wait_outlasts_a_quick_restart_of_the_bootstrap_broker() {
-    let mut cluster = Cluster::new(Kind::Kraftd, &[2, 3]);
-    // Without the controller's queries, the command has to look for sick brokers itself.
-    cluster.add_to_all("broker.session.timeout.ms=600000\nkraftd.election.compare.ms=0");
-    cluster.launch(&["--release-version", "3.9"]);
+    let mut cluster = builder(Kind::Kraftd, &[2, 3])
+        // Without the controller's queries, the command has to look for sick brokers itself.
+        .lines(&["broker.session.timeout.ms=600000\nkraftd.election.compare.ms=0"])
+        .launch(&["--release-version", "3.9"]);
     cluster.create("t", "3,2", &["min.insync.replicas=1"]);
-    cluster.stop_broker(2);
+    cluster.stop(2);
     let mut command = kraftd();
     command
         .args(["can-stop", "--wait", "--node=3"])
-        .args(["--bootstrap-server", &cluster.address_of(2)])
-        .args(["--bootstrap-controller", &cluster.controller_address()]);
+        .args(["--bootstrap-server", &cluster.address(2)])
+        .args(["--bootstrap-controller", &cluster.controller_addresses()]);
     let mut waiting = Server::start("can-stop", &mut command);
     waiting.until_says("Wait for broker 2");
-    cluster.start_broker(2);
+    cluster.start(2);
     assert_eq!(waiting.until_ends().code(), Some(0));
 }
 
@@ -99,11 +99,9 @@ impl Scene {
             rng.shuffle(&mut self.brokers);
             joined(&self.brokers[..size])
         });
-        let (lists, address) = (Vec::from_iter(lists).join(";"), self.cluster.address());
+        let lists = Vec::from_iter(lists).join(";");
         let config = format!("min.insync.replicas={minimum}");
-        self.cluster
-            .driver
-            .job(&["create-assigned", &address, name, &lists, &config]);
+        self.cluster.create(name, &lists, &[&config]);
         self.topics.push((name, minimum));
     }
 
@@ -146,17 +144,15 @@ impl Scene {
                 |row: &Row| row.replicas.contains(&ids[1]) && !row.replicas.contains(&ids[0]);
             if let Some((name, (row, _))) = rows.clone().iter().rfind(|it| is_movable(&it.1.0)) {
                 let target = joined(&[&ids[..1], &row.replicas[1..]].concat());
-                let (address, index) = (self.cluster.address(), row.index.to_string());
-                self.cluster
-                    .driver
-                    .job(&["reassign", &address, &name[..1], &index, &target]);
+                let index = row.index.to_string();
+                self.cluster.job("reassign", &[&name[..1], &index, &target]);
                 rows = self.until(|rows| rows[name].0.replicas.contains(&ids[0]));
                 println!("{name} is being reassigned");
             }
             self.stop(&stopped[1..], &rows);
         }
         if is_full() {
-            self.cluster.start_brokers(stopped);
+            self.cluster.start_all(stopped);
         }
     }
 
@@ -184,7 +180,7 @@ impl Scene {
             row.isr.sort_unstable();
         }
         for id in ids {
-            self.cluster.stop_broker(*id);
+            self.cluster.stop(*id);
         }
         let after = self.until(|rows| {
             wanted.iter().all(|(name, (wanted, _))| {
@@ -226,7 +222,7 @@ impl Scene {
 
     fn drain_and_roll_back(&mut self) {
         let lists = |rows: &Rows| Vec::from_iter(rows.values().map(|it| it.0.replicas.clone()));
-        let (before, dir) = (lists(&self.until_in_sync()), self.cluster.dir());
+        let (before, dir) = (lists(&self.until_in_sync()), self.cluster.path(""));
         let back = dir.join("back.json").display().to_string();
         let removal = ["can-stop", "--node=2", "--remove"];
         assert_eq!(self.cluster.kraftd(&removal).code, Some(2));
@@ -234,7 +230,7 @@ impl Scene {
             .cluster
             .kraftd(&["plan", "--drain=2", "--rollback", &back]);
         assert_eq!(planned.code, Some(0), "{planned:?}");
-        let file = self.cluster.file("plan.json", &planned.out);
+        let file = self.cluster.write("plan.json", &planned.out);
         self.cluster
             .tool(REASSIGN, &["--execute", "--reassignment-json-file", &file]);
         let left = self

@@ -18,8 +18,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use self::cluster::{Cluster, SESSION};
-use crate::harness::{SHUTDOWN_GRANTED, is_full, until};
+use self::cluster::{SESSION, builder};
+use crate::harness::{CONTROLLER, Cluster, Kind, SHUTDOWN_GRANTED, is_full, until};
 
 const ELECT: &str = "org.apache.kafka.tools.LeaderElectionCommand";
 const REASSIGN: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";
@@ -32,18 +32,16 @@ const MOVES: &str = "2,3,4;3,4,2;4,2,3;2,4,3;3,2,4;4,3,2";
 
 #[test]
 fn leaders_move_when_brokers_fail_and_return() {
-    let mut cluster = Cluster::start();
+    let mut cluster = builder(Kind::under_test(), &[2, 3, 4]).launch(&[]);
     elect_from_elr_or_uncleanly(&mut cluster);
-    let address = cluster.address();
-    let driver = &mut cluster.driver;
-    driver.job(&["create-assigned", &address, "moves", MOVES]);
-    driver.job(&["create-assigned", &address, "half", "3,4"]);
-    driver.job(&["produce", &address, "moves", RECORDS, "idempotent"]);
-    driver.job(&["produce", &address, "half", RECORDS, "idempotent"]);
+    cluster.create("moves", MOVES, &[]);
+    cluster.create("half", "3,4", &[]);
+    cluster.job("produce", &["moves", RECORDS, "idempotent"]);
+    cluster.job("produce", &["half", RECORDS, "idempotent"]);
 
     shut_down_broker(&mut cluster);
     cancel_move_to_dead_broker(&mut cluster);
-    cluster.start_broker(2);
+    cluster.start(2);
     all_in_sync(&mut cluster, "moves");
     move_partition(&mut cluster);
     elect_preferred_leaders(&mut cluster);
@@ -54,33 +52,30 @@ fn leaders_move_when_brokers_fail_and_return() {
     lose_log_directory(&mut cluster);
     rebalance_leaders(&mut cluster);
 
-    let address = cluster.address();
     for topic in ["moves", "elr"] {
-        cluster.driver.job(&["consume", &address, topic, RECORDS]);
+        cluster.job("consume", &[topic, RECORDS]);
     }
 }
 
 fn elect_from_elr_or_uncleanly(cluster: &mut Cluster) {
-    let address = cluster.address();
-    let driver = &mut cluster.driver;
     let two_in_sync = "min.insync.replicas=2";
-    driver.job(&["create-assigned", &address, "elr", "2,3,4", two_in_sync]);
-    driver.job(&["create-assigned", &address, "asked", "2,4"]);
-    driver.job(&["create-assigned", &address, "allowed", "2,4"]);
-    driver.job(&["produce", &address, "elr", RECORDS, "idempotent"]);
+    cluster.create("elr", "2,3,4", &[two_in_sync]);
+    cluster.create("asked", "2,4", &[]);
+    cluster.create("allowed", "2,4", &[]);
+    cluster.job("produce", &["elr", RECORDS, "idempotent"]);
 
-    cluster.stop_broker(4);
+    cluster.stop(4);
     // Two in-sync replicas are sufficient, so the third is not added to the ELR.
     cluster.until_rows("4 leaves the ISR", "elr", |row| {
         row.isr == [2, 3] && row.elr.is_empty()
     });
-    cluster.stop_broker(3);
+    cluster.stop(3);
     cluster.until_rows("3 stays eligible", "elr", |row| {
         row.isr == [2] && row.elr == [3] && row.leader == Some(2)
     });
-    cluster.stop_broker(2);
+    cluster.stop(2);
 
-    cluster.start_broker(4);
+    cluster.start(4);
     cluster.until_rows("no replica is in sync", "elr", |row| {
         row.leader.is_none() && row.isr.is_empty() && row.elr == [2, 3]
     });
@@ -105,22 +100,19 @@ fn elect_from_elr_or_uncleanly(cluster: &mut Cluster) {
     cluster.until_rows("4 leads asked", "asked", |row| {
         row.leader == Some(4) && row.isr == [4] && row.elr.is_empty()
     });
-    let address = cluster.address();
     let allow = "unclean.leader.election.enable=true";
-    cluster
-        .driver
-        .job(&["alter", &address, "TOPIC", "allowed", allow]);
+    cluster.job("alter", &["TOPIC", "allowed", allow]);
     cluster.until_rows("4 leads allowed", "allowed", |row| {
         row.leader == Some(4) && row.isr == [4]
     });
     let rows = cluster.rows("elr").expect("broker 4 runs");
     assert!(rows[0].leader.is_none(), "4 is not eligible: {rows:?}");
 
-    cluster.start_broker(3);
+    cluster.start(3);
     cluster.until_rows("3 is elected from the ELR", "elr", |row| {
         row.leader == Some(3) && row.isr.contains(&3)
     });
-    cluster.start_broker(2);
+    cluster.start(2);
     for topic in ["elr", "asked", "allowed"] {
         all_in_sync(cluster, topic);
     }
@@ -134,22 +126,19 @@ fn all_in_sync(cluster: &mut Cluster, topic: &str) {
 }
 
 fn kill_broker(cluster: &mut Cluster) {
-    cluster.kill_broker(3);
+    cluster.kill(3);
     let took = cluster.until_rows("3 leads no partition", "moves", |row| {
         row.leader.is_some_and(|leader| leader != 3) && !row.isr.contains(&3)
     });
     println!("killed: leaders moved after {took:?} with a session of {SESSION:?}");
-    cluster.start_broker(3);
+    cluster.start(3);
     all_in_sync(cluster, "moves");
 }
 
 /// Moves a partition to a dead broker and cancels it. The tool rejects such a move, so it is
 /// requested directly.
 fn cancel_move_to_dead_broker(cluster: &mut Cluster) {
-    let address = cluster.address();
-    cluster
-        .driver
-        .job(&["reassign", &address, "half", "0", "3,2"]);
+    cluster.job("reassign", &["half", "0", "3,2"]);
     let listed = cluster.tool(REASSIGN, &["--list"]);
     let expected = "half-0: replicas: 3,2,4. adding: 2. removing: 4.";
     assert!(listed.contains(expected), "{listed}");
@@ -181,7 +170,7 @@ fn plan(cluster: &Cluster, replicas: &str) -> String {
     let text = format!(
         r#"{{"version":1,"partitions":[{{"topic":"half","partition":0,"replicas":[{replicas}]}}]}}"#
     );
-    cluster.file("plan.json", &text)
+    cluster.write("plan.json", &text)
 }
 
 fn move_partition(cluster: &mut Cluster) {
@@ -214,8 +203,8 @@ fn elect_preferred_leaders(cluster: &mut Cluster) {
 }
 
 fn shut_down_broker(cluster: &mut Cluster) {
-    let output = cluster.broker(2).output.clone();
-    let took = cluster.stop_broker(2);
+    let output = cluster[2].output.clone();
+    let took = cluster.stop(2);
     output.await_line(SHUTDOWN_GRANTED);
     println!("stopped: a controlled shutdown of {took:?}");
     let moved = cluster.until_rows("2 leads no partition", "moves", |row| {
@@ -227,7 +216,7 @@ fn shut_down_broker(cluster: &mut Cluster) {
 /// Replaces a log directory by a file, as Kafka's own tests do. The broker's first directory
 /// contains its metadata log, which it needs.
 fn lose_log_directory(cluster: &mut Cluster) {
-    let lost = cluster.log_dir(4, 'b');
+    let lost = cluster.second_log_dir(4);
     let entries = fs::read_dir(&lost).expect("a directory");
     let names = entries.map(|entry| entry.expect("readable").file_name());
     let names: Vec<String> = names
@@ -252,10 +241,10 @@ fn lose_log_directory(cluster: &mut Cluster) {
             && !(is_there && row.leader == Some(4))
     });
     println!("directory lost: leaders moved after {took:?}");
-    cluster.kill_broker(4);
+    cluster.kill(4);
     fs::remove_file(&lost).expect("a file");
-    cluster.format(4);
-    cluster.start_broker(4);
+    cluster.format(4, &["--ignore-formatted"]);
+    cluster.start(4);
     all_in_sync(cluster, "moves");
 }
 
@@ -265,9 +254,10 @@ fn rebalance_leaders(cluster: &mut Cluster) {
         rows.iter().any(|row| !row.is_led_by_preferred()),
         "{rows:?}"
     );
-    cluster.restart_controller_with(
+    cluster.add_to_controllers(
         "auto.leader.rebalance.enable=true\nleader.imbalance.check.interval.seconds=1",
     );
+    cluster.restart(CONTROLLER);
     cluster.until_rows("the first replicas lead again", "moves", |row| {
         row.is_led_by_preferred() && row.is_all_in_sync()
     });

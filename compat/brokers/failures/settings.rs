@@ -3,9 +3,9 @@
 
 use kraftd::keys;
 
-use super::cluster::Cluster;
+use super::cluster::builder;
 use super::status::{CONFIGS, status};
-use crate::harness::{Kind, OLDEST, release, run, shell, tool_script};
+use crate::harness::{CONTROLLER, Cluster, Kind, OLDEST, release};
 
 #[derive(Clone, Copy)]
 enum Via {
@@ -19,12 +19,11 @@ struct Scene(Cluster);
 
 #[test]
 fn settings_work_with_the_tools_of_the_release() {
-    let mut scene = Scene(Cluster::new(Kind::Java(release()), &[2]));
-    scene.0.launch(&[]);
+    let mut scene = Scene(builder(Kind::Java(release()), &[2]).launch(&[]));
     scene.0.create("orders", "2", &[]);
     scene.values_without_effect();
     scene.change(Via::Broker, "--add-config kraftd.max.partitions=9");
-    scene.0.restart_controller_as(Kind::Kraftd);
+    scene.0.restart_as(CONTROLLER, Kind::Kraftd);
     let refused = scene.configs(
         Via::Controller,
         &format!("{DEFAULTS} --add-config log.retention.ms=60d"),
@@ -39,11 +38,11 @@ fn settings_work_with_the_tools_of_the_release() {
 
 impl Scene {
     fn configs(&mut self, via: Via, words: &str) -> Result<String, String> {
-        self.0.until_broker_is_current(2);
+        self.0.until_current(&[2]);
         let line = match via {
-            Via::Broker => format!("--bootstrap-server {} {words}", self.0.address()),
+            Via::Broker => format!("--bootstrap-server {} {words}", self.0.bootstrap()),
             Via::Controller => {
-                let address = self.0.controller_address();
+                let address = self.0.controller_addresses();
                 format!("--bootstrap-controller {address} {words}")
             }
         };
@@ -75,11 +74,9 @@ impl Scene {
 
     #[track_caller]
     fn sh(&self, script: &str) {
-        let ended = run(shell(&self.0.dir(), tool_script)
-            .arg(script)
-            .env("BOOTSTRAP", self.0.address())
-            .env("CONTROLLERS", self.0.controller_address()));
-        assert_eq!(ended.code, Some(0), "{script}: {ended:?}");
+        let (broker, controller) = (self.0.bootstrap(), self.0.controller_addresses());
+        let variables = [("BOOTSTRAP", &*broker), ("CONTROLLERS", &controller)];
+        self.0.sh(script, &variables);
     }
 
     #[track_caller]
@@ -150,7 +147,7 @@ impl Scene {
         let keys = "kraftd.shutdown.guard.ms=0,kraftd.trusted.disk.brokers=2";
         self.change(Via::Broker, &format!("--add-config {keys}"));
         for kind in [Kind::Java(release()), Kind::Kraftd] {
-            self.0.restart_controller_as(kind);
+            self.0.restart_as(CONTROLLER, kind);
             self.change(Via::Broker, "--add-config log.retention.ms=172800000");
         }
         for check in ["broker-demoted", "guard-off", "disks-trusted"] {
@@ -160,7 +157,7 @@ impl Scene {
             scene.change(Via::Controller, "--delete-config kraftd.protected.topics");
             scene.change(Via::Controller, "--add-config kraftd.demoted.brokers=2");
         });
-        let address = self.0.address();
+        let address = self.0.bootstrap();
         let deletion = self.0.driver.try_job(&["delete", &address, "orders"]);
         assert!(deletion.is_err_and(|it| it.starts_with("PolicyViolation")));
         let node = "--alter --entity-type brokers --entity-name 1";

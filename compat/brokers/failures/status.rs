@@ -9,8 +9,10 @@ use kraftd::records::batch::BatchBuilder;
 use kraftd::types::{Epoch, Offset, Timestamp};
 use serde_json::Value;
 
-use super::cluster::Cluster;
-use crate::harness::{SCRIPTS, call, connect, free_port, is_full, kraftd, run, until_ok};
+use super::cluster::builder;
+use crate::harness::{
+    Cluster, Kind, SCRIPTS, call, connect, free_port, is_full, kraftd, run, until_ok,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPICS_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
@@ -29,11 +31,10 @@ const TOPICS: [[&str; 3]; 6] = [
 
 #[test]
 fn status_agrees_with_brokers_and_its_commands_work() {
-    let mut cluster = Cluster::start_as(&["--release-version", "4.2"]);
-    let address = cluster.address();
+    let mut cluster = builder(Kind::under_test(), &[2, 3, 4]).launch(&["--release-version", "4.2"]);
+    let address = cluster.bootstrap();
     for topic in TOPICS {
-        let words = [&["create-assigned", &address], &topic[..]].concat();
-        cluster.driver.job(&words);
+        cluster.job("create-assigned", &topic);
     }
     let rate = "--alter --entity-type brokers --entity-name 2 --add-config \
                 follower.replication.throttled.rate=9000000";
@@ -51,19 +52,17 @@ fn status_agrees_with_brokers_and_its_commands_work() {
     compare(&mut cluster, "", "");
     assert_eq!(status(&cluster, &[])["verdict"], "healthy");
 
-    cluster.stop_broker(3);
+    cluster.stop(3);
     compare(&mut cluster, "scratch-0", "clicks-0 clicks-1");
     until_summary(&cluster, &["Broker 3 was shut down at "]);
     until_named_without_controllers(&cluster, "scratch-0 is offline");
-    cluster
-        .driver
-        .job(&["reassign", &address, "single", "0", "2,3"]);
+    cluster.job("reassign", &["single", "0", "2,3"]);
     compare(&mut cluster, "scratch-0", "clicks-0 clicks-1 single-0");
     follow(&mut cluster, "reassignment-stuck");
     compare(&mut cluster, "scratch-0", "clicks-0 clicks-1");
 
-    cluster.kill_broker(4);
-    cluster.start_broker(3);
+    cluster.kill(4);
+    cluster.start(3);
     // On a starved machine, the session can end before the controller has proof of the crash.
     let causes = ["Broker 4 crashed at ", "Broker 4 stopped responding at "];
     until_summary(&cluster, &causes);
@@ -85,9 +84,7 @@ fn status_agrees_with_brokers_and_its_commands_work() {
 }
 
 pub(super) fn status(cluster: &Cluster, more: &[&str]) -> Value {
-    let address = cluster.controller_address();
-    let words = ["status", "--json", "--bootstrap-controller", &address];
-    let ended = run(kraftd().args(words).args(more));
+    let ended = cluster.kraftd(&[&["status", "--json"], more].concat());
     serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{ended:?}"))
 }
 
@@ -112,7 +109,7 @@ fn until_named_without_controllers(cluster: &Cluster, fact: &str) {
     let mut command = kraftd();
     command
         .args(["status", "--topic=scratch"])
-        .arg(format!("--bootstrap-server={}", cluster.address_of(2)))
+        .arg(format!("--bootstrap-server={}", cluster.address(2)))
         .arg(format!("--bootstrap-controller=localhost:{}", free_port()));
     eventually(|| {
         let ended = run(&mut command);
@@ -140,9 +137,8 @@ fn follow(cluster: &mut Cluster, check: &str) {
 
 /// A shell reads the command; Kafka's scripts run in the driver.
 fn execute(cluster: &mut Cluster, command: &Value) {
-    let (command, dir) = (command.as_str().expect("a command"), cluster.dir());
-    let shell =
-        |line: &str| run(crate::harness::shell(&dir, crate::harness::tool_script).arg(line));
+    let (command, dir) = (command.as_str().expect("a command"), cluster.path(""));
+    let shell = |line: &str| cluster.try_sh(line, &[]);
     let Some((_, main)) = SCRIPTS.iter().find(|it| command.starts_with(it.0)) else {
         return assert_eq!(shell(command).code, Some(0), "{command}");
     };
@@ -192,7 +188,7 @@ fn compare(cluster: &mut Cluster, offline: &str, rejecting: &str) {
 }
 
 fn unavailable(cluster: &mut Cluster) -> BTreeSet<String> {
-    let address = cluster.address();
+    let address = cluster.bootstrap();
     let words = [
         "--bootstrap-server",
         &address,
@@ -218,7 +214,7 @@ fn rejected(cluster: &mut Cluster) -> Result<BTreeSet<String>, String> {
         for row in cluster.rows(topic)? {
             let Some(leader) = row.leader else { continue };
             let name = format!("{topic}-{}", row.index);
-            match write(cluster.port_of(leader), topic, row.index) {
+            match write(cluster.port(leader), topic, row.index) {
                 Ok(0) => {}
                 Ok(NOT_ENOUGH_REPLICAS) => drop(names.insert(name)),
                 other => return Err(format!("a write to {name}: {other:?}")),

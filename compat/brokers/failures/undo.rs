@@ -3,8 +3,8 @@
 use kraftd::types::SplitMix;
 use serde_json::Value;
 
-use super::cluster::Cluster;
-use crate::harness::{Kind, is_full, run, shell};
+use super::cluster::builder;
+use crate::harness::{Cluster, Kind, is_full, run, shell};
 
 const SET: &str = "kafka-configs.sh --alter --entity-type";
 
@@ -38,9 +38,9 @@ fn draw(rng: &mut SplitMix) -> String {
 /// A shell reads the script. The tools then run in the driver, which saves their starts. Returns
 /// the output of those that have failed.
 fn execute(cluster: &mut Cluster, shell: &mut std::process::Command, script: &str) -> Vec<String> {
-    let file = cluster.file("script.sh", script);
+    let file = cluster.write("script.sh", script);
     let ended = run(shell
-        .env("BOOTSTRAP", cluster.address())
+        .env("BOOTSTRAP", cluster.bootstrap())
         .env("SCRIPT", file));
     assert_eq!(ended.code, Some(0), "{script}: {ended:?}");
     let outputs = ended.out.lines().map(|line| {
@@ -80,10 +80,10 @@ fn values(state: &Value, kept: &[&str]) -> Vec<String> {
 
 #[test]
 fn undo_restores_the_old_image() {
-    let mut cluster = Cluster::new(Kind::under_test(), &[2]);
-    cluster.add_to_all(super::AUTHORIZER);
-    cluster.launch(&[]);
-    let mut shell = shell(&cluster.dir(), |main| {
+    let mut cluster = builder(Kind::under_test(), &[2])
+        .lines(&[super::AUTHORIZER])
+        .launch(&[]);
+    let mut shell = shell(&cluster.path(""), |main| {
         format!("printf '%s\\t' {main} \"$@\"; echo")
     });
     shell.arg(r#". "$SCRIPT""#);

@@ -1,14 +1,14 @@
 //! Crashes that are hard to see, under load and with Kafka's timeouts. Each must end in an early
 //! fencing. The test prints what the producer has waited.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::cluster::Row;
 use crate::harness::gate::Gate;
-use crate::harness::{Driver, Kind, Quorum, Voters, free_port, hold, release, until};
+use crate::harness::{
+    Builder, Cluster, Driver, Kind, Row, Voters, free_port, hold, release, until,
+};
 
 const BROKERS: [i32; 5] = [100, 101, 102, 103, 104];
 /// No partition has both 101 and 102, so all keep two replicas without them.
@@ -36,53 +36,41 @@ fn each_crash_is_fenced_before_its_session_ends() {
         "leader.imbalance.check.interval.seconds=1",
         "controller.quorum.fetch.timeout.ms=2000",
     ];
-    let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &lines);
-    quorum.start_on_machines();
-    let (ports, outer) = (
-        BTreeMap::from(BROKERS.map(|id| (id, free_port()))),
-        free_port(),
-    );
+    let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd; 3])
+        .controller_lines(&lines)
+        .controllers_on_machines()
+        .brokers(release(), &BROKERS)
+        .build();
+    let outer = free_port();
     let balancer = Gate::new(outer);
-    let mut brokers = BTreeMap::from(BROKERS.map(|id| {
-        let lines = (id == 100).then(|| behind(&balancer, outer, ports[&id]));
-        quorum.format_broker(id, ports[&id], release(), lines.as_deref().as_slice());
-        (id, quorum.spawn_broker(id, release()))
-    }));
-    for broker in brokers.values_mut() {
-        broker.until_says("Kafka Server started");
-    }
-    let (mut driver, address) = (Driver::start(), format!("localhost:{}", ports[&104]));
-    driver.job(&[
-        "create-assigned",
-        &address,
-        "load",
-        REPLICAS,
-        "min.insync.replicas=2",
-    ]);
+    cluster.add_to(100, &behind(&balancer, outer, cluster.port(100)));
+    cluster.launch(&[]);
+    cluster.create("load", REPLICAS, &["min.insync.replicas=2"]);
+    let (mut driver, address) = (Driver::start(), cluster.address(104));
     driver.job(&["numbered", &address, "load", "5", "20"]);
     for (scene, victims) in SCENES {
-        for (id, broker) in &mut brokers {
-            if !broker.is_running() {
-                *broker = quorum.spawn_broker(*id, release());
+        for id in BROKERS {
+            if !cluster.runs(id) {
+                cluster.spawn(id);
             }
         }
         until_rows(&mut driver, &address, |it| {
             it.is_all_in_sync() && it.is_led_by_preferred()
         });
-        quorum.until_caught_up();
+        cluster.until_caught_up();
         // The producer settles, and each controller makes its first connections.
         hold(Duration::from_secs(5));
         driver.job(&["numbered-longest"]);
-        let leader = quorum.until_led(&[]).leader;
+        let leader = cluster.leader();
         let ended = Vec::from_iter((scene == Scene::ActiveControllerEndsToo).then_some(leader));
         if scene == Scene::NameDoesNotResolve {
-            quorum.machine(leader).forget_names();
+            cluster.machine(leader).forget_names();
         }
-        ended.iter().for_each(|id| quorum.kill(*id));
-        let before = fencings(&mut quorum);
+        cluster.kill_all(&ended);
+        let before = fencings(&mut cluster);
         victims
             .iter()
-            .for_each(|id| brokers[id].signal(Signal::KILL));
+            .for_each(|id| cluster[*id].signal(Signal::KILL));
         until_rows(&mut driver, &address, |it| {
             victims.iter().all(|id| !it.isr.contains(id))
         });
@@ -90,9 +78,9 @@ fn each_crash_is_fenced_before_its_session_ends() {
             "{scene:?}: the producer waited {} ms",
             driver.job(&["numbered-longest"])[0]
         );
-        assert_eq!(fencings(&mut quorum) - before, victims.len(), "{scene:?}");
-        quorum.machine(leader).heal();
-        ended.iter().for_each(|id| quorum.start(*id));
+        assert_eq!(fencings(&mut cluster) - before, victims.len(), "{scene:?}");
+        cluster.machine(leader).heal();
+        ended.iter().for_each(|id| cluster.start(*id));
     }
 }
 
@@ -106,12 +94,11 @@ fn behind(balancer: &Gate, outer: u16, port: u16) -> String {
     )
 }
 
-fn fencings(quorum: &mut Quorum) -> usize {
-    let mut running = quorum.ids();
-    running.retain(|id| quorum.is_running(*id));
-    running
+fn fencings(cluster: &mut Cluster) -> usize {
+    cluster
+        .started_controllers()
         .iter()
-        .map(|id| quorum.server(*id).lines_with("it has crashed").len())
+        .map(|id| cluster[*id].lines_with("it has crashed").len())
         .sum()
 }
 

@@ -11,9 +11,9 @@ use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use super::client::{query, until_led};
 use super::metrics::{ACTIVE, OFFLINE, metric, number, until_metric};
 use super::mock::{CUT_EVERY, Mock, connect_patiently};
-use super::pair::{A, B, Pair};
+use super::pair::{self, A, B};
 use crate::brokers::segments;
-use crate::harness::{Kind, Server, Setup, call, free_port, kraftd, now, release};
+use crate::harness::{Builder, CONTROLLER, Kind, Server, call, free_port, kraftd, now, release};
 
 const COMPARED: &str = "kraftd_compared_elections_total";
 const OVERRULED: &str = "kraftd_compared_elections_overruled_total";
@@ -34,18 +34,19 @@ fn mock_brokers() {
     let partitions = variable("SCALE").map_or(100_000, |it| it.parse().expect("a number"));
     let topics = (partitions / TOPIC_PARTITIONS).max(1);
     for hangs in [false, true] {
-        let (mut setup, http) = (Setup::new(), free_port());
-        setup.add_controller_line(&format!("kraftd.http.listener=127.0.0.1:{http}"));
-        setup.format(Kind::Kraftd, &[]);
+        let mut cluster = Builder::standalone(Kind::Kraftd).http().build();
+        cluster.format(CONTROLLER, &[]);
         let mut command = variable("KRAFTD").map_or_else(kraftd, Command::new);
-        let mut server = Server::start("kraftd", command.arg(setup.controller_config()));
-        server.until_says("kraftd started");
-        let brokers = crash_all(setup.controller_port, http, topics);
+        command.arg(cluster.config(CONTROLLER));
+        cluster.spawn_command(CONTROLLER, Kind::Kraftd, command);
+        cluster[CONTROLLER].until_says("kraftd started");
+        let (server, http) = (&cluster[CONTROLLER], cluster.http_port(CONTROLLER));
+        let brokers = crash_all(cluster.port(CONTROLLER), http, topics);
         brokers[2].hangs.store(hangs, SeqCst);
         for broker in &brokers {
             broker.slowest_heartbeat_us.store(0, SeqCst);
         }
-        let (before, start) = (memory_kb(&server, "VmRSS:"), now());
+        let (before, start) = (memory_kb(server, "VmRSS:"), now());
         brokers[0].is_ready.store(true, SeqCst);
         until_metric(http, OFFLINE, 0);
         let slowest = brokers
@@ -57,7 +58,7 @@ fn mock_brokers() {
              heartbeat of each {slowest:?} ms; peak memory {} MB higher",
             u8::from(hangs),
             start.elapsed(),
-            (memory_kb(&server, "VmHWM:") - before) / 1_024
+            (memory_kb(server, "VmHWM:") - before) / 1_024
         );
         until_metric(http, COMPARED, count);
         assert_eq!(metric(http, OVERRULED), count / CUT_EVERY);
@@ -106,25 +107,22 @@ fn java_brokers() {
     let listener = format!("kraftd.http.listener=127.0.0.1:{http}");
     // The deadline must not end the measurement.
     let lines = [&listener, "kraftd.election.compare.ms=100000"];
-    let mut pair = Pair::start(release(), &lines, &["log.index.size.max.bytes=4096"]);
-    pair.job(
-        "create-assigned",
-        &["many", &vec![format!("{A},{B}"); COUNT].join(";")],
-    );
+    let mut cluster = pair::start(release(), &lines, &["log.index.size.max.bytes=4096"]);
+    cluster.create("many", &vec![format!("{A},{B}"); COUNT].join(";"), &[]);
     for id in [A, B] {
-        until_led(pair.brokers.port(id), A, COUNT);
+        until_led(cluster.port(id), A, COUNT);
     }
-    pair.job("produce", &["many", "20000", "plain"]);
+    cluster.job("produce", &["many", "20000", "plain"]);
     for (id, left) in [(B, 1), (A, 0)] {
-        pair.brokers.kill(id);
+        cluster.kill(id);
         until_metric(http, ACTIVE, left);
     }
-    segments::cut(&pair.quorum.broker_dir(A).join("many-0"), 0);
-    pair.spawn(B);
-    let (partitions, start) = (until_led(pair.brokers.port(B), -1, COUNT), now());
-    query(None, (B, pair.brokers.port(B)), &partitions).unwrap();
+    segments::cut(&cluster.log_dir(A).join("many-0"), 0);
+    cluster.spawn(B);
+    let (partitions, start) = (until_led(cluster.port(B), -1, COUNT), now());
+    query(None, (B, cluster.port(B)), &partitions).unwrap();
     let one = start.elapsed();
-    pair.spawn(A);
+    cluster.spawn(A);
     until_metric(http, ACTIVE, 2);
     let start = now();
     until_metric(http, OFFLINE, 0);

@@ -11,10 +11,10 @@ use kraftd::types::cleanup::Cleanup;
 use kraftd::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, Questions};
 
 use super::client::{TIMEOUT, query, until_led};
-use super::pair::{A, B, Pair};
+use super::pair::{self, A, B};
 use super::true_log::{Entry, TrueLog};
 use crate::brokers::segments;
-use crate::harness::{OLDEST, read_frame, release, rows, until};
+use crate::harness::{Cluster, OLDEST, read_frame, release, rows, until};
 
 /// Each topic gets 20 messages in so many of the epochs 0, 1 and 2. The queries have wrong metadata
 /// for the last three.
@@ -45,19 +45,20 @@ const BROKER_LINES: [&str; 5] = [
 #[test]
 fn answers_agree_with_the_files() {
     for release in rows(&[release()], &[OLDEST]) {
-        let mut pair = Pair::start(release, &[], &BROKER_LINES);
-        pair.write_three_epochs();
-        let mut recording = pair.compare("the leader", A, A) + &pair.compare("a follower", B, A);
-        recording += &pair.query_at_other_address();
-        pair.query_growing_log();
-        pair.brokers.kill(A);
-        until_led(pair.brokers.port(B), B, TOPICS.len());
-        pair.brokers.take(B).stop();
-        segments::cut(&pair.folder(A, "cut"), 40);
-        pair.spawn(A);
-        recording += &pair.compare("without a leader, after a crash", A, -1);
+        let mut cluster = pair::start(release, &[], &BROKER_LINES);
+        write_three_epochs(&mut cluster);
+        let mut recording =
+            compare(&cluster, "the leader", A, A) + &compare(&cluster, "a follower", B, A);
+        recording += &query_at_other_address(&cluster);
+        query_growing_log(&mut cluster);
+        cluster.kill(A);
+        until_led(cluster.port(B), B, TOPICS.len());
+        cluster.stop(B);
+        segments::cut(&folder(&cluster, A, "cut"), 40);
+        cluster.spawn(A);
+        recording += &compare(&cluster, "without a leader, after a crash", A, -1);
         let epochs = ["compacted", "cut", "expired", "idle-leader", "shortened"];
-        let epochs = epochs.map(|it| pair.in_files(A, it));
+        let epochs = epochs.map(|it| in_files(&cluster, A, it));
         let epochs = epochs.map(|log| log.entries[log.start..].last().map(|last| last.epoch));
         assert_eq!(epochs, [Some(2), Some(1), None, Some(0), Some(1)]);
         if std::env::var("LOG_ENDS").is_ok_and(|it| it == "record") {
@@ -67,137 +68,132 @@ fn answers_agree_with_the_files() {
     }
 }
 
-impl Pair {
-    fn folder(&self, id: i32, topic: &str) -> PathBuf {
-        self.quorum.broker_dir(id).join(format!("{topic}-0"))
-    }
+fn folder(cluster: &Cluster, id: i32, topic: &str) -> PathBuf {
+    cluster.log_dir(id).join(format!("{topic}-0"))
+}
 
-    /// An offset that compaction has removed has the epoch of its time.
-    fn in_files(&self, id: i32, topic: &str) -> TrueLog {
-        let all = segments::list(&self.folder(id, topic));
-        let batches = Vec::from_iter(all.iter().flat_map(|(_, file)| segments::batches(file)));
-        let start = all.first().map_or(0, |(first, _)| *first);
-        let is_compacted = topic == "compacted";
-        let entry = |offset: i64| {
-            let batch = batches.iter().find(|batch| batch.end > offset);
-            let written = batch.filter(|_| !is_compacted).map(|batch| batch.epoch);
-            Entry {
-                epoch: written.unwrap_or(offset as i32 / 20),
-                id: offset,
-                is_expired: false,
-                is_unseen: false,
-            }
-        };
-        let end = batches.last().map_or(start, |last| last.end);
-        TrueLog {
-            entries: (0..end).map(entry).collect(),
-            start: start as usize,
-            watermark: 0,
-            is_compacted,
+/// An offset that compaction has removed has the epoch of its time.
+fn in_files(cluster: &Cluster, id: i32, topic: &str) -> TrueLog {
+    let all = segments::list(&folder(cluster, id, topic));
+    let batches = Vec::from_iter(all.iter().flat_map(|(_, file)| segments::batches(file)));
+    let start = all.first().map_or(0, |(first, _)| *first);
+    let is_compacted = topic == "compacted";
+    let entry = |offset: i64| {
+        let batch = batches.iter().find(|batch| batch.end > offset);
+        let written = batch.filter(|_| !is_compacted).map(|batch| batch.epoch);
+        Entry {
+            epoch: written.unwrap_or(offset as i32 / 20),
+            id: offset,
+            is_expired: false,
+            is_unseen: false,
         }
+    };
+    let end = batches.last().map_or(start, |last| last.end);
+    TrueLog {
+        entries: (0..end).map(entry).collect(),
+        start: start as usize,
+        watermark: 0,
+        is_compacted,
     }
+}
 
-    fn write_three_epochs(&mut self) {
-        for (topic, _, settings) in TOPICS {
-            self.job(
-                "create-assigned",
-                &[&[topic, &format!("{A},{B}")], settings].concat(),
-            );
-        }
-        for (epoch, (leader, other)) in [(A, B), (B, A), (A, B)].into_iter().enumerate() {
-            self.job(
-                "alter",
-                &["BROKER", "", &format!("kraftd.demoted.brokers={other}")],
-            );
-            for id in [A, B] {
-                until_led(self.brokers.port(id), leader, TOPICS.len());
-            }
-            for (topic, ..) in TOPICS.iter().filter(|it| epoch < it.1) {
-                self.job("produce", &[topic, "20", "plain"]);
-            }
-        }
+fn write_three_epochs(cluster: &mut Cluster) {
+    for (topic, _, settings) in TOPICS {
+        cluster.create(topic, &format!("{A},{B}"), settings);
+    }
+    for (epoch, (leader, other)) in [(A, B), (B, A), (A, B)].into_iter().enumerate() {
+        cluster.job(
+            "alter",
+            &["BROKER", "", &format!("kraftd.demoted.brokers={other}")],
+        );
         for id in [A, B] {
-            until("retention and compaction", TIMEOUT, || {
-                let all = segments::list(&self.folder(id, "compacted"));
-                let first = all.iter().flat_map(|it| segments::batches(&it.1)).next();
-                first.is_some_and(|it| it.epoch > 0)
-                    && all[0].0 == 0
-                    && self.in_files(id, "expired").start == 40
-                    && self.in_files(id, "shortened").start >= 20
-            });
+            until_led(cluster.port(id), leader, TOPICS.len());
+        }
+        for (topic, ..) in TOPICS.iter().filter(|it| epoch < it.1) {
+            cluster.job("produce", &[topic, "20", "plain"]);
         }
     }
-
-    fn query_growing_log(&mut self) {
-        let mut growing = until_led(self.brokers.port(A), A, TOPICS.len());
-        growing.retain(|it| &*it.topic == "growing");
-        self.job("numbered", &["growing", "1", "2"]);
-        until("the log has grown", TIMEOUT, || {
-            let logs = [A, B]
-                .map(|id| query(None, (id, self.brokers.port(id)), &growing).expect("an answer"));
-            logs.concat()
-                .into_iter()
-                .map(|it| it.expect("a log"))
-                .all(|log| {
-                    assert_eq!(log.last_epoch(), Some(if log.end > 20 { 2 } else { 0 }));
-                    log.end > 500
-                })
+    for id in [A, B] {
+        until("retention and compaction", TIMEOUT, || {
+            let all = segments::list(&folder(cluster, id, "compacted"));
+            let first = all.iter().flat_map(|it| segments::batches(&it.1)).next();
+            first.is_some_and(|it| it.epoch > 0)
+                && all[0].0 == 0
+                && in_files(cluster, id, "expired").start == 40
+                && in_files(cluster, id, "shortened").start >= 20
         });
-        self.driver.job(&["numbered-stop"]);
     }
+}
 
-    /// With all kinds of questions.
-    fn partitions(&self, id: i32, leader: i32) -> Vec<QueriedPartition> {
-        let mut partitions = until_led(self.brokers.port(id), leader, TOPICS.len());
-        for (partition, (.., settings)) in partitions.iter_mut().zip(TOPICS) {
-            let value = |key: &str| {
-                let mut lines = settings.iter();
-                lines.find_map(|line| line.strip_prefix(key)?.strip_prefix('='))
-            };
-            partition.questions = Some(Box::new(Questions {
-                epochs: vec![0, 1],
-                wants_first_retained: true,
-                cleanup: Cleanup::of_topic(value),
-            }));
-            match &*partition.topic {
-                "wrong-id" => partition.topic_id = Uuid::new_v4(),
-                "wrong-newer" => partition.leader_epoch += 1,
-                "wrong-older" => partition.leader_epoch -= 1,
-                _ => {}
-            }
+fn query_growing_log(cluster: &mut Cluster) {
+    let mut growing = until_led(cluster.port(A), A, TOPICS.len());
+    growing.retain(|it| &*it.topic == "growing");
+    cluster.job("numbered", &["growing", "1", "2"]);
+    until("the log has grown", TIMEOUT, || {
+        let logs =
+            [A, B].map(|id| query(None, (id, cluster.port(id)), &growing).expect("an answer"));
+        logs.concat()
+            .into_iter()
+            .map(|it| it.expect("a log"))
+            .all(|log| {
+                assert_eq!(log.last_epoch(), Some(if log.end > 20 { 2 } else { 0 }));
+                log.end > 500
+            })
+    });
+    cluster.driver.job(&["numbered-stop"]);
+}
+
+/// With all kinds of questions.
+fn partitions(cluster: &Cluster, id: i32, leader: i32) -> Vec<QueriedPartition> {
+    let mut partitions = until_led(cluster.port(id), leader, TOPICS.len());
+    for (partition, (.., settings)) in partitions.iter_mut().zip(TOPICS) {
+        let value = |key: &str| {
+            let mut lines = settings.iter();
+            lines.find_map(|line| line.strip_prefix(key)?.strip_prefix('='))
+        };
+        partition.questions = Some(Box::new(Questions {
+            epochs: vec![0, 1],
+            wants_first_retained: true,
+            cleanup: Cleanup::of_topic(value),
+        }));
+        match &*partition.topic {
+            "wrong-id" => partition.topic_id = Uuid::new_v4(),
+            "wrong-newer" => partition.leader_epoch += 1,
+            "wrong-older" => partition.leader_epoch -= 1,
+            _ => {}
         }
-        partitions
     }
+    partitions
+}
 
-    /// Returns the lines of the fixture.
-    fn compare(&self, title: &str, id: i32, leader: i32) -> String {
-        let partitions = self.partitions(id, leader);
-        let (ends, text) = recorded(title, (id, self.brokers.port(id)), &partitions);
-        for (partition, found) in partitions.iter().zip(ends.expect("an answer")) {
-            let mut log = self.in_files(id, &partition.topic);
-            let details = found.as_ref().ok().and_then(|log| log.details.as_ref());
-            // Only the leader surely knows that all messages are committed.
-            log.watermark = match details.filter(|_| id != leader) {
-                Some(details) => log.entries.len().min(details.watermark as usize),
-                None => log.entries.len(),
-            };
-            let expected = match partition.topic.starts_with("wrong") {
-                true => Err(NoLogEnd::Unavailable),
-                false => log.answer(partition.questions.as_deref()),
-            };
-            assert_eq!(found, expected, "{title}: {}", partition.topic);
-        }
-        assert_eq!(self.brokers[id].lines_with("] ERROR "), [""; 0]);
-        text
+/// Returns the lines of the fixture.
+fn compare(cluster: &Cluster, title: &str, id: i32, leader: i32) -> String {
+    let partitions = partitions(cluster, id, leader);
+    let (ends, text) = recorded(title, (id, cluster.port(id)), &partitions);
+    for (partition, found) in partitions.iter().zip(ends.expect("an answer")) {
+        let mut log = in_files(cluster, id, &partition.topic);
+        let details = found.as_ref().ok().and_then(|log| log.details.as_ref());
+        // Only the leader surely knows that all messages are committed.
+        log.watermark = match details.filter(|_| id != leader) {
+            Some(details) => log.entries.len().min(details.watermark as usize),
+            None => log.entries.len(),
+        };
+        let expected = match partition.topic.starts_with("wrong") {
+            true => Err(NoLogEnd::Unavailable),
+            false => log.answer(partition.questions.as_deref()),
+        };
+        assert_eq!(found, expected, "{title}: {}", partition.topic);
     }
+    assert_eq!(cluster[id].lines_with("] ERROR "), [""; 0]);
+    text
+}
 
-    fn query_at_other_address(&self) -> String {
-        let partitions = &self.partitions(A, A)[..1];
-        let (ends, text) = recorded("another broker", (A, self.brokers.port(B)), partitions);
-        let why = ends.expect_err("no evidence").to_string();
-        assert!(why.starts_with("its address leads to"), "{why}");
-        text
-    }
+fn query_at_other_address(cluster: &Cluster) -> String {
+    let partitions = &partitions(cluster, A, A)[..1];
+    let (ends, text) = recorded("another broker", (A, cluster.port(B)), partitions);
+    let why = ends.expect_err("no evidence").to_string();
+    assert!(why.starts_with("its address leads to"), "{why}");
+    text
 }
 
 /// The result of a query, and its lines in the fixture.

@@ -6,70 +6,74 @@ use kraftd::server::peer::Connection;
 use kraftd::types::log_end::{NoLogEnd, QueryFailure};
 
 use super::client::{TIMEOUT, query, until_led, with_client};
-use crate::harness::{Driver, Kind, OLDEST, SCRIPTS, Setup, free_port, release, rows, until};
+use crate::harness::{
+    Builder, CONTROLLER, Cluster, Driver, Kind, OLDEST, SCRIPTS, SOLE_BROKER, extends_cluster,
+    free_port, release, rows, until,
+};
 
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/tls");
 const PASSWORD: &str = "hunter2";
 const AUTHORIZER: &str = "super.users=User:ANONYMOUS;User:CN=client,O=Test\n\
     authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-struct Site {
-    setup: Setup,
-    driver: Driver,
+struct Listeners {
+    cluster: Cluster,
     /// Of the listeners with SSL, SASL_PLAINTEXT and SASL_SSL.
     ports: [u16; 3],
 }
 
+extends_cluster!(Listeners);
+
 #[test]
 fn documented_access_works_and_each_mistake_is_recognised() {
     for release in rows(&[release()], &[OLDEST]) {
-        let mut site = Site {
-            setup: Setup::new(),
-            driver: Driver::start_on(release, ""),
+        let mut cluster = Listeners {
+            cluster: Builder::standalone(Kind::Kraftd)
+                .sole_broker(release)
+                .build(),
             ports: std::array::from_fn(|_| free_port()),
         };
-        site.configure();
-        site.setup.format(Kind::Kraftd, &["-r", &release[..3]]);
-        let controller = site.setup.start_controller(Kind::Kraftd).server;
-        let broker = site.setup.start_broker(release).server;
-        let address = site.setup.broker_address();
+        cluster.configure();
+        cluster.driver = Driver::start_on(release, "");
+        cluster.launch(&["-r", &release[..3]]);
+        let address = cluster.bootstrap();
         for topic in ["empty", "full"] {
-            site.driver.job(&["create-assigned", &address, topic, "2"]);
+            cluster.job("create-assigned", &[topic, "2"]);
         }
-        until_led(site.setup.broker_port, 2, 2);
-        site.driver.job(&["send", &address, "full", "1", "2"]);
+        until_led(cluster.port(SOLE_BROKER), 2, 2);
+        cluster.job("send", &["full", "1", "2"]);
 
-        let user = &site.block(0).replace("\\\n", "");
+        let user = &cluster.block(0).replace("\\\n", "");
         let allow = format!(
             "kafka-acls.sh --bootstrap-server {address} --add --allow-principal User:kraftd"
         );
         let identity =
             &format!("{allow} --operation Describe --operation DescribeConfigs --cluster");
         let acl = &format!("{allow} --operation Read --topic *");
-        site.until_note(Some("QueryRejected"));
-        site.run(user);
-        site.until_note(Some(if release == OLDEST {
+        cluster.until_note(Some("QueryRejected"));
+        cluster.run(user);
+        cluster.until_note(Some(if release == OLDEST {
             "Unidentified"
         } else {
             "QueryDenied"
         }));
-        site.run(identity);
-        site.until_note(Some("QueryDenied"));
+        cluster.run(identity);
+        cluster.until_note(Some("QueryDenied"));
         let describe = acl.replace("Read", "Describe");
-        site.run(&describe);
-        site.expect(site.ports[2], "", "denied");
-        site.run(&describe.replace("--add", "--remove --force"));
-        site.run(acl);
-        site.until_note(None);
-        site.try_logins();
-        site.run(&describe.replace("--allow", "--deny"));
-        site.expect(site.ports[2], "", "denied");
-        assert_eq!(controller.lines_with(PASSWORD), [""; 0]);
-        assert_eq!(broker.lines_with("] ERROR "), [""; 0]);
+        cluster.run(&describe);
+        cluster.expect(cluster.ports[2], "", "denied");
+        cluster.run(&describe.replace("--add", "--remove --force"));
+        cluster.run(acl);
+        cluster.until_note(None);
+        cluster.try_logins();
+        cluster.run(&describe.replace("--allow", "--deny"));
+        cluster.expect(cluster.ports[2], "", "denied");
+        assert_eq!(cluster[CONTROLLER].lines_with(PASSWORD), [""; 0]);
+        assert_eq!(cluster[SOLE_BROKER].lines_with("] ERROR "), [""; 0]);
     }
 }
 
-impl Site {
+impl Listeners {
     /// A code block of the documentation, with the values of this cluster.
     fn block(&self, index: usize) -> String {
         let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guide/switch.md"));
@@ -85,22 +89,22 @@ impl Site {
             .expect("a block")
             .1
             .replace("/etc/kraftd/ca.pem", &format!("{STORES}/ca.pem"))
-            .replace("/etc/kraftd/", &self.setup.path("").display().to_string())
+            .replace("/etc/kraftd/", &self.path("").display().to_string())
             .replace("$BROKER_LOGIN", "/dev/null")
-            .replace("$BROKER", &self.setup.broker_address())
+            .replace("$BROKER", &self.bootstrap())
             .replace("=CLIENT", "=INTERNAL")
             .replace("$SECRET", PASSWORD)
             .replace("SECRET", PASSWORD)
     }
 
     fn configure(&mut self) {
-        fs::write(self.setup.path("brokers.properties"), self.block(1)).expect("writable");
-        self.setup
-            .add_controller_line(&(self.block(2) + AUTHORIZER));
-        let ([tls, sasl, both], plain) = (self.ports, self.setup.broker_address());
+        fs::write(self.path("brokers.properties"), self.block(1)).expect("writable");
+        let lines = self.block(2) + AUTHORIZER;
+        self.add_to_controllers(&lines);
+        let ([tls, sasl, both], plain) = (self.ports, self.bootstrap());
         let scram = "scram-sha-512.sasl.jaas.config=\
             org.apache.kafka.common.security.scram.ScramLoginModule required;";
-        self.setup.add_broker_line(&format!(
+        self.add_to_brokers(&format!(
             "{AUTHORIZER}\nlisteners=PLAINTEXT://{plain},SSL://localhost:{tls},\
              SASL://localhost:{sasl},INTERNAL://localhost:{both}\n\
              listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,\
@@ -120,14 +124,14 @@ impl Site {
             .expect("a script");
         let output = self.driver.tool(main, &words[1..]);
         assert_eq!(output.code, 0, "{command}: {output:?}");
-        self.setup.until_broker_is_current();
+        self.until_current(&[SOLE_BROKER]);
     }
 
     /// Waits for the result of the controller's own test.
     #[track_caller]
     fn until_note(&self, kind: Option<&str>) {
         until(&format!("the note {kind:?}"), TIMEOUT, || {
-            let view = with_client(None, self.setup.controller_port, async |settings, to| {
+            let view = with_client(None, self.port(CONTROLLER), async |settings, to| {
                 Connection::open(settings, to)
                     .await?
                     .describe_quorum()
@@ -142,12 +146,12 @@ impl Site {
     /// Queries with the documented file and further `lines`.
     #[track_caller]
     fn expect(&self, port: u16, lines: &str, expected: &str) {
-        let file = self.setup.path("client.properties");
+        let file = self.path("client.properties");
         fs::write(&file, self.block(1) + lines).expect("writable");
         let ends = query(
             Some(&file),
             (2, port),
-            &until_led(self.setup.broker_port, 2, 2),
+            &until_led(self.port(SOLE_BROKER), 2, 2),
         );
         let outcome = match ends.as_deref() {
             Ok([Ok(empty), Ok(full)]) if (empty.end, full.end) == (0, 2) => "answered",
@@ -159,7 +163,7 @@ impl Site {
     }
 
     fn try_logins(&self) {
-        let ([tls, sasl, both], plain) = (self.ports, self.setup.broker_port);
+        let ([tls, sasl, both], plain) = (self.ports, self.port(SOLE_BROKER));
         let certificate = |name| {
             format!(
                 "security.protocol=SSL\nssl.keystore.type=PEM\n\

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::metrics::{ACTIVE, OFFLINE, until_metric};
-use super::pair::{A, B, Pair};
+use super::pair::{self, A, B};
 use crate::brokers::segments;
-use crate::harness::{free_port, now, release};
+use crate::harness::{CONTROLLER, Cluster, free_port, now, release};
 
 const C: i32 = 102;
 const PARTITIONS: usize = 200;
@@ -25,33 +25,31 @@ const BROKER_LINES: [&str; 4] = [
 pub(super) fn measure() {
     let http = free_port();
     let listener = format!("kraftd.http.listener=127.0.0.1:{http}");
-    let mut pair = Pair::start(release(), &[&listener], &BROKER_LINES);
-    pair.brokers.add(C);
-    pair.quorum
-        .format_broker(C, pair.brokers.port(C), pair.release, &BROKER_LINES);
-    pair.spawn(C);
+    let mut cluster = pair::start(release(), &[&listener], &BROKER_LINES);
+    cluster.add_broker(C, release());
+    cluster.launch_nodes(&[C]);
     until_metric(http, ACTIVE, 3);
     let lists = vec![format!("{A},{B},{C}"); PARTITIONS].join(";");
     for (topic, setting) in TOPICS {
-        pair.job("create-assigned", &[topic, &lists, setting]);
+        cluster.job("create-assigned", &[topic, &lists, setting]);
     }
-    pair.write_for(100);
-    pair.kill_in_turn(http, &[C, B, A]);
+    write_for(&mut cluster, 100);
+    kill_in_turn(&mut cluster, http, &[C, B, A]);
     for (topic, _) in TOPICS {
         for index in 0..PARTITIONS {
-            segments::cut_last_batch(&pair.quorum.broker_dir(A).join(format!("{topic}-{index}")));
+            segments::cut_last_batch(&cluster.log_dir(A).join(format!("{topic}-{index}")));
         }
     }
-    pair.start_in_turn(http, &[&[B, C], &[A]]);
+    start_in_turn(&mut cluster, http, &[&[B, C], &[A]]);
     until_metric(http, OFFLINE, 0);
-    let before = pair.report("a lost tail", [0; 3]);
+    let before = report(&mut cluster, "a lost tail", [0; 3]);
 
-    pair.write_for(30);
-    pair.kill_in_turn(http, &[A]);
-    pair.write_for(30);
-    pair.kill_in_turn(http, &[B, C]);
-    pair.start_in_turn(http, &[&[A, B]]);
-    let address = pair.brokers.address(B);
+    write_for(&mut cluster, 30);
+    kill_in_turn(&mut cluster, http, &[A]);
+    write_for(&mut cluster, 30);
+    kill_in_turn(&mut cluster, http, &[B, C]);
+    start_in_turn(&mut cluster, http, &[&[A, B]]);
+    let address = cluster.address(B);
     let flags = [
         "--bootstrap-server",
         &address,
@@ -59,58 +57,56 @@ pub(super) fn measure() {
         "unclean",
         "--all-topic-partitions",
     ];
-    pair.driver
+    cluster
+        .driver
         .tool("org.apache.kafka.tools.LeaderElectionCommand", &flags);
     until_metric(http, OFFLINE, 0);
-    pair.report("an unclean election", before);
+    report(&mut cluster, "an unclean election", before);
 }
 
-impl Pair {
-    fn write_for(&mut self, seconds: u64) {
-        let (start, address) = (now(), self.brokers.address(B));
-        while start.elapsed() < Duration::from_secs(seconds) {
-            for (topic, _) in TOPICS {
-                self.driver
-                    .job(&["produce", &address, topic, "2000", "plain"]);
-            }
+fn write_for(cluster: &mut Cluster, seconds: u64) {
+    let (start, address) = (now(), cluster.address(B));
+    while start.elapsed() < Duration::from_secs(seconds) {
+        for (topic, _) in TOPICS {
+            cluster
+                .driver
+                .job(&["produce", &address, topic, "2000", "plain"]);
         }
     }
+}
 
-    fn kill_in_turn(&mut self, http: u16, ids: &[i32]) {
-        for id in ids {
-            self.brokers.kill(*id);
-            until_metric(http, ACTIVE, self.brokers.running().len() as i32);
-        }
+fn kill_in_turn(cluster: &mut Cluster, http: u16, ids: &[i32]) {
+    for id in ids {
+        cluster.kill(*id);
+        until_metric(http, ACTIVE, cluster.started_brokers().len() as i32);
     }
+}
 
-    fn start_in_turn(&mut self, http: u16, groups: &[&[i32]]) {
-        for ids in groups {
-            ids.iter().for_each(|id| self.spawn(*id));
-            until_metric(http, ACTIVE, self.brokers.running().len() as i32);
-        }
+fn start_in_turn(cluster: &mut Cluster, http: u16, groups: &[&[i32]]) {
+    for ids in groups {
+        ids.iter().for_each(|id| cluster.spawn(*id));
+        until_metric(http, ACTIVE, cluster.started_brokers().len() as i32);
     }
+}
 
-    /// Returns the rescues of each topic so far.
-    fn report(&mut self, failure: &str, before: [usize; 3]) -> [usize; 3] {
-        let id = self.quorum.ids()[0];
-        let lines = self.quorum.server(id).lines_with("Electing ");
-        std::array::from_fn(|at| {
-            let (topic, _) = TOPICS[at];
-            let own = lines
+/// Returns the rescues of each topic so far.
+fn report(cluster: &mut Cluster, failure: &str, before: [usize; 3]) -> [usize; 3] {
+    let lines = cluster[CONTROLLER].lines_with("Electing ");
+    std::array::from_fn(|at| {
+        let (topic, _) = TOPICS[at];
+        let own = lines
+            .iter()
+            .filter(|line| line.contains(&format!(" for {topic}-")));
+        let (rescued, others): (Vec<_>, Vec<_>) = own.partition(|line| line.contains("instead of"));
+        let count = rescued.len() - before[at];
+        println!("{failure}, {topic}: {count} of {PARTITIONS} partitions rescued");
+        if count < PARTITIONS {
+            others
                 .iter()
-                .filter(|line| line.contains(&format!(" for {topic}-")));
-            let (rescued, others): (Vec<_>, Vec<_>) =
-                own.partition(|line| line.contains("instead of"));
-            let count = rescued.len() - before[at];
-            println!("{failure}, {topic}: {count} of {PARTITIONS} partitions rescued");
-            if count < PARTITIONS {
-                others
-                    .iter()
-                    .rev()
-                    .take(3)
-                    .for_each(|line| println!("  {line}"));
-            }
-            rescued.len()
-        })
-    }
+                .rev()
+                .take(3)
+                .for_each(|line| println!("  {line}"));
+        }
+        rescued.len()
+    })
 }

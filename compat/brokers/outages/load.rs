@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use super::site::{PARTITIONS, Site, TIMEOUT, TOPIC};
+use super::faulty::{Faulty, PARTITIONS, TIMEOUT, TOPIC};
 use crate::harness::until;
 
 /// The `acks` of each producer.
@@ -47,9 +47,9 @@ pub(super) struct Outcome {
 }
 
 impl Load {
-    pub(super) fn start(site: &mut Site, producers: Producers) -> Self {
+    pub(super) fn start(cluster: &mut Faulty, producers: Producers) -> Self {
         let pause_ms = if producers == CROWD { "250" } else { "50" };
-        site.job(
+        cluster.job(
             "producers",
             &[&[TOPIC, &PARTITIONS.to_string(), pause_ms], producers].concat(),
         );
@@ -58,15 +58,15 @@ impl Load {
             messages: Vec::new(),
             first: 0,
         };
-        load.until_writes(site);
-        load.until_writes(site);
-        load.first = load.next_number(site);
+        load.until_writes(cluster);
+        load.until_writes(cluster);
+        load.first = load.next_number(cluster);
         load
     }
 
     /// Also collects the new outcomes.
-    pub(super) fn next_number(&mut self, site: &mut Site) -> usize {
-        let mut lines = site.driver.job(&["producers-report"]);
+    pub(super) fn next_number(&mut self, cluster: &mut Faulty) -> usize {
+        let mut lines = cluster.driver.job(&["producers-report"]);
         let next = lines.pop().and_then(|it| it.parse().ok());
         self.messages.extend(lines.iter().map(|line| {
             let words = Vec::from_iter(line.split(' ').map(|it| it.parse().expect("a number")));
@@ -82,8 +82,8 @@ impl Load {
     }
 
     /// Whether each producer has written a message from this number on to each partition.
-    pub(super) fn has_written(&mut self, site: &mut Site, number: usize) -> bool {
-        self.next_number(site);
+    pub(super) fn has_written(&mut self, cluster: &mut Faulty, number: usize) -> bool {
+        self.next_number(cluster);
         let new = self
             .messages
             .iter()
@@ -93,10 +93,10 @@ impl Load {
     }
 
     #[track_caller]
-    pub(super) fn until_writes(&mut self, site: &mut Site) {
-        let number = self.next_number(site);
+    pub(super) fn until_writes(&mut self, cluster: &mut Faulty) {
+        let number = self.next_number(cluster);
         until("all partitions take writes", TIMEOUT, || {
-            self.has_written(site, number)
+            self.has_written(cluster, number)
         });
     }
 
@@ -109,29 +109,29 @@ impl Load {
         waits
     }
 
-    /// Heals the site and reads the topic. No message with `acks=all` may be lost.
+    /// Heals the cluster and reads the topic. No message with `acks=all` may be lost.
     #[track_caller]
-    pub(super) fn finish(mut self, site: &mut Site) -> Outcome {
-        self.next_number(site);
+    pub(super) fn finish(mut self, cluster: &mut Faulty) -> Outcome {
+        self.next_number(cluster);
         let known = self.messages.len();
-        site.heal();
-        let end = self.next_number(site);
+        cluster.heal();
+        let end = self.next_number(cluster);
         // A consumer sees a message with `acks=1` only once the followers have it. A later
         // message with `acks=all` proves that.
-        self.until_writes(site);
-        self.until_writes(site);
-        site.driver.job(&["producers-stop"]);
-        self.next_number(site);
+        self.until_writes(cluster);
+        self.until_writes(cluster);
+        cluster.driver.job(&["producers-stop"]);
+        self.next_number(cluster);
         self.messages
             .retain(|it| it.number < end || self.producers[it.producer] == "all");
-        let outcome = self.read(site, known);
+        let outcome = self.read(cluster, known);
         assert_eq!(outcome.all.lost, 0, "{outcome}");
         outcome
     }
 
     /// Only the first `timed` outcomes count for the longest wait.
-    fn read(&self, site: &mut Site, timed: usize) -> Outcome {
-        let lines = site.job("numbered-read", &[TOPIC, &PARTITIONS.to_string()]);
+    fn read(&self, cluster: &mut Faulty, timed: usize) -> Outcome {
+        let lines = cluster.job("numbered-read", &[TOPIC, &PARTITIONS.to_string()]);
         let numbers = lines
             .iter()
             .filter_map(|it| it.split(' ').nth(2)?.parse().ok());

@@ -4,8 +4,8 @@
 mod bench;
 mod cures;
 mod false_alarms;
+mod faulty;
 mod load;
 mod scene;
-mod site;
 
 pub(super) use self::scene::{burners, is_selected, last, load_average};

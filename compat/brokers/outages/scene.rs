@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
 use std::time::Duration;
 
-use super::site::{Access, Site};
+use super::faulty::{Access, Faulty};
 use crate::harness::{Kind, Server, hold, is_full, now};
 
 pub(super) struct Scene {
@@ -12,14 +12,14 @@ pub(super) struct Scene {
     pub(super) controller: Kind,
     pub(super) access: Access,
     /// Returns the figures, and leaves a healthy cluster.
-    pub(super) play: Box<dyn Fn(&mut Site) -> String>,
+    pub(super) play: Box<dyn Fn(&mut Faulty) -> String>,
 }
 
 impl Scene {
     pub(super) fn new(
         name: &str,
         access: Access,
-        play: impl Fn(&mut Site) -> String + 'static,
+        play: impl Fn(&mut Faulty) -> String + 'static,
     ) -> Self {
         Self {
             name: name.to_owned(),
@@ -57,7 +57,7 @@ pub(crate) fn burners() -> Vec<Server> {
 /// After a failure, the next scene gets a new cluster.
 pub(super) fn play(mut scenes: Vec<Scene>, is_short: impl Fn(&str) -> bool) {
     scenes.retain(|it| is_selected(&it.name).unwrap_or_else(|| is_full() || is_short(&it.name)));
-    let (mut kept, mut failed) = (None::<Site>, Vec::new());
+    let (mut kept, mut failed) = (None::<Faulty>, Vec::new());
     for Scene {
         name,
         controller,
@@ -65,25 +65,22 @@ pub(super) fn play(mut scenes: Vec<Scene>, is_short: impl Fn(&str) -> bool) {
         play,
     } in scenes
     {
-        let (start, old) = (
-            now(),
-            kept.take().filter(|it| it.quorum.kind(1) == controller),
-        );
+        let (start, old) = (now(), kept.take().filter(|it| it.kind(1) == controller));
         let voters = vec![controller; if controller == Kind::Kraftd { 3 } else { 1 }];
         let result = catch_unwind(AssertUnwindSafe(|| {
-            let mut site = old.unwrap_or_else(|| Site::start(&voters, access));
-            site.set_access(access);
-            let earlier = site.warnings();
-            let figures = play(&mut site);
+            let mut cluster = old.unwrap_or_else(|| Faulty::launch(&voters, access));
+            cluster.set_access(access);
+            let earlier = cluster.warnings();
+            let figures = play(&mut cluster);
             println!(
                 "{name}: {figures} ({:.0?}, load {})",
                 start.elapsed(),
                 load_average()
             );
-            for line in site.warnings().iter().filter(|it| !earlier.contains(it)) {
+            for line in cluster.warnings().iter().filter(|it| !earlier.contains(it)) {
                 println!("    {line}");
             }
-            site
+            cluster
         }));
         kept = result.ok();
         if kept.is_none() {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::site::{Site, TIMEOUT};
+use super::powered::{Powered, TIMEOUT};
 use crate::harness::until_ok;
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
@@ -12,10 +12,10 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// The JSON documents of a command, which a failover can interrupt.
-fn documents(site: &Site, words: &[&str]) -> Vec<Value> {
+fn documents(cluster: &Powered, words: &[&str]) -> Vec<Value> {
     let mut found = Vec::new();
     until_ok(TIMEOUT, || {
-        let ended = site.kraftd(&[words, &["--json"]].concat());
+        let ended = cluster.kraftd(&[words, &["--json"]].concat());
         let stream = serde_json::Deserializer::from_str(&ended.out).into_iter();
         found = stream.collect::<Result<_, _>>().expect("JSON");
         (!found.is_empty()).then_some(()).ok_or(ended.err)
@@ -24,10 +24,10 @@ fn documents(site: &Site, words: &[&str]) -> Vec<Value> {
 }
 
 /// The replicas of each partition's comparisons since an offset of the metadata.
-fn compared(site: &Site, offset: i64) -> BTreeMap<String, Vec<Value>> {
+fn compared(cluster: &Powered, offset: i64) -> BTreeMap<String, Vec<Value>> {
     let mut all = BTreeMap::<String, Vec<Value>>::new();
     for change in documents(
-        site,
+        cluster,
         &[
             "history",
             "--type",
@@ -46,8 +46,8 @@ fn compared(site: &Site, offset: i64) -> BTreeMap<String, Vec<Value>> {
 }
 
 /// Prints the cause of each loss since `offset`, and returns the faults.
-pub(super) fn judge(site: &Site, offset: i64, shortened: &[String]) -> Vec<String> {
-    let status = documents(site, &["status", "--all"]).remove(0);
+pub(super) fn judge(cluster: &Powered, offset: i64, shortened: &[String]) -> Vec<String> {
+    let status = documents(cluster, &["status", "--all"]).remove(0);
     let findings = |check: &'static str| {
         items(&status["findings"]).filter(move |found| found["check"] == check)
     };
@@ -57,7 +57,7 @@ pub(super) fn judge(site: &Site, offset: i64, shortened: &[String]) -> Vec<Strin
     if findings("transactions-at-risk").next().is_none() {
         faults.push("status does not point to the guide".to_owned());
     }
-    let mut compared = compared(site, offset);
+    let mut compared = compared(cluster, offset);
     for name in shortened {
         compared.entry(name.clone()).or_default();
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, thread};
 
-use super::site::{ADMIN, BROKERS, Site};
+use super::powered::{ADMIN, BROKERS, Powered};
 use crate::harness::{Block, block, run, shell};
 
 const fn step(position: usize) -> Block {
@@ -29,18 +29,18 @@ fn relay(main: &str) -> String {
     )
 }
 
-impl Site {
+impl Powered {
     /// The lines that a step prints, or its errors.
     pub(super) fn step(&mut self, step: Block, user: &str) -> Result<Vec<String>, String> {
-        let calls = self.quorum.path("calls");
+        let calls = self.path("calls");
         fs::create_dir(&calls).expect("a writable directory");
-        let mut shell = shell(&self.quorum.path(""), relay);
+        let mut shell = shell(&self.path(""), relay);
         shell
             .arg(format!("set +e\n{}{}", FUNCTIONS.text(), step.text()))
-            .env("CONTROLLERS", self.quorum.controller_addresses())
-            .env("CONTROLLER_LOGIN", self.login(user))
-            .env("BROKER", self.addresses())
-            .env("BROKER_LOGIN", self.login(user))
+            .env("CONTROLLERS", self.controller_addresses())
+            .env("CONTROLLER_LOGIN", self.client_file(user))
+            .env("BROKER", self.bootstrap())
+            .env("BROKER_LOGIN", self.client_file(user))
             .env("BROKER_IDS", BROKERS.map(|id| id.to_string()).join(" "))
             .env("WAIT", WAIT);
         let running = thread::spawn(move || run(&mut shell));

@@ -2,7 +2,7 @@
 //! guide, with slips. Each producer has the name of its topic.
 
 use super::guide::{ABORT, KEEP_HANGING, LIST};
-use super::site::{ADMIN, OFFSETS, STATE, Site, TIMEOUT};
+use super::powered::{ADMIN, OFFSETS, Powered, STATE, TIMEOUT};
 use super::waiting::end_the_wait;
 use crate::harness::security::GUEST;
 use crate::harness::{Block, Kind, OLDEST, release, until_ok};
@@ -19,62 +19,62 @@ const BEHIND: &str = "behind";
 const LIVE: &str = "live";
 const TOPICS: [&str; 5] = [FORGOTTEN, EARLY, STUCK, BEHIND, LIVE];
 
-fn commit(site: &mut Site, id: &str, value: &str) -> Result<(), String> {
-    site.try_client(&["send", id, value])?;
-    site.try_client(&["commit", id]).map(drop)
+fn commit(cluster: &mut Powered, id: &str, value: &str) -> Result<(), String> {
+    cluster.try_client(&["send", id, value])?;
+    cluster.try_client(&["commit", id]).map(drop)
 }
 
 /// A new process of a producer commits the value `new`.
-fn restart(site: &mut Site, id: &str, topic: &str) -> Result<(), String> {
-    site.try_client(&["start", id, topic])?;
-    commit(site, id, "new")
+fn restart(cluster: &mut Powered, id: &str, topic: &str) -> Result<(), String> {
+    cluster.try_client(&["start", id, topic])?;
+    commit(cluster, id, "new")
 }
 
 /// Waits for the values of transactions that a consumer with `read_committed` gets.
 #[track_caller]
-fn until_visible(site: &mut Site, topic: &str, is_wanted: impl Fn(&str) -> bool) {
+fn until_visible(cluster: &mut Powered, topic: &str, is_wanted: impl Fn(&str) -> bool) {
     until_ok(TIMEOUT, || {
-        let lines = site.client(&["read", topic, "read_committed"]);
+        let lines = cluster.client(&["read", topic, "read_committed"]);
         let values = lines.iter().filter_map(|line| line.split(' ').nth(1));
         let values = Vec::from_iter(values.filter(|value| *value != "first")).join(" ");
         is_wanted(&values).then_some(()).ok_or(values)
     });
 }
 
-fn lose_the_coordinator() -> Site {
+fn lose_the_coordinator() -> Powered {
     let lines = [
         "transaction.state.log.num.partitions=1",
         "offsets.topic.num.partitions=1",
     ];
-    let (mut site, coordinator) = (Site::start(Kind::Kraftd, &lines), format!("{STATE}-0"));
+    let (mut cluster, coordinator) = (Powered::launch(Kind::Kraftd, &lines), format!("{STATE}-0"));
     for topic in TOPICS {
-        site.create(topic, "100,101,102", 2);
+        cluster.create(topic, "100,101,102", &["min.insync.replicas=2"]);
     }
     for id in [FORGOTTEN, EARLY, BEHIND, STUCK] {
-        site.client(&["start", id, id]);
-        commit(&mut site, id, "old").expect("a commit");
+        cluster.client(&["start", id, id]);
+        commit(&mut cluster, id, "old").expect("a commit");
     }
-    site.client(&["send", STUCK, "a"]);
-    let flushed = site.logs();
-    site.move_coordinator(&coordinator);
-    site.client(&["commit", STUCK]);
+    cluster.client(&["send", STUCK, "a"]);
+    let flushed = cluster.logs();
+    cluster.move_coordinator(&coordinator);
+    cluster.client(&["commit", STUCK]);
     for value in ["b", "c", "d"] {
         for id in [STUCK, BEHIND] {
-            commit(&mut site, id, value).expect("a commit");
+            commit(&mut cluster, id, value).expect("a commit");
         }
     }
     for id in [FORGOTTEN, EARLY, STUCK] {
-        site.client(&["send", id, "open"]);
+        cluster.client(&["send", id, "open"]);
     }
-    let written = site.cut_power(&flushed);
-    site.cold_start(&TOPICS.join(","));
-    assert_eq!(site.shortened(&written), [coordinator]);
-    site
+    let written = cluster.cut_power(&flushed);
+    cluster.cold_start(&TOPICS.join(","));
+    assert_eq!(cluster.shortened(&written), [coordinator]);
+    cluster
 }
 
 /// The topics in the lines of a step.
-fn listed(site: &mut Site, step: Block, user: &str) -> Vec<String> {
-    let lines = site.step(step, user).expect("a list");
+fn listed(cluster: &mut Powered, step: Block, user: &str) -> Vec<String> {
+    let lines = cluster.step(step, user).expect("a list");
     let topics = lines.iter().filter_map(|line| line.split(' ').next());
     let mut topics = Vec::from_iter(topics.map(str::to_owned));
     topics.dedup();
@@ -88,38 +88,42 @@ fn has_epoch_per_transaction() -> bool {
     release() != OLDEST
 }
 
-fn abort_beside_a_live_producer(site: &mut Site) {
-    site.client(&["start", LIVE, LIVE]);
-    site.client(&["send", LIVE, "a"]);
+fn abort_beside_a_live_producer(cluster: &mut Powered) {
+    cluster.client(&["start", LIVE, LIVE]);
+    cluster.client(&["send", LIVE, "a"]);
     // This user sees no transactional id, so Kafka's tool calls every open transaction hanging.
-    assert!(listed(site, LIST, GUEST).contains(&LIVE.to_owned()));
-    site.client(&["commit", LIVE]);
-    site.client(&["repeat", LIVE, ""]);
+    assert!(listed(cluster, LIST, GUEST).contains(&LIVE.to_owned()));
+    cluster.client(&["commit", LIVE]);
+    cluster.client(&["repeat", LIVE, ""]);
     let mut hanging = vec![OFFSETS, FORGOTTEN];
     hanging.extend(has_epoch_per_transaction().then_some(STUCK));
-    assert_eq!(listed(site, KEEP_HANGING, ADMIN), hanging);
-    assert!(site.blocked(FORGOTTEN).contains(&format!("{FORGOTTEN}-0")));
-    site.step(ABORT, ADMIN).expect("aborts");
-    let again = site.step(ABORT, ADMIN).expect_err("nothing to abort");
+    assert_eq!(listed(cluster, KEEP_HANGING, ADMIN), hanging);
+    assert!(
+        cluster
+            .blocked(FORGOTTEN)
+            .contains(&format!("{FORGOTTEN}-0"))
+    );
+    cluster.step(ABORT, ADMIN).expect("aborts");
+    let again = cluster.step(ABORT, ADMIN).expect_err("nothing to abort");
     assert!(
         again.contains("Could not find any open transactions"),
         "{again}"
     );
-    let outcomes = site.client(&["report"]);
+    let outcomes = cluster.client(&["report"]);
     assert_eq!(
         outcomes.iter().find(|line| line.starts_with("failed")),
         None
     );
-    site.client(&["kill"]);
-    restart(site, LIVE, LIVE).expect("a commit");
-    until_visible(site, LIVE, |values| {
+    cluster.client(&["kill"]);
+    restart(cluster, LIVE, LIVE).expect("a commit");
+    until_visible(cluster, LIVE, |values| {
         values.starts_with("a 0 1 ") && values.ends_with(" new")
     });
-    assert_eq!(listed(site, LIST, ADMIN), [""; 0]);
-    assert_eq!(site.blocked(&TOPICS.join(",")), [""; 0]);
+    assert_eq!(listed(cluster, LIST, ADMIN), [""; 0]);
+    assert_eq!(cluster.blocked(&TOPICS.join(",")), [""; 0]);
 }
 
-fn restart_the_producers(site: &mut Site) {
+fn restart_the_producers(cluster: &mut Powered) {
     for (id, error, wanted) in [
         (FORGOTTEN, None, "old new"),
         (STUCK, Some("InitProducerId"), "old a b c d new"),
@@ -129,27 +133,27 @@ fn restart_the_producers(site: &mut Site) {
             "old b c d new",
         ),
     ] {
-        let mut result = restart(site, id, id);
+        let mut result = restart(cluster, id, id);
         if let Some(error) = error.filter(|_| has_epoch_per_transaction()) {
             assert!(
                 result.as_ref().is_err_and(|text| text.contains(error)),
                 "{result:?}"
             );
-            result = restart(site, &format!("{id}-2"), id);
+            result = restart(cluster, &format!("{id}-2"), id);
         }
         result.expect("a commit");
-        until_visible(site, id, |values| values == wanted);
+        until_visible(cluster, id, |values| values == wanted);
     }
 }
 
 #[test]
 fn guide_frees_hanging_transactions_and_ends_the_wait() {
-    let site = &mut lose_the_coordinator();
+    let cluster = &mut lose_the_coordinator();
     // The page warns of this harm.
-    restart(site, EARLY, EARLY).expect("a commit");
-    until_visible(site, EARLY, |values| values == "old open new");
-    abort_beside_a_live_producer(site);
-    restart_the_producers(site);
+    restart(cluster, EARLY, EARLY).expect("a commit");
+    until_visible(cluster, EARLY, |values| values == "old open new");
+    abort_beside_a_live_producer(cluster);
+    restart_the_producers(cluster);
     println!("the guide has freed the transactions");
-    end_the_wait(site);
+    end_the_wait(cluster);
 }

@@ -4,6 +4,6 @@
 mod endings;
 mod guide;
 mod hanging;
+mod powered;
 mod series;
-mod site;
 mod waiting;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::endings;
-use super::site::{ColdStart, Logs, STATE, Site, TIMEOUT};
+use super::powered::{ColdStart, Logs, Powered, STATE, TIMEOUT};
 use crate::brokers::outages::{burners, load_average};
 use crate::harness::{Kind, until};
 
@@ -22,8 +22,8 @@ struct Confirmed {
 }
 
 impl Confirmed {
-    fn collect(&mut self, site: &mut Site) {
-        for line in site.client(&["report"]) {
+    fn collect(&mut self, cluster: &mut Powered) {
+        for line in cluster.client(&["report"]) {
             match line.split_once(' ') {
                 Some(("acknowledged", message)) => self.messages.extend([message.to_owned()]),
                 Some(("committed", value)) => self.commits.push(value.to_owned()),
@@ -32,23 +32,23 @@ impl Confirmed {
         }
     }
 
-    fn until_more(&mut self, site: &mut Site) {
-        self.collect(site);
+    fn until_more(&mut self, cluster: &mut Powered) {
+        self.collect(cluster);
         let wanted = self.commits.len() + COMMITS;
         until("more commits", TIMEOUT, || {
-            self.collect(site);
+            self.collect(cluster);
             self.commits.len() >= wanted
         });
     }
 
-    fn lost_messages(&self, site: &mut Site) -> usize {
-        let read = BTreeSet::from_iter(site.client(&["read", TOPICS, "read_uncommitted"]));
+    fn lost_messages(&self, cluster: &mut Powered) -> usize {
+        let read = BTreeSet::from_iter(cluster.client(&["read", TOPICS, "read_uncommitted"]));
         self.messages.difference(&read).count()
     }
 
     /// The committed transactions that a consumer does not get from every partition.
-    fn lost_commits(&self, site: &mut Site) -> usize {
-        let read = site.client(&["read", TOPICS, "read_committed"]);
+    fn lost_commits(&self, cluster: &mut Powered) -> usize {
+        let read = cluster.client(&["read", TOPICS, "read_committed"]);
         let values = || read.iter().filter_map(|line| line.split(' ').nth(1));
         let is_lost =
             |commit: &&String| values().filter(|value| value == commit).count() != PARTITIONS;
@@ -64,31 +64,38 @@ fn coordinator(before: &Logs, after: &Logs) -> String {
 }
 
 /// Prints the figures of one cut, and returns its faults.
-fn play(site: &mut Site, number: u32) -> Vec<String> {
-    let (id, before, mut confirmed) = (format!("cut-{number}"), site.logs(), Confirmed::default());
-    site.client(&["start", &id, TOPICS]);
-    site.client(&["repeat", &id, &format!("{id}/")]);
-    confirmed.until_more(site);
-    site.until_in_sync();
-    let flushed = site.logs();
+fn play(cluster: &mut Powered, number: u32) -> Vec<String> {
+    let (id, before, mut confirmed) = (
+        format!("cut-{number}"),
+        cluster.logs(),
+        Confirmed::default(),
+    );
+    cluster.client(&["start", &id, TOPICS]);
+    cluster.client(&["repeat", &id, &format!("{id}/")]);
+    confirmed.until_more(cluster);
+    cluster.until_in_sync();
+    let flushed = cluster.logs();
     if number % 3 == 2 {
-        site.move_coordinator(&coordinator(&before, &flushed));
+        cluster.move_coordinator(&coordinator(&before, &flushed));
     }
-    confirmed.until_more(site);
-    let written = site.cut_power(&flushed);
-    confirmed.collect(site);
-    let offset = site.quorum.until_led(&[]).high_watermark;
-    let ColdStart { writes, failovers } = site.cold_start(TOPICS);
-    let (load, shortened) = (load_average(), site.shortened(&written));
+    confirmed.until_more(cluster);
+    let written = cluster.cut_power(&flushed);
+    confirmed.collect(cluster);
+    let offset = cluster.until_led(&[]).high_watermark;
+    let ColdStart { writes, failovers } = cluster.cold_start(TOPICS);
+    let (load, shortened) = (load_average(), cluster.shortened(&written));
     let mut faults = Vec::new();
-    let aborted = site.free_transactions();
-    let blocked = site.blocked(TOPICS);
+    let aborted = cluster.free_transactions();
+    let blocked = cluster.blocked(TOPICS);
     if aborted.is_err() || !blocked.is_empty() {
         faults.push(format!(
             "{blocked:?} stay blocked after the guide: {aborted:?}"
         ));
     }
-    let (messages, commits) = (confirmed.lost_messages(site), confirmed.lost_commits(site));
+    let (messages, commits) = (
+        confirmed.lost_messages(cluster),
+        confirmed.lost_commits(cluster),
+    );
     println!(
         "cut {number}: first write {:.1?}, to all partitions {:.1?}, {failovers} failovers, lost \
          {messages} of {} messages and {commits} of {} commits, {} aborts, load {load}, \
@@ -100,7 +107,7 @@ fn play(site: &mut Site, number: u32) -> Vec<String> {
         aborted.unwrap_or_default().len(),
     );
     if Kind::under_test() == Kind::Kraftd {
-        faults.extend(endings::judge(site, offset, &shortened));
+        faults.extend(endings::judge(cluster, offset, &shortened));
     }
     if shortened.is_empty() && messages + commits > 0 {
         faults.push("messages are missing, although no log has lost replicated records".to_owned());
@@ -111,13 +118,14 @@ fn play(site: &mut Site, number: u32) -> Vec<String> {
 #[test]
 fn cuts_in_a_row_lose_nothing_to_a_late_answer() {
     let count = std::env::var("CUTS").map_or(2, |text| text.parse().expect("a number"));
-    let mut site = Site::start(Kind::under_test(), &[]);
+    let mut cluster = Powered::launch(Kind::under_test(), &[]);
     for (topic, min_isr) in TOPICS.split(',').zip(1..) {
-        site.create(topic, REPLICAS, min_isr);
+        let setting = format!("min.insync.replicas={min_isr}");
+        cluster.create(topic, REPLICAS, &[&setting]);
     }
     let (_burners, mut failed) = (burners(), BTreeSet::new());
     for number in 1..=count {
-        for fault in play(&mut site, number) {
+        for fault in play(&mut cluster, number) {
             println!("cut {number} FAILED: {fault}");
             failed.insert(number);
         }

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{BrokerId, TopicName};
 use serde_json::{Value, json};
 
 use super::outages::expect_culprit;
-use super::site::{DISK_BYTES, Judge, Site, TIMEOUT, VICTIM, says};
+use super::watcher::{DISK_BYTES, Judge, TIMEOUT, VICTIM, Watched, says};
 use crate::harness::{call, connect, now, until};
 
 const GUIDE: &str = include_str!("../../../docs/guide/alerts.md");
@@ -17,17 +17,17 @@ const JUDGES: [Judge; 3] = [Judge::Node, Judge::Command, Judge::Client];
 const ORDERS: &str = "orders";
 
 /// Creates a topic that brings the victim's disk to this level.
-fn fill_disk(site: &mut Site, topic: &str, replicas: &str, percent: u64) {
-    site.until_empty();
-    site.create(topic, replicas, &["segment.bytes=1048576"]);
-    let bytes = site.free_bytes(VICTIM) - DISK_BYTES * (100 - percent) / 100;
-    let mut writer = site.fill(topic, bytes / 10_070, 2_000);
+fn fill_disk(cluster: &mut Watched, topic: &str, replicas: &str, percent: u64) {
+    cluster.until_empty();
+    cluster.create(topic, replicas, &["segment.bytes=1048576"]);
+    let bytes = cluster.free_bytes(VICTIM) - DISK_BYTES * (100 - percent) / 100;
+    let mut writer = cluster.fill(topic, bytes / 10_070, 2_000);
     assert!(writer.until_ends().success());
 }
 
 /// The first and the next offset of partition 0 of [`ORDERS`].
-fn offsets(site: &Site) -> [i64; 2] {
-    let mut stream = connect(site.brokers.port(VICTIM), None).expect("it listens");
+fn offsets(cluster: &Watched) -> [i64; 2] {
+    let mut stream = connect(cluster.port(VICTIM), None).expect("it listens");
     stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     [-2, -1].map(|time| {
         let topic = ListOffsetsTopic::default()
@@ -45,14 +45,14 @@ fn offsets(site: &Site) -> [i64; 2] {
 
 /// Waits until each judge has a finding with all these words, and no command.
 #[track_caller]
-fn until_all_say(site: &Site, words: &[&str]) {
+fn until_all_say(cluster: &Watched, words: &[&str]) {
     let fits = |found: &Value| {
         found["check"] == "disk-filling"
             && found["commands"] == json!([])
             && words.iter().all(|part| says(found, part))
     };
     for judge in JUDGES {
-        site.until_status(judge, |status| {
+        cluster.until_status(judge, |status| {
             let findings = status["findings"].as_array();
             findings.is_some_and(|all| all.iter().any(fits))
         });
@@ -68,118 +68,123 @@ fn from_guide(words: &str) -> &'static str {
 
 /// Runs a command of the guide with its variables, and returns the output.
 #[track_caller]
-fn run_guide(site: &Site, variables: &str, command: &str) -> String {
-    let broker = site.address(VICTIM);
-    site.follow(&format!(
-        "BROKER={broker} BROKER_LOGIN=/dev/null TOPIC={ORDERS} {variables}; {command}"
-    ))
+fn run_guide(cluster: &Watched, variables: &str, command: &str) -> String {
+    let broker = cluster.address(VICTIM);
+    let script =
+        format!("BROKER={broker} BROKER_LOGIN=/dev/null TOPIC={ORDERS} {variables}; {command}");
+    cluster.sh(&script, &[])
 }
 
-pub(super) fn full_disk(site: &mut Site) -> String {
-    site.until_empty();
-    site.create("clicks", "101", &["segment.bytes=1048576"]);
-    let ballast = site.free_bytes(VICTIM) - DISK_BYTES / 4;
-    let mut writer = site.fill("clicks", ballast / 10_070, 2_000);
+pub(super) fn full_disk(cluster: &mut Watched) -> String {
+    cluster.until_empty();
+    cluster.create("clicks", "101", &["segment.bytes=1048576"]);
+    let ballast = cluster.free_bytes(VICTIM) - DISK_BYTES / 4;
+    let mut writer = cluster.fill("clicks", ballast / 10_070, 2_000);
     assert!(writer.until_ends().success());
-    let writer = site.fill("clicks", 1_000_000, 20);
-    site.until_finding(Judge::Node, "disk-filling");
-    let (free, start) = (site.free_bytes(VICTIM), now());
+    let writer = cluster.fill("clicks", 1_000_000, 20);
+    cluster.until_finding(Judge::Node, "disk-filling");
+    let (free, start) = (cluster.free_bytes(VICTIM), now());
     let series = format!("kraftd_broker_disk_full_seconds{{broker=\"{VICTIM}\"}} ");
-    let metrics = site.get("/metrics");
+    let metrics = cluster.get("/metrics");
     let forecast = metrics.lines().find_map(|line| line.strip_prefix(&series));
     let forecast: f64 = forecast.expect(&metrics).parse().expect("a number");
-    let found = site.until_finding(Judge::Command, "disk-filling");
+    let found = cluster.until_finding(Judge::Command, "disk-filling");
     assert_eq!(found["brokers"], json!([VICTIM]));
     assert_eq!(found["topics"][0], "clicks");
-    assert!(says(&found, &site.disk(VICTIM).display().to_string()));
+    assert!(says(&found, &cluster.log_dir(VICTIM).display().to_string()));
     assert!(says(&found, "At the present rate"), "{found}");
-    expect_culprit(site, "disk-filling", "clicks");
-    let partial = site.until_finding(Judge::Client, "disk-filling");
+    expect_culprit(cluster, "disk-filling", "clicks");
+    let partial = cluster.until_finding(Judge::Client, "disk-filling");
     assert_eq!(partial["topics"][0], "clicks");
 
     // A full disk would stop the broker, so the last bytes are extrapolated.
     until("a nearly full disk", TIMEOUT, || {
-        site.free_bytes(VICTIM) < DISK_BYTES / 50
+        cluster.free_bytes(VICTIM) < DISK_BYTES / 50
     });
-    let written = free - site.free_bytes(VICTIM);
+    let written = free - cluster.free_bytes(VICTIM);
     let truth = start.elapsed().as_secs_f64() * free as f64 / written as f64;
     drop(writer);
     assert!((forecast / truth - 1.0).abs() < 0.25, "{forecast} {truth}");
 
-    let ended = site.command("plan --replication-factor 3 --topic clicks");
+    let ended = cluster.ask("plan --replication-factor 3 --topic clicks");
     assert!(ended.err.contains("The plan must fill broker"), "{ended:?}");
-    let ended = site.command(&format!("plan --drain {VICTIM} --topic clicks"));
+    let ended = cluster.ask(&format!("plan --drain {VICTIM} --topic clicks"));
     assert!(ended.err.contains("The copies have 10"), "{ended:?}");
     assert!(says(&found, "Enlarge the volume"), "{found}");
     assert_eq!(found["commands"], json!([]));
-    site.resize_disk(VICTIM, 2 * DISK_BYTES);
-    site.until_healthy();
-    site.job("delete", &["clicks"]);
+    cluster.resize_disk(VICTIM, 2 * DISK_BYTES);
+    cluster.until_healthy();
+    cluster.job("delete", &["clicks"]);
     until("free space", TIMEOUT, || {
-        site.free_bytes(VICTIM) > DISK_BYTES * 3 / 2
+        cluster.free_bytes(VICTIM) > DISK_BYTES * 3 / 2
     });
-    site.resize_disk(VICTIM, DISK_BYTES);
+    cluster.resize_disk(VICTIM, DISK_BYTES);
     format!("forecast {forecast} s, truth {truth:.0} s")
 }
 
 /// A move to brokers that have space.
-pub(super) fn full_disk_and_plan(site: &mut Site) -> String {
-    fill_disk(site, "views", &["101"; 8].join(";"), 92);
-    let found = site.until_finding(Judge::Command, "disk-filling");
+pub(super) fn full_disk_and_plan(cluster: &mut Watched) -> String {
+    fill_disk(cluster, "views", &["101"; 8].join(";"), 92);
+    let found = cluster.until_finding(Judge::Command, "disk-filling");
     let words = format!("plan --drain {VICTIM} --topic NAME");
     assert!(says(&found, &words), "{found}");
     let topic = found["topics"][0].as_str().expect("a topic");
-    let ended = site.command(&words.replace("NAME", topic));
+    let ended = cluster.ask(&words.replace("NAME", topic));
     assert!(!ended.err.contains("must fill"), "{ended:?}");
-    fs::write(site.path("plan.json"), ended.out).expect("a writable directory");
-    site.follow(&format!(
+    fs::write(cluster.path("plan.json"), ended.out).expect("a writable directory");
+    let script = format!(
         "kafka-reassign-partitions.sh --bootstrap-server {} --execute \
          --reassignment-json-file plan.json",
-        site.address(VICTIM)
-    ));
-    site.until_healthy();
-    site.job("delete", &["views"]);
+        cluster.address(VICTIM)
+    );
+    cluster.sh(&script, &[]);
+    cluster.until_healthy();
+    cluster.job("delete", &["views"]);
     ended.err.lines().next().unwrap_or_default().to_owned()
 }
 
 /// Another program fills the volume beside an idle topic.
-pub(super) fn other_files(site: &mut Site) -> String {
-    fill_disk(site, ORDERS, "101", 25);
-    let file = site.disk(VICTIM).join("application.log");
+pub(super) fn other_files(cluster: &mut Watched) -> String {
+    fill_disk(cluster, ORDERS, "101", 25);
+    let file = cluster.log_dir(VICTIM).join("application.log");
     fs::write(&file, vec![0; 70_000_000]).expect("enough space");
     until_all_say(
-        site,
+        cluster,
         &[
             "other files or reserved space take 7",
             "Look for the other files",
         ],
     );
-    expect_culprit(site, "disk-filling", "");
+    expect_culprit(cluster, "disk-filling", "");
     fs::remove_file(file).expect("a file");
-    site.until_healthy();
-    site.job("delete", &[ORDERS]);
+    cluster.until_healthy();
+    cluster.job("delete", &[ORDERS]);
     "named".to_owned()
 }
 
-pub(super) fn shorter_retention(site: &mut Site) -> String {
-    fill_disk(site, ORDERS, "101", 92);
-    until_all_say(site, &["the space goes to orders"]);
-    let [_, end] = offsets(site);
-    let settings = run_guide(site, "", from_guide("--describe --all --topic"));
+pub(super) fn shorter_retention(cluster: &mut Watched) -> String {
+    fill_disk(cluster, ORDERS, "101", 92);
+    until_all_say(cluster, &["the space goes to orders"]);
+    let [_, end] = offsets(cluster);
+    let settings = run_guide(cluster, "", from_guide("--describe --all --topic"));
     for line in ["cleanup.policy=delete", "remote.storage.enable=false"].map(from_guide) {
         assert!(settings.contains(&format!(" {line} ")), "{settings}");
     }
     let commit = "kafka-consumer-groups.sh --bootstrap-server $BROKER --group billing \
                   --topic $TOPIC --reset-offsets --to-offset 10 --execute";
-    run_guide(site, "", commit);
-    let groups = run_guide(site, "", from_guide("--all-groups"));
+    run_guide(cluster, "", commit);
+    let groups = run_guide(cluster, "", from_guide("--all-groups"));
     let row = format!("billing {ORDERS} 0 10 {end} {}", end - 10);
     let cells = Vec::from_iter(groups.split_whitespace()).join(" ");
     assert!(cells.contains("LAG") && cells.contains(&row), "{groups}");
 
-    run_guide(site, "BYTES=40000000", from_guide("retention.bytes=$BYTES"));
-    site.until_healthy();
-    let [start, new_end] = offsets(site);
+    run_guide(
+        cluster,
+        "BYTES=40000000",
+        from_guide("retention.bytes=$BYTES"),
+    );
+    cluster.until_healthy();
+    let [start, new_end] = offsets(cluster);
     let kept = (end - start) * 10_070;
     assert!(
         new_end == end && (39_000_000..42_000_000).contains(&kept),
@@ -187,48 +192,49 @@ pub(super) fn shorter_retention(site: &mut Site) -> String {
     );
     // A Java broker that replays the life of a topic at its start keeps the settings of the deleted
     // topic, and applies them to the next topic of that name.
-    run_guide(site, "BYTES=-1", from_guide("retention.bytes=$BYTES"));
-    site.job("delete", &[ORDERS]);
+    run_guide(cluster, "BYTES=-1", from_guide("retention.bytes=$BYTES"));
+    cluster.job("delete", &[ORDERS]);
     format!("{start} of {end} messages deleted")
 }
 
 /// The victim gets a second disk, and keeps it. The first move nearly fills that disk.
-pub(super) fn second_disk(site: &mut Site) -> String {
-    fill_disk(site, ORDERS, "101;101", 92);
-    site.job("reassign", &[ORDERS, "0", "101,102"]);
-    site.until_status(Judge::Command, |status| {
+pub(super) fn second_disk(cluster: &mut Watched) -> String {
+    fill_disk(cluster, ORDERS, "101;101", 92);
+    cluster.job("reassign", &[ORDERS, "0", "101,102"]);
+    cluster.until_status(Judge::Command, |status| {
         status["partitions"]["reassigning"] == 0
     });
-    let second = site.add_disk(VICTIM);
-    until_all_say(site, &[&format!("{} can take", second.display())]);
-    let before = offsets(site);
-    let replicas = run_guide(site, "", from_guide("kafka-topics.sh"));
+    let second = cluster.add_disk(VICTIM);
+    until_all_say(cluster, &[&format!("{} can take", second.display())]);
+    let before = offsets(cluster);
+    let replicas = run_guide(cluster, "", from_guide("kafka-topics.sh"));
     assert!(replicas.contains("Replicas: 101,102"), "{replicas}");
     let example = from_guide("\"log_dirs\"").trim_start_matches("json");
     let plan = example.replace("/disk-b", &second.display().to_string());
-    fs::write(site.path("move.json"), plan).expect("a writable directory");
+    fs::write(cluster.path("move.json"), plan).expect("a writable directory");
     let execute = from_guide("move.json --execute");
     let (tool, _) = execute.split_once("--execute").expect("that option");
 
     let ballast = second.join("ballast");
     fs::write(&ballast, vec![0; DISK_BYTES as usize * 9 / 10]).expect("enough space");
-    run_guide(site, "RATE=1000", execute);
-    until_all_say(site, &["still copies orders", "Cancel that move"]);
+    run_guide(cluster, "RATE=1000", execute);
+    until_all_say(cluster, &["still copies orders", "Cancel that move"]);
     fs::remove_file(ballast).expect("a file");
-    run_guide(site, "", &format!("{tool} --cancel"));
+    run_guide(cluster, "", &format!("{tool} --cancel"));
     until("the end of the copy", TIMEOUT, || {
         let mut entries = fs::read_dir(&second).expect("a directory").flatten();
         !entries.any(|entry| entry.file_name().to_string_lossy().ends_with("-future"))
     });
-    assert!(site.disk(VICTIM).join("orders-0").exists());
+    assert!(cluster.log_dir(VICTIM).join("orders-0").exists());
 
-    run_guide(site, "RATE=50000000", execute);
+    run_guide(cluster, "RATE=50000000", execute);
     until("the end of the move", TIMEOUT, || {
-        run_guide(site, "", &format!("{tool} --verify")).contains("Clearing broker-level throttles")
+        run_guide(cluster, "", &format!("{tool} --verify"))
+            .contains("Clearing broker-level throttles")
     });
     assert!(second.join("orders-0").exists());
-    site.until_healthy();
-    assert_eq!(offsets(site), before);
-    site.job("delete", &[ORDERS]);
+    cluster.until_healthy();
+    assert_eq!(offsets(cluster), before);
+    cluster.job("delete", &[ORDERS]);
     format!("moved with the offsets {before:?}")
 }

@@ -5,16 +5,16 @@ mod calm;
 mod causes;
 mod disks;
 mod outages;
-mod site;
+mod watcher;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use self::site::{Controllers, Site};
+use self::watcher::{Controllers, Watched};
 use super::outages::{is_selected, load_average};
 use crate::harness::{now, release};
 
 /// A scene returns its figures, and leaves a healthy cluster.
-type Scene = (&'static str, fn(&mut Site) -> String);
+type Scene = (&'static str, fn(&mut Watched) -> String);
 
 const OUTAGES: [Scene; 4] = [
     ("outage/slow-broker", outages::slow_broker),
@@ -75,16 +75,16 @@ fn play(group: &str, controllers: Controllers, scenes: &[Scene]) {
         }
         let (start, old) = (now(), kept.take());
         let result = catch_unwind(AssertUnwindSafe(|| {
-            let mut site = old.unwrap_or_else(|| Site::start(controllers));
-            let figures = scene(&mut site);
-            site.until_healthy();
-            (site, figures)
+            let mut cluster = old.unwrap_or_else(|| Watched::launch(controllers));
+            let figures = scene(&mut cluster);
+            cluster.until_healthy();
+            (cluster, figures)
         }));
         let outcome = result.as_ref().map_or("FAILED", |(_, figures)| figures);
         let (took, load) = (start.elapsed(), load_average());
         println!("{name} {}: {outcome} ({took:.0?}, load {load})", release());
         failed.extend(result.is_err().then_some(name));
-        kept = result.ok().map(|(site, _)| site);
+        kept = result.ok().map(|(cluster, _)| cluster);
     }
     drop(kept);
     assert!(failed.is_empty(), "{failed:?}");

@@ -7,46 +7,48 @@ use std::time::Duration;
 use kafka_protocol::messages::{DescribeLogDirsRequest, InitProducerIdRequest};
 use serde_json::json;
 
-use super::site::{Judge, Site, TIMEOUT, VICTIM, finding};
+use super::watcher::{Judge, TIMEOUT, VICTIM, Watched, finding};
 use crate::harness::{call, connect, hold, now, until, within};
 
 /// kraftd does not judge a broker for so long after its start.
 const WARM_UP: Duration = Duration::from_secs(30);
 
 #[track_caller]
-pub(super) fn expect_culprit(site: &Site, check: &str, topic: &str) {
+pub(super) fn expect_culprit(cluster: &Watched, check: &str, topic: &str) {
     let series =
         format!("kraftd_culprits{{check=\"{check}\",broker=\"{VICTIM}\",topic=\"{topic}\"");
-    until(&series, TIMEOUT, || site.get("/metrics").contains(&series));
+    until(&series, TIMEOUT, || {
+        cluster.get("/metrics").contains(&series)
+    });
 }
 
-pub(super) fn slow_broker(site: &mut Site) -> String {
-    site.start_writes();
+pub(super) fn slow_broker(cluster: &mut Watched) -> String {
+    cluster.start_writes();
     hold(WARM_UP);
-    let (before, start) = (site.median_wait_ms(), now());
-    site.delay_writes(VICTIM, 200);
-    let found = site.until_finding(Judge::Node, "broker-slow");
+    let (before, start) = (cluster.median_wait_ms(), now());
+    cluster.delay_writes(VICTIM, 200);
+    let found = cluster.until_finding(Judge::Node, "broker-slow");
     let named = start.elapsed();
     assert_eq!(found["brokers"], json!([VICTIM]));
-    expect_culprit(site, "broker-slow", "");
+    expect_culprit(cluster, "broker-slow", "");
     let start = now();
-    let found = site.until_finding(Judge::Command, "broker-slow");
+    let found = cluster.until_finding(Judge::Command, "broker-slow");
     let answered = start.elapsed();
     assert_eq!(found["brokers"], json!([VICTIM]));
     assert_eq!(found["actions"], json!(["stop-broker"]));
-    let found = site.until_finding(Judge::Client, "broker-slow");
+    let found = cluster.until_finding(Judge::Client, "broker-slow");
     assert_eq!(found["brokers"], json!([VICTIM]));
-    let during = site.median_wait_ms();
+    let during = cluster.median_wait_ms();
 
-    let ended = site.command(&format!("can-stop --node {VICTIM} --wait 2m"));
+    let ended = cluster.ask(&format!("can-stop --node {VICTIM} --wait 2m"));
     assert_eq!(ended.code, Some(0), "{ended:?}");
-    site.brokers[VICTIM].stop();
-    site.until_finding(Judge::Node, "broker-down");
-    let after = site.median_wait_ms();
+    cluster.stop(VICTIM);
+    cluster.until_finding(Judge::Node, "broker-down");
+    let after = cluster.median_wait_ms();
     assert!(after < during, "{during} ms, then {after} ms");
-    site.delay_writes(VICTIM, 0);
-    site.restart(VICTIM);
-    site.stop_writes();
+    cluster.delay_writes(VICTIM, 0);
+    cluster.restart(VICTIM);
+    cluster.stop_writes();
     format!(
         "named by the node after {named:.1?}, by the command in {answered:.1?}; \
          median wait {before} ms before, {during} ms then, {after} ms after the stop"
@@ -54,20 +56,20 @@ pub(super) fn slow_broker(site: &mut Site) -> String {
 }
 
 /// A delay counts as found if the node names the broker within a minute.
-pub(super) fn least_delay(site: &mut Site) -> String {
-    site.start_writes();
+pub(super) fn least_delay(cluster: &mut Watched) -> String {
+    cluster.start_writes();
     hold(WARM_UP);
     let results = [10, 20, 30, 50, 100].map(|ms| {
-        let is_named = || finding(&site.status(Judge::Node), "broker-slow").is_some();
+        let is_named = || finding(&cluster.status(Judge::Node), "broker-slow").is_some();
         let start = now();
-        site.delay_writes(VICTIM, ms);
+        cluster.delay_writes(VICTIM, ms);
         let named = within(Duration::from_secs(60), is_named).then(|| start.elapsed());
-        site.delay_writes(VICTIM, 0);
+        cluster.delay_writes(VICTIM, 0);
         // The samples of this delay expire.
         hold(Duration::from_secs(20));
         format!("{ms} ms: {named:.0?}")
     });
-    site.stop_writes();
+    cluster.stop_writes();
     results.join(", ")
 }
 
@@ -84,22 +86,22 @@ pub(super) fn start_producers(port: u16, pause: Duration, is_over: impl Fn(usize
     }
 }
 
-pub(super) fn flood(site: &mut Site) -> String {
-    let (start, port) = (now(), site.brokers.port(VICTIM));
+pub(super) fn flood(cluster: &mut Watched) -> String {
+    let (start, port) = (now(), cluster.port(VICTIM));
     let (alive, gone) = channel::<()>();
     let application = thread::spawn(move || {
         let is_over = |_| gone.try_recv() == Err(TryRecvError::Disconnected);
         start_producers(port, Duration::from_millis(2), is_over);
     });
-    site.until_finding(Judge::Node, "producer-flood");
+    cluster.until_finding(Judge::Node, "producer-flood");
     let named = start.elapsed();
-    let found = site.until_finding(Judge::Command, "producer-flood");
+    let found = cluster.until_finding(Judge::Command, "producer-flood");
     assert_eq!(found["brokers"][0], VICTIM);
-    expect_culprit(site, "producer-flood", "");
+    expect_culprit(cluster, "producer-flood", "");
     drop(alive);
     application.join().expect("no panic");
     let start = now();
-    site.until_healthy();
+    cluster.until_healthy();
     format!(
         "named after {named:.0?}; over {:.0?} after the stop",
         start.elapsed()
@@ -107,10 +109,10 @@ pub(super) fn flood(site: &mut Site) -> String {
 }
 
 /// What a query of the sizes costs a broker with 2,000 replicas.
-pub(super) fn cost_of_sizes(site: &mut Site) -> String {
+pub(super) fn cost_of_sizes(cluster: &mut Watched) -> String {
     const ROUNDS: u32 = 200;
-    site.create("many", &["101"; 2_000].join(";"), &[]);
-    let mut stream = connect(site.brokers.port(VICTIM), None).expect("it listens");
+    cluster.create("many", &["101"; 2_000].join(";"), &[]);
+    let mut stream = connect(cluster.port(VICTIM), None).expect("it listens");
     stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     let mut replicas = |with_sizes: bool| {
         let request = DescribeLogDirsRequest::default().with_topics((!with_sizes).then(Vec::new));
@@ -122,8 +124,8 @@ pub(super) fn cost_of_sizes(site: &mut Site) -> String {
         hold(Duration::from_secs(1));
         replicas(true) > 2_000
     });
-    site.until_healthy();
-    let stat = format!("/proc/{}/stat", site.brokers[VICTIM].pid());
+    cluster.until_healthy();
+    let stat = format!("/proc/{}/stat", cluster[VICTIM].pid());
     let cpu = || {
         let text = std::fs::read_to_string(&stat).expect("Linux");
         let ticks = text.split(' ').skip(13).take(2).flat_map(str::parse::<u64>);
@@ -137,6 +139,6 @@ pub(super) fn cost_of_sizes(site: &mut Site) -> String {
         let (wait, work) = (start.elapsed() / ROUNDS, (cpu() - before) / ROUNDS);
         format!("{name}: answered in {wait:.1?}, with {work:.1?} of CPU time")
     });
-    site.job("delete", &["many"]);
+    cluster.job("delete", &["many"]);
     costs.join("; ")
 }

@@ -2,13 +2,11 @@
 //! `acks=all`. Every acknowledged message must be read once, at its offset and in order.
 
 mod check;
-pub(crate) mod site;
+pub(crate) mod producing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rustix::process::Signal;
-
-use self::site::{BROKERS, PARTITIONS, Partitions, Site, TIMEOUT};
+use self::producing::{BROKERS, PARTITIONS, Partitions, Producing, TIMEOUT};
 use super::recovery::{Damage, RECOVERED, RECOVERING, apply};
 use crate::harness::{now, rows, until};
 
@@ -44,20 +42,20 @@ const ALWAYS: [(Voter, Broker); 3] = [
 #[test]
 fn acknowledged_messages_survive_faults_of_voters_and_brokers() {
     let start = now();
-    let mut site = Site::start();
-    let mut healthy = site.until_healthy();
+    let mut cluster = Producing::with_backups();
+    let mut healthy = cluster.until_healthy();
     eprintln!("started after {:?}", start.elapsed());
     for (round, (voter, broker)) in rows(&ALWAYS, &other_pairs()).into_iter().enumerate() {
         let start = now();
         let mut brokers = BROKERS;
         brokers.rotate_left(round % BROKERS.len());
-        site.survive(voter, broker, brokers, &healthy);
-        healthy = site.until_healthy();
-        let (count, time) = (site.produced.acknowledged.len(), start.elapsed());
+        cluster.survive(voter, broker, brokers, &healthy);
+        healthy = cluster.until_healthy();
+        let (count, time) = (cluster.produced.acknowledged.len(), start.elapsed());
         eprintln!("voter {voter:?}, broker {broker:?}: {time:?}, {count} messages so far");
     }
-    let read = site.expect_messages_kept();
-    let (count, retried) = (read.len(), site.produced.retried);
+    let read = cluster.expect_messages_kept();
+    let (count, retried) = (read.len(), cluster.produced.retried);
     let mut epochs: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
     for (message, epoch) in read {
         epochs.entry(message.partition).or_default().insert(epoch);
@@ -79,30 +77,30 @@ fn other_pairs() -> Vec<(Voter, Broker)> {
     pairs
 }
 
-impl Site {
+impl Producing {
     /// Applies both faults, waits for the successors and for progress, and ends the faults.
     fn survive(&mut self, voter: Voter, broker: Broker, brokers: [i32; 3], before: &Partitions) {
         let [victim, _, stale] = brokers;
         if broker == Broker::KilledBesideStaleReplica {
-            self.broker(stale).signal(Signal::STOP);
+            self.pause(stale);
             self.until_replaced(stale, before);
             self.until_progress();
         }
-        let active = self.quorum.until_led(&[]);
+        let active = self.until_led(&[]);
         self.fail_voter(active.leader, voter);
         match broker {
             Broker::Runs => {}
-            Broker::Killed => self.kill_broker(victim),
-            Broker::Paused => self.broker(victim).signal(Signal::STOP),
+            Broker::Killed => self.kill(victim),
+            Broker::Paused => self.pause(victim),
             Broker::KilledBesideStaleReplica => {
-                self.kill_broker(victim);
-                self.broker(stale).signal(Signal::CONT);
+                self.kill(victim);
+                self.go_on(stale);
             }
         }
 
         if voter != Voter::Runs {
             until("a leader in a later epoch of the quorum", TIMEOUT, || {
-                let view = self.quorum.view();
+                let view = self.view();
                 view.is_some_and(|it| it.epoch > active.epoch && it.high_watermark >= 0)
             });
         }
@@ -113,28 +111,27 @@ impl Site {
 
         match voter {
             Voter::Runs => {}
-            Voter::Killed => self.quorum.start(active.leader),
-            Voter::Paused => self.quorum.go_on(active.leader),
-            Voter::Restored => self.quorum.server(active.leader).until_says(RECOVERED),
+            Voter::Killed => self.start(active.leader),
+            Voter::Paused => self.go_on(active.leader),
+            Voter::Restored => self[active.leader].until_says(RECOVERED),
         }
         match broker {
             Broker::Runs => {}
-            Broker::Killed | Broker::KilledBesideStaleReplica => self.spawn_broker(victim),
-            Broker::Paused => self.broker(victim).signal(Signal::CONT),
+            Broker::Killed | Broker::KilledBesideStaleReplica => self.spawn(victim),
+            Broker::Paused => self.go_on(victim),
         }
     }
 
     fn fail_voter(&mut self, id: i32, fault: Voter) {
-        let quorum = &mut self.quorum;
         match fault {
             Voter::Runs => {}
-            Voter::Killed => quorum.kill(id),
-            Voter::Paused => quorum.pause(id),
+            Voter::Killed => self.kill(id),
+            Voter::Paused => self.pause(id),
             Voter::Restored => {
-                quorum.kill(id);
-                apply(quorum, id, Damage::OldCopyRestored);
-                quorum.spawn_kraftd(id, "--restored");
-                quorum.server(id).until_says(RECOVERING);
+                self.kill(id);
+                apply(self, id, Damage::OldCopyRestored);
+                self.spawn_kraftd(id, "--restored");
+                self[id].until_says(RECOVERING);
             }
         }
     }

@@ -7,9 +7,9 @@ use kafka_protocol::messages::{
     CreateAclsRequest, CreateTopicsRequest, DeleteAclsRequest, TopicName,
 };
 
-use crate::brokers::failures::cluster::Cluster;
+use crate::brokers::failures::cluster::{DEFAULT_SESSION, builder};
 use crate::brokers::failures::status::eventually;
-use crate::harness::{Kind, call, connect};
+use crate::harness::{CONTROLLER, Cluster, Kind, call, connect};
 
 const ANY: i8 = 1;
 const TOPIC: i8 = 2;
@@ -31,12 +31,12 @@ fn until_protections(cluster: &Cluster, code: i32, text: &str) {
 
 #[test]
 fn each_kind_of_acl_turns_best_copy_off_until_its_removal() {
-    let mut cluster = Cluster::new(Kind::Kraftd, &[2]);
-    cluster.use_default_session();
-    cluster.add_to_all(crate::brokers::failures::AUTHORIZER);
     let open = "super.users=User:admin\nallow.everyone.if.no.acl.found=true";
-    cluster.broker_lines.push((None, open.to_owned()));
-    cluster.launch(&["--release-version", "3.9"]);
+    let mut cluster = builder(Kind::Kraftd, &[2])
+        .lines(&[DEFAULT_SESSION])
+        .lines(&[crate::brokers::failures::AUTHORIZER])
+        .broker_lines(&[open])
+        .launch(&["--release-version", "3.9"]);
     (0..20).for_each(|number| cluster.create(&format!("t{number}.x"), "2", &[]));
     for (topic, name, pattern, principal, permission) in [
         ("t7.x", "t7.x", LITERAL, "User:ANONYMOUS", DENY),
@@ -53,7 +53,7 @@ fn each_kind_of_acl_turns_best_copy_off_until_its_removal() {
             .with_host("*".into())
             .with_operation(READ)
             .with_permission_type(permission);
-        let mut controller = connect(cluster.setup.controller_port, None).expect("it listens");
+        let mut controller = connect(cluster.port(CONTROLLER), None).expect("it listens");
         let request = CreateAclsRequest::default().with_creations(vec![acl]);
         call(&mut controller, 3, &request).expect("a response");
         if topic == "later" {

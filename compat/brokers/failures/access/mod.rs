@@ -6,8 +6,8 @@ use kafka_protocol::messages::CreateAclsRequest;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kraftd::types::SplitMix;
 
-use super::cluster::Cluster;
-use crate::harness::{Kind, call, connect, free_port, is_full};
+use super::cluster::builder;
+use crate::harness::{CONTROLLER, Kind, call, connect, free_port, is_full};
 
 /// The questions for a set, in the order of the job `access`.
 const QUESTIONS: [&str; 4] = [
@@ -46,8 +46,10 @@ fn draw(rng: &mut SplitMix, set: usize) -> AclCreation {
 #[test]
 fn answers_agree_with_clients() {
     let (sets, port) = (if is_full() { 500 } else { 16 }, free_port());
-    let mut cluster = Cluster::new(Kind::Kraftd, &[2]);
-    cluster.add_to_all(super::AUTHORIZER);
+    let mut cluster = builder(Kind::Kraftd, &[2])
+        .http()
+        .lines(&[super::AUTHORIZER])
+        .build();
     let users = String::from_iter((0..sets).map(|set| format!(" user_u{set}=p")));
     let lines = format!(
         "listeners=PLAINTEXT://{},SASL_PLAINTEXT://127.0.0.1:{port}\n\
@@ -57,17 +59,16 @@ listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
 SASL_PLAINTEXT:SASL_PLAINTEXT\n\
 listener.name.sasl_plaintext.plain.sasl.jaas.config=\
          org.apache.kafka.common.security.plain.PlainLoginModule required{users};",
-        cluster.address_of(2)
+        cluster.address(2)
     );
-    cluster.broker_lines.push((None, lines));
-    cluster.serve_http();
+    cluster.add_to_brokers(&lines);
     cluster.launch(&[]);
     let mut rng = SplitMix::new(1);
     let acls = (0..sets)
         .flat_map(|set| [set; 7])
         .map(|set| draw(&mut rng, set));
     let request = CreateAclsRequest::default().with_creations(acls.collect());
-    let mut controller = connect(cluster.setup.controller_port, None).expect("it listens");
+    let mut controller = connect(cluster.port(CONTROLLER), None).expect("it listens");
     let results = call(&mut controller, 3, &request)
         .expect("a response")
         .results;

@@ -1,18 +1,18 @@
 //! A new broker starts with the `node.id` of a running one, and the operator follows the advice.
 
-use crate::brokers::failures::cluster::{Cluster, Row};
+use crate::brokers::failures::cluster::{DEFAULT_SESSION, builder};
 use crate::brokers::failures::status::{eventually, status};
-use crate::harness::Kind;
+use crate::harness::{CONTROLLER, Cluster, Kind, Row, release};
 
 const CAN_STOP: [&str; 4] = ["can-stop", "--node=2", "--min-isr=1", "--allow-unavoidable"];
 const ROUTE: &str = "/api/v1/can-stop?node=2&min-isr=1&allow-unavoidable=true";
 
 #[test]
 fn refused_process_changes_nothing_and_joins_with_its_own_id() {
-    let mut cluster = Cluster::new(Kind::Kraftd, &[2, 3]);
-    cluster.use_default_session();
-    cluster.serve_http();
-    cluster.launch(&["--release-version", "3.9"]);
+    let mut cluster = builder(Kind::Kraftd, &[2, 3])
+        .lines(&[DEFAULT_SESSION])
+        .http()
+        .launch(&["--release-version", "3.9"]);
     for (topic, replicas) in [("single", "2"), ("pair", "2,3")] {
         cluster.create(topic, replicas, &[]);
         cluster.job("send", &[topic, "1"]);
@@ -30,25 +30,23 @@ fn refused_process_changes_nothing_and_joins_with_its_own_id() {
     };
     let before = partitions(&cluster);
 
-    cluster.add_broker(4);
+    cluster.add_broker(4, release());
     let mistake = "node.id=2\ninitial.broker.registration.timeout.ms=600000";
-    cluster.broker_lines.push((Some(4), mistake.to_owned()));
-    cluster.format(4);
+    cluster.add_to(4, mistake);
+    cluster.format(4, &["--ignore-formatted"]);
     cluster.spawn(4);
-    cluster
-        .broker(4)
-        .until_says("DUPLICATE_BROKER_REGISTRATION");
+    cluster[4].until_says("DUPLICATE_BROKER_REGISTRATION");
     until_refused_and_named(&mut cluster);
-    cluster.restart_controller_with("");
+    cluster.restart(CONTROLLER);
     until_refused_and_named(&mut cluster);
 
     // The slip: another id, but the old directories.
-    cluster.kill_broker(4);
-    cluster.broker_lines.pop();
+    cluster.kill(4);
+    cluster.node_mut(4).lines.pop();
     cluster.spawn(4);
-    cluster.broker(4).until_ends();
-    cluster.replace_disks(4);
-    cluster.start_broker(4);
+    cluster[4].until_ends();
+    cluster.wipe(4);
+    cluster.start(4);
     eventually(|| {
         let (report, answer) = (status(&cluster, &[]), cluster.kraftd(&CAN_STOP));
         let is_well = report["verdict"] == "healthy" && answer.code == Some(0);
@@ -64,18 +62,14 @@ fn refused_process_changes_nothing_and_joins_with_its_own_id() {
 }
 
 fn until_refused_and_named(cluster: &mut Cluster) {
-    let refusals =
-        |cluster: &mut Cluster| cluster.broker(4).lines_with("LEADER_NOT_AVAILABLE").len();
+    let refusals = |cluster: &mut Cluster| cluster[4].lines_with("LEADER_NOT_AVAILABLE").len();
     let before = refusals(cluster);
     eventually(|| {
         (refusals(cluster) > before)
             .then_some(())
             .ok_or_else(|| "no refused report".to_owned())
     });
-    let text = format!(
-        "node.id of broker 2: it advertises {}",
-        cluster.address_of(4)
-    );
+    let text = format!("node.id of broker 2: it advertises {}", cluster.address(4));
     eventually(|| {
         let (answer, (code, body)) = (cluster.kraftd(&CAN_STOP), cluster.http(ROUTE));
         let (summary, (_, page)) = (

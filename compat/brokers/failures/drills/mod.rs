@@ -11,9 +11,9 @@ use kraftd::advice::remedies::{self, Action, Bootstrap};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::cluster::{Cluster, Row};
+use super::cluster::builder;
 use super::status::{CONFIGS, eventually, status};
-use crate::harness::{Kind, OLDEST, kraftd, now, release, run, shell, tool_script, until};
+use crate::harness::{CONTROLLER, Cluster, Kind, OLDEST, Row, kraftd, now, release, run, until};
 
 /// The kinds that other tests execute.
 const ELSEWHERE: [&str; 8] = [
@@ -37,7 +37,7 @@ struct Drill {
 
 #[test]
 fn each_kind_of_remedy_ends_its_finding() {
-    let mut cluster = Cluster::new(Kind::under_test(), &[2, 3, 4, 5]);
+    let mut cluster = builder(Kind::under_test(), &[2, 3, 4, 5]).build();
     let before_newest = if release() == OLDEST { "3.8" } else { "4.2" };
     cluster.launch(&["--release-version", before_newest]);
     cluster.create("orders", "3,4,5;4,5,3;5,3,4", &[]);
@@ -66,8 +66,7 @@ fn each_kind_of_remedy_ends_its_finding() {
 
 #[test]
 fn one_command_serves_all_partitions_or_throttles() {
-    let mut cluster = Cluster::new(Kind::under_test(), &[2, 3, 4]);
-    cluster.launch(&["--release-version", "3.9"]);
+    let mut cluster = builder(Kind::under_test(), &[2, 3, 4]).launch(&["--release-version", "3.9"]);
     cluster.create("single", "3;3;3", &[]);
     cluster.create("pair", "3,4;3,4", &[]);
     cluster.job("produce", &["pair", "20", "plain"]);
@@ -77,9 +76,9 @@ fn one_command_serves_all_partitions_or_throttles() {
         .join(",");
     let words = format!("--alter --entity-type brokers --entity-name 2 --add-config {rates}");
     cluster.tool(CONFIGS, &Vec::from_iter(words.split(' ')));
-    cluster.stop_broker(4);
-    cluster.stop_broker(3);
-    cluster.start_broker(4);
+    cluster.stop(4);
+    cluster.stop(3);
+    cluster.start(4);
     let mut drill = Drill {
         cluster,
         done: BTreeSet::new(),
@@ -147,9 +146,8 @@ impl Drill {
 
     #[track_caller]
     fn sh(&self, command: &str) {
-        let mut shell = shell(&self.cluster.dir(), tool_script);
-        let ended = run(shell.arg(command).env("BOOTSTRAP", self.cluster.address()));
-        assert_eq!(ended.code, Some(0), "{command}: {ended:?}");
+        let variables = [("BOOTSTRAP", &*self.cluster.bootstrap())];
+        self.cluster.sh(command, &variables);
     }
 
     #[track_caller]
@@ -193,7 +191,7 @@ impl Drill {
     }
 
     fn stopped_broker(&mut self) {
-        self.cluster.stop_broker(4);
+        self.cluster.stop(4);
         self.cluster.job("reassign", &["single", "0", "5,4"]);
         self.follow("reassignment-stuck", "cancel-reassignments");
         self.cluster
@@ -202,7 +200,7 @@ impl Drill {
         // A long recovery.
         self.start_and_freeze(4);
         self.expect("broker-down", "wait");
-        self.cluster.broker(4).signal(Signal::CONT);
+        self.cluster[4].signal(Signal::CONT);
         self.until_healthy(&["first"]);
         self.follow("leaders-not-preferred", "elect-preferred");
     }
@@ -210,14 +208,14 @@ impl Drill {
     /// Stops the process between its registration and its unfencing.
     fn start_and_freeze(&mut self, id: i32) {
         self.cluster.spawn(id);
-        let broker = self.cluster.broker(id);
+        let broker = &mut self.cluster[id];
         broker.until_says("Successfully registered broker");
         broker.signal(Signal::STOP);
     }
 
     /// Leaves broker 3 as the only replica in sync, with one more message.
     fn write_to_three_alone(&mut self, value: &str) {
-        self.cluster.stop_broker(4);
+        self.cluster.stop(4);
         self.cluster.until_rows("3 is alone", "pair", |it| {
             it.isr == [3] && it.leader == Some(3)
         });
@@ -227,19 +225,16 @@ impl Drill {
     /// The disk comes back with its files.
     fn failed_disk(&mut self) {
         self.write_to_three_alone("second");
-        let (failed, aside) = (
-            self.cluster.log_dir(3, 'b'),
-            self.cluster.dir().join("aside"),
-        );
+        let (failed, aside) = (self.cluster.second_log_dir(3), self.cluster.path("aside"));
         // The first directory has the metadata log, without which the broker ends.
         if !failed.join("pair-0").exists() {
-            self.cluster.stop_broker(3);
+            self.cluster.stop(3);
             fs::rename(
-                self.cluster.log_dir(3, 'a').join("pair-0"),
+                self.cluster.log_dir(3).join("pair-0"),
                 failed.join("pair-0"),
             )
             .expect("a replica");
-            self.cluster.start_broker(3);
+            self.cluster.start(3);
             self.cluster
                 .until_rows("3 leads", "pair", |it| it.leader == Some(3));
         }
@@ -247,48 +242,49 @@ impl Drill {
             .and_then(|()| fs::write(&failed, ""))
             .expect("a directory");
         self.expect_remedy("pair", 1, "repair-directory");
-        self.cluster.start_broker(4);
-        self.cluster.stop_broker(3);
+        self.cluster.start(4);
+        self.cluster.stop(3);
         fs::remove_file(&failed)
             .and_then(|()| fs::rename(&aside, &failed))
             .expect("a directory");
-        self.cluster.start_broker(3);
+        self.cluster.start(3);
         self.until_healthy(&["first", "second"]);
     }
 
     /// The last replica in sync is starting on an empty disk. Only its last message is lost.
     fn lost_disk(&mut self) {
         self.write_to_three_alone("third");
-        self.cluster.kill_broker(3);
-        self.cluster.replace_disks(3);
-        self.cluster.start_broker(4);
+        self.cluster.kill(3);
+        self.cluster.wipe(3);
+        self.cluster.start(4);
         self.start_and_freeze(3);
         self.expect_remedy("pair", 1, "stop-broker");
-        self.cluster.kill_broker(3);
+        self.cluster.kill(3);
         let listing = self.expect("broker-down", "compare-replicas")["commands"][0].take();
         let listing = listing.as_str().expect("a command");
         self.sh(&format!("{listing} | grep 'pair-0: elect broker 4'"));
         let remedy = self.expect_remedy("pair", 2, "elect-unclean");
         assert_eq!(remedy["mayLose"], "messages");
         self.sh(remedy["command"].as_str().expect("a command"));
-        self.cluster.start_broker(3);
+        self.cluster.start(3);
         self.until_healthy(&["first", "second"]);
     }
 
     /// The last leader returns from a crash while the other replica is down.
     fn compared_replicas(&mut self) {
-        if !self.cluster.is_kraftd() {
+        if self.cluster.kind(CONTROLLER) != Kind::Kraftd {
             self.done.insert("await-comparison".to_owned());
             return;
         }
         self.cluster
-            .restart_controller_with("kraftd.election.compare.ms=200000");
-        self.cluster.stop_broker(4);
-        self.cluster.kill_broker(3);
-        self.cluster.start_broker(3);
+            .add_to(CONTROLLER, "kraftd.election.compare.ms=200000");
+        self.cluster.restart(CONTROLLER);
+        self.cluster.stop(4);
+        self.cluster.kill(3);
+        self.cluster.start(3);
         self.expect_remedy("pair", 2, "await-comparison");
         self.expect_remedy("pair", 1, "start-broker");
-        self.cluster.start_broker(4);
+        self.cluster.start(4);
         self.until_healthy(&["first", "second"]);
     }
 
@@ -298,25 +294,25 @@ impl Drill {
             "advertised.listeners=PLAINTEXT://localhost:{}",
             crate::harness::free_port()
         );
-        self.cluster.stop_broker(5);
-        self.cluster.broker_lines.push((Some(5), wrong));
-        self.cluster.start_broker(5);
+        self.cluster.stop(5);
+        self.cluster.add_to(5, &wrong);
+        self.cluster.start(5);
         self.cluster.create("cut", "5,3,4", &[]);
-        let check = if self.cluster.is_kraftd() {
+        let check = if self.cluster.kind(CONTROLLER) == Kind::Kraftd {
             "broker-sick"
         } else {
             "followers-lagging"
         };
         let finding = self.expect(check, "inspect-broker");
         assert_eq!(finding["brokers"][0], 5);
-        self.cluster.stop_broker(5);
-        self.cluster.broker_lines.pop();
-        self.cluster.start_broker(5);
+        self.cluster.stop(5);
+        self.cluster.node_mut(5).lines.pop();
+        self.cluster.start(5);
         self.until_healthy(&["first", "second"]);
     }
 
     fn dead_broker(&mut self) {
-        self.cluster.kill_broker(5);
+        self.cluster.kill(5);
         // `ghost-broker` prints this after an hour.
         let unregister = [Action::UnregisterBroker(5).into()];
         remedies::commands(&unregister, Bootstrap::Variable).for_each(|it| self.sh(&it));
@@ -352,18 +348,14 @@ fn no_yes_after_a_kill() {
         .ok()
         .and_then(|it| it.parse().ok())
         .unwrap_or(20);
-    let mut cluster = Cluster::new(Kind::under_test(), &[2, 3, 4]);
-    cluster
-        .setup
-        .add_controller_line("kraftd.broker.crash.detection=false");
-    cluster.add_to_all("broker.session.timeout.ms=6000\nbroker.heartbeat.interval.ms=2000");
-    cluster
-        .broker_lines
-        .push((None, "min.insync.replicas=2".to_owned()));
-    cluster.serve_http();
-    cluster.launch(&["--release-version", "3.9"]);
+    let mut cluster = builder(Kind::under_test(), &[2, 3, 4])
+        .controller_lines(&["kraftd.broker.crash.detection=false"])
+        .lines(&["broker.session.timeout.ms=6000\nbroker.heartbeat.interval.ms=2000"])
+        .broker_lines(&["min.insync.replicas=2"])
+        .http()
+        .launch(&["--release-version", "3.9"]);
     cluster.create("orders", "2,3,4;3,4,2", &[]);
-    let address = cluster.address();
+    let address = cluster.bootstrap();
     let can_stop = || run(kraftd().args(["can-stop", "--node=3", "--bootstrap-server", &address]));
     let mut times = Vec::new();
     for round in 0..kills {
@@ -374,7 +366,7 @@ fn no_yes_after_a_kill() {
                 .then(|| times.push(start.elapsed()))
                 .is_some()
         });
-        cluster.kill_broker(4);
+        cluster.kill(4);
         let killed = now();
         if round % 2 == 1 {
             cluster.spawn(4);
@@ -387,17 +379,13 @@ fn no_yes_after_a_kill() {
         {
             let (command, route) = std::thread::scope(|scope| {
                 let command = scope.spawn(can_stop);
-                let route = cluster
-                    .is_kraftd()
+                let route = (cluster.kind(CONTROLLER) == Kind::Kraftd)
                     .then(|| cluster.http("/api/v1/can-stop?node=3&min-isr=2"));
                 (command.join().expect("no panic"), route)
             });
             // The new process can have registered and caught up during a slow answer.
-            let is_back = round % 2 == 1
-                && !cluster
-                    .broker(4)
-                    .lines_with("Kafka Server started")
-                    .is_empty();
+            let is_back =
+                round % 2 == 1 && !cluster[4].lines_with("Kafka Server started").is_empty();
             let is_yes = command.code == Some(0) || route.as_ref().is_some_and(|it| it.0 == 200);
             assert!(
                 !is_yes || is_back,

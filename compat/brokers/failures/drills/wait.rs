@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Drill;
-use crate::brokers::failures::cluster::Cluster;
+use crate::brokers::failures::cluster::builder;
 use crate::brokers::failures::status::eventually;
 use crate::harness::Kind;
 use crate::harness::block;
@@ -11,7 +11,7 @@ use crate::harness::block;
 impl Drill {
     fn step(&self, heading: &'static str, position: usize) {
         let text = block("power-cut.md", heading, position).text();
-        let address = self.cluster.controller_address();
+        let address = self.cluster.controller_addresses();
         self.sh(&format!(
             "CONTROLLERS={address} CONTROLLER_LOGIN=/dev/null\n{text}"
         ));
@@ -27,15 +27,13 @@ impl Drill {
 
 #[test]
 fn extended_wait_outlasts_the_restart_of_a_stuck_broker() {
-    let mut cluster = Cluster::new(Kind::Kraftd, &[3, 4]);
-    cluster.add_to_all("broker.session.timeout.ms=9000");
-    cluster.launch(&["--release-version", "3.9"]);
+    let mut cluster = builder(Kind::Kraftd, &[3, 4])
+        .lines(&["broker.session.timeout.ms=9000"])
+        .launch(&["--release-version", "3.9"]);
     cluster.create("pair", "3,4", &[]);
     cluster.job("send", &["pair", "first"]);
-    cluster.stop_broker(4);
-    let checkpoint = cluster
-        .log_dir(4, 'a')
-        .join("recovery-point-offset-checkpoint");
+    cluster.stop(4);
+    let checkpoint = cluster.log_dir(4).join("recovery-point-offset-checkpoint");
     let mut drill = Drill {
         cluster,
         done: BTreeSet::new(),
@@ -45,21 +43,18 @@ fn extended_wait_outlasts_the_restart_of_a_stuck_broker() {
         "rm -f '{0}' && mkfifo '{0}'",
         checkpoint.display()
     ));
-    drill.cluster.kill_broker(3);
+    drill.cluster.kill(3);
     drill.cluster.spawn(4);
-    drill
-        .cluster
-        .broker(4)
-        .until_says("Successfully registered broker");
-    drill.cluster.start_broker(3);
+    drill.cluster[4].until_says("Successfully registered broker");
+    drill.cluster.start(3);
     drill.until_finding_says("broker-down", "waits for the start of broker 4");
     drill.until_finding_says("broker-down", "power-cut.md#extend-the-wait");
 
     // The operator runs the command twice.
     (0..2).for_each(|_| drill.step("Extend the wait", 0));
-    drill.cluster.kill_broker(4);
+    drill.cluster.kill(4);
     std::fs::remove_file(checkpoint).expect("the pipe");
-    drill.cluster.start_broker(4);
+    drill.cluster.start(4);
     drill.until_finding_says("recent-comparison", "none had more: pair-0");
     drill.step("End the wait", 1);
     assert_eq!(drill.cluster.job("read", &["pair"]), ["first"]);

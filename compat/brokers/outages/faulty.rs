@@ -1,18 +1,13 @@
 //! Controllers and three Java brokers, whose disks and links can become sick.
 
-use std::collections::BTreeMap;
-use std::fs;
 use std::time::Duration;
 
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition as Partition;
-use kafka_protocol::messages::{MetadataRequest, TopicName};
-use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::harness::{
-    Brokers, Driver, Kind, Machine, Network, Quorum, Voters, call, connect, free_port, hold,
-    kraftd, release, run, until, until_ok,
+    Builder, Cluster, Kind, Network, Voters, extends_cluster, free_port, hold, release, run, until,
+    until_ok,
 };
 
 pub(super) const BROKERS: [i32; 3] = [101, 102, 103];
@@ -65,68 +60,50 @@ pub(super) enum Access {
     Blind,
 }
 
-pub(super) struct Site {
-    pub(super) driver: Driver,
-    pub(super) brokers: Brokers,
-    machines: BTreeMap<i32, Machine>,
+pub(super) struct Faulty {
     /// Between the brokers.
     links: Network,
     access: Access,
-    /// Dropped last, with the brokers' directories.
-    pub(super) quorum: Quorum,
+    cluster: Cluster,
 }
 
-impl Site {
-    pub(super) fn start(voters: &[Kind], access: Access) -> Self {
-        let lines = ["leader.imbalance.check.interval.seconds=5"];
-        let mut site = Self {
-            driver: Driver::start(),
-            brokers: Brokers::new(&BROKERS),
-            machines: BTreeMap::new(),
-            links: Network::default(),
+extends_cluster!(Faulty);
+
+fn broker_lines(links: &Network, id: i32, port: u16) -> String {
+    let (login, peer) = (free_port(), free_port());
+    let proxy = links.guard(id, peer);
+    let direct = format!("CLIENT://localhost:{port},LOGIN://localhost:{login}");
+    format!(
+        "listeners={direct},PEER://localhost:{peer}\n\
+         advertised.listeners={direct},PEER://localhost:{proxy}\n\
+         listener.security.protocol.map=\
+         CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,PEER:PLAINTEXT\n\
+         inter.broker.listener.name=PEER\nauto.create.topics.enable=false\n\
+         sasl.enabled.mechanisms=PLAIN\nlistener.name.login.plain.{JAAS}"
+    )
+}
+
+impl Faulty {
+    pub(super) fn launch(voters: &[Kind], access: Access) -> Self {
+        let links = Network::default();
+        let cluster = Builder::quorum(Voters::Dynamic, voters)
+            .controller_lines(&["leader.imbalance.check.interval.seconds=5"])
+            .controllers_on_machines()
+            .brokers(release(), &BROKERS)
+            .on_machines(&BROKERS)
+            .default_timeouts()
+            .each_broker(|cluster, id| broker_lines(&links, id, cluster.port(id)))
+            .build();
+        let mut faulty = Self {
+            links,
             access,
-            quorum: Quorum::new(Voters::Dynamic, voters, &lines),
+            cluster,
         };
-        site.write_access();
-        site.quorum.start_on_machines();
-        BROKERS.into_iter().for_each(|id| site.add_broker(id));
-        site.brokers.until_started(&BROKERS);
-        site.job(
-            "create-assigned",
-            &[TOPIC, REPLICAS, "min.insync.replicas=2"],
-        );
-        site.until_calm();
-        site
-    }
-
-    fn add_broker(&mut self, id: i32) {
-        let [port, login, peer] = [self.brokers.port(id), free_port(), free_port()];
-        let proxy = self.links.guard(id, peer);
-        let direct = format!("CLIENT://localhost:{port},LOGIN://localhost:{login}");
-        let lines = format!(
-            "listeners={direct},PEER://localhost:{peer}\n\
-             advertised.listeners={direct},PEER://localhost:{proxy}\n\
-             listener.security.protocol.map=\
-             CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,PEER:PLAINTEXT\n\
-             inter.broker.listener.name=PEER\nauto.create.topics.enable=false\n\
-             sasl.enabled.mechanisms=PLAIN\nlistener.name.login.plain.{JAAS}\n\
-             controller.socket.timeout.ms=30000\nsocket.connection.setup.timeout.ms=10000"
-        );
-        self.quorum.format_broker(id, port, release(), &[&lines]);
-        let machine = Machine::new(self.quorum.path(&format!("machine-{id}")));
-        self.machines.insert(id, machine);
-        self.spawn(id);
-    }
-
-    fn spawn(&mut self, id: i32) {
-        let (name, config) = (format!("broker {id}"), self.quorum.broker_config(id));
-        let process = Kind::Java(release()).start_on(self.machines.get(&id), &name, &config, "");
-        self.brokers.run(id, process);
-    }
-
-    pub(super) fn restart(&mut self, id: i32) {
-        self.spawn(id);
-        self.brokers.until_started(&[id]);
+        faulty.write_access();
+        faulty.cluster.launch(&[]);
+        faulty.create(TOPIC, REPLICAS, &["min.insync.replicas=2"]);
+        faulty.until_calm();
+        faulty
     }
 
     fn write_access(&mut self) {
@@ -136,11 +113,9 @@ impl Site {
             Access::Peer => ("PEER", ""),
             Access::Blind => ("MISSING", ""),
         };
-        let file = self.quorum.path("client.properties");
-        fs::write(&file, text).expect("a writable directory");
-        self.quorum.add_line(&format!(
-            "kraftd.broker.client.listener={listener}\nkraftd.broker.client.config={}",
-            file.display()
+        let file = self.write("client.properties", text);
+        self.add_to_controllers(&format!(
+            "kraftd.broker.client.listener={listener}\nkraftd.broker.client.config={file}"
         ));
     }
 
@@ -148,10 +123,9 @@ impl Site {
     pub(super) fn set_access(&mut self, access: Access) {
         if std::mem::replace(&mut self.access, access) != access {
             self.write_access();
-            for id in self.quorum.ids() {
-                self.quorum.stop(id);
-                self.quorum.start(id);
-                self.quorum.until_caught_up();
+            for id in self.controllers() {
+                self.restart(id);
+                self.until_caught_up();
             }
             self.until_calm();
         }
@@ -159,66 +133,30 @@ impl Site {
 
     /// With the command of the documentation.
     pub(super) fn set_action(&mut self, action: &str) {
-        let words = format!(
-            "--bootstrap-controller {} --alter --entity-type brokers --entity-default \
-             --add-config kraftd.sick.broker.action={action}",
-            self.quorum.controller_addresses()
-        );
-        let words = Vec::from_iter(words.split(' '));
-        let output = self
-            .driver
-            .tool("org.apache.kafka.tools.ConfigCommand", &words);
-        assert_eq!(output.code, 0, "{output:?}");
+        let setting = format!("kraftd.sick.broker.action={action}");
+        self.set_config("--entity-type brokers --entity-default", &setting);
     }
 
     /// Restarts the active controller, which would take the next fault for a relapse, and would
     /// delay the broker's return by minutes.
     pub(super) fn forget_faults(&mut self) {
-        let leader = self.quorum.until_led(&[]).leader;
-        self.quorum.stop(leader);
-        self.quorum.start(leader);
-        self.quorum.until_caught_up();
+        let leader = self.leader();
+        self.restart(leader);
+        self.until_caught_up();
         // Each broker sends two heartbeats.
         hold(Duration::from_secs(5));
     }
 
-    /// Kills the active controller, and starts it again once another one leads.
-    pub(super) fn fail_over(&mut self) {
-        let leader = self.quorum.until_led(&[]).leader;
-        self.quorum.kill(leader);
-        self.quorum.until_led(&[leader]);
-        self.quorum.start(leader);
-    }
-
-    pub(super) fn address(&self, id: i32) -> String {
-        self.brokers.address(id)
-    }
-
-    pub(super) fn addresses(&self) -> String {
-        self.brokers.addresses(&BROKERS)
-    }
-
-    /// Runs a job whose first argument is the address of the brokers.
-    #[track_caller]
-    pub(super) fn job(&mut self, name: &str, args: &[&str]) -> Vec<String> {
-        let address = self.addresses();
-        self.driver.job(&[&[name, &address], args].concat())
-    }
-
     /// See [`Machine::delay_files`]. The prefix is relative to the broker's log directory.
     pub(super) fn delay_files(&self, id: i32, prefix: &str, ms: Option<i64>) {
-        let dir = self
-            .quorum
-            .broker_dir(id)
-            .canonicalize()
-            .expect("a directory");
-        self.machines[&id].delay_files(&dir.join(prefix), ms);
+        let dir = self.log_dir(id).canonicalize().expect("a directory");
+        self.machine(id).delay_files(&dir.join(prefix), ms);
     }
 
     pub(super) fn inject(&mut self, id: i32, fault: Fault) {
         match fault {
-            Fault::Crash => self.brokers[id].kill(),
-            Fault::Frozen => self.brokers[id].signal(Signal::STOP),
+            Fault::Crash => self.kill(id),
+            Fault::Frozen => self.pause(id),
             Fault::HungDisk => self.delay_files(id, "", None),
             Fault::HungFiles => self.delay_files(id, TOPIC, None),
             Fault::Unreachable => self.links.cut(id),
@@ -229,26 +167,17 @@ impl Site {
     #[track_caller]
     pub(super) fn heal(&mut self) {
         self.links.heal();
-        for id in self.quorum.ids() {
-            self.quorum.machine(id).heal();
+        for id in self.controllers() {
+            self.machine(id).heal();
         }
         for id in BROKERS {
-            self.machines[&id].heal();
-            match self.brokers[id].is_running() {
-                true => self.brokers[id].signal(Signal::CONT),
-                false => self.restart(id),
+            self.machine(id).heal();
+            match self.runs(id) {
+                true => self.go_on(id),
+                false => self.start(id),
             }
         }
         self.until_calm();
-    }
-
-    /// As one broker knows them; an admin client could choose the sick one.
-    pub(super) fn partitions(&self, id: i32, topic: &'static str) -> Option<Vec<Partition>> {
-        let topic = MetadataRequestTopic::default().with_name(Some(TopicName(topic.into())));
-        let request = MetadataRequest::default().with_topics(Some(vec![topic]));
-        let mut stream = connect(self.brokers.port(id), None).ok()?;
-        let topic = call(&mut stream, 9, &request).ok()?.topics.pop()?;
-        (topic.error_code == 0).then_some(topic.partitions)
     }
 
     pub(super) fn have_leaders_moved(&self) -> bool {
@@ -275,7 +204,7 @@ impl Site {
         self.until_in_sync(TOPIC);
         until("no broker counts as sick", RETURN_MAX, || {
             let is_listed = self
-                .kraftd(&["state", "configs"])
+                .json(&["state", "configs"])
                 .contains("kraftd.sick.brokers");
             // Each look starts a process.
             hold(Duration::from_secs(is_listed.into()));
@@ -284,15 +213,11 @@ impl Site {
     }
 
     #[track_caller]
-    fn kraftd(&self, words: &[&str]) -> String {
-        let at = [
-            "--bootstrap-controller",
-            &self.quorum.controller_addresses(),
-        ];
+    fn json(&self, words: &[&str]) -> String {
         let mut out = String::new();
         // The command can time out on a starved machine.
         until_ok(TIMEOUT, || {
-            let ended = run(kraftd().args(words).args(at).arg("--json"));
+            let ended = run(self.command(words).arg("--json"));
             out = ended.out;
             (ended.code == Some(0)).then_some(()).ok_or(ended.err)
         });
@@ -300,12 +225,12 @@ impl Site {
     }
 
     pub(super) fn commit_offset(&mut self) -> i64 {
-        self.quorum.until_led(&[]).high_watermark
+        self.until_led(&[]).high_watermark
     }
 
     /// All changes of the metadata from this offset on; polling could miss a short one.
     pub(super) fn changes(&self, offset: i64) -> Vec<Value> {
-        let lines = self.kraftd(&["history"]);
+        let lines = self.json(&["history"]);
         let all = lines.lines().map(|it| it.parse::<Value>().expect("JSON"));
         all.filter(|it| it["offset"].as_i64() >= Some(offset))
             .collect()
@@ -338,8 +263,8 @@ impl Site {
 
     /// What the running controllers have logged about sick brokers.
     pub(super) fn warnings(&mut self) -> Vec<String> {
-        let ids = self.quorum.ids().into_iter();
-        let lines = ids.flat_map(|id| self.quorum.server(id).lines_with(""));
+        let ids = self.controllers().into_iter();
+        let lines = ids.flat_map(|id| self[id].lines_with(""));
         let verdicts = [" is hung", " is lagging", " is unreachable", "Verdict on"];
         lines
             .filter(|line| verdicts.iter().any(|it| line.contains(it)))
@@ -347,7 +272,7 @@ impl Site {
     }
 }
 
-impl Drop for Site {
+impl Drop for Faulty {
     fn drop(&mut self) {
         self.links.close();
     }

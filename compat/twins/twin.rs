@@ -13,7 +13,8 @@ use rustix::fs::Mode;
 use super::job::Job;
 use super::terms::{ALL, Fate, NEWEST, Outcome, SESSION, TIMEOUT};
 use crate::harness::{
-    Brokers, Driver, Kind, Quorum, Release, Server, Voters, call, connect, now, until,
+    Builder, Cluster, Driver, Kind, Release, Server, Voters, call, connect, extends_cluster, now,
+    until,
 };
 
 const BROKER_LINES: [&str; 2] = [
@@ -21,50 +22,47 @@ const BROKER_LINES: [&str; 2] = [
     "transaction.state.log.num.partitions=3",
 ];
 
-pub(super) struct Site {
+pub(super) struct Twin {
     pub(super) kind: Kind,
-    /// Of the brokers that start from now on.
-    pub(super) release: Release,
     /// The acknowledged messages of each topic, except for those of the job.
     pub(super) written: BTreeMap<&'static str, Vec<String>>,
     /// The brokers of the topics that were reassigned.
     pub(super) targets: BTreeMap<&'static str, &'static [i32]>,
     pub(super) job: Option<Job>,
-    driver: Driver,
-    brokers: Brokers,
-    broker_lines: Vec<&'static str>,
     /// Those that do not count as running yet.
     loading: Vec<i32>,
     /// Brokers that have ended or are silent.
     retired: Vec<Server>,
     outcome: Outcome,
-    /// Dropped last, with the directories of the brokers.
-    pub(super) quorum: Quorum,
+    /// Dropped last, with the directories of the retired brokers.
+    pub(super) cluster: Cluster,
 }
 
-impl Site {
+extends_cluster!(Twin);
+
+impl Twin {
     /// Starts the controllers. The files of all nodes get the `lines`.
-    pub(super) fn start(
+    pub(super) fn launch(
         kind: Kind,
         voters: usize,
         release: Release,
         lines: &[&'static str],
     ) -> Self {
-        let mut quorum = Quorum::new(Voters::Dynamic, &vec![kind; voters], lines);
-        quorum.start_all(&["-r", minor(release)]);
+        let mut cluster = Builder::quorum(Voters::Dynamic, &vec![kind; voters])
+            .broker_lines(&BROKER_LINES)
+            .lines(lines)
+            .launch(&["-r", minor(release)]);
+        ALL.iter().for_each(|id| cluster.add_broker(*id, release));
+        cluster.driver = Driver::start_on(NEWEST, "");
         Self {
             kind,
-            release,
             written: BTreeMap::new(),
             targets: BTreeMap::new(),
             job: None,
-            driver: Driver::start_on(NEWEST, ""),
-            brokers: Brokers::new(ALL),
-            broker_lines: [&BROKER_LINES, lines].concat(),
             loading: Vec::new(),
             retired: Vec::new(),
             outcome: Outcome::default(),
-            quorum,
+            cluster,
         }
     }
 
@@ -72,28 +70,9 @@ impl Site {
         println!("  {:14} {text}", format!("{:?}", self.kind));
     }
 
-    /// Formats the disks that need it. The brokers are unfenced when this returns.
-    pub(super) fn start_brokers(&mut self, ids: &[i32]) {
-        for &id in ids {
-            if !self.quorum.broker_dir(id).join("meta.properties").exists() {
-                self.quorum.format_broker(
-                    id,
-                    self.brokers.port(id),
-                    self.release,
-                    &self.broker_lines,
-                );
-            }
-            self.brokers
-                .run(id, self.quorum.spawn_broker(id, self.release));
-        }
-        self.brokers.until_started(ids);
-    }
-
     /// A broker reads this file when it begins to load its logs, and a pipe makes that read wait.
     fn recovery_points(&self, id: i32) -> PathBuf {
-        self.quorum
-            .broker_dir(id)
-            .join("recovery-point-offset-checkpoint")
+        self.log_dir(id).join("recovery-point-offset-checkpoint")
     }
 
     pub(super) fn start_loading(&mut self, ids: &[i32]) {
@@ -101,12 +80,11 @@ impl Site {
             let pipe = self.recovery_points(id);
             fs::remove_file(&pipe).expect("it has run before");
             rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, Mode::RWXU).expect("a writable disk");
-            self.brokers
-                .run(id, self.quorum.spawn_broker(id, self.release));
+            self.spawn(id);
         }
         self.loading.extend(ids);
         for &id in ids {
-            self.brokers[id].until_says("Loading logs from log dirs");
+            self[id].until_says("Loading logs from log dirs");
         }
     }
 
@@ -118,35 +96,35 @@ impl Site {
             pipe.write_all(b"0\n0\n").expect("the broker reads");
         }
         self.loading.clear();
-        self.brokers.until_started(ids);
+        ids.iter().for_each(|id| self.until_started(*id));
     }
 
     /// The broker no longer counts as running.
     pub(super) fn retire(&mut self, id: i32) -> &mut Server {
-        self.retired.push(self.brokers.take(id));
+        self.retired.push(self.cluster.take(id));
         self.retired.last_mut().expect("just added")
     }
 
-    pub(super) fn addresses(&self) -> String {
-        self.brokers.addresses(&self.running())
+    pub(super) fn servers(&self) -> String {
+        self.addresses(&self.running())
     }
 
     fn running(&self) -> Vec<i32> {
-        let mut ids = self.brokers.running();
+        let mut ids = self.started_brokers();
         ids.retain(|id| !self.loading.contains(id));
         ids
     }
 
     /// Runs a job of the driver whose first argument is the address of brokers.
     pub(super) fn run(&mut self, job: &str, args: &[&str]) -> Vec<String> {
-        let addresses = self.addresses();
+        let addresses = self.servers();
         self.driver.job(&[&[job, &addresses], args].concat())
     }
 
     pub(super) fn opt_out(&mut self, obstacle: Option<&str>) {
         let words = [
             "alter",
-            &self.addresses(),
+            &self.servers(),
             "BROKER",
             "",
             "kraftd.protections.enable=false",
@@ -162,26 +140,20 @@ impl Site {
     }
 
     /// Runs one of Kafka's tools, which must succeed.
-    pub(super) fn tool(&mut self, class: &str, words: &str) -> String {
-        let words = format!("--bootstrap-server {} {words}", self.addresses());
+    pub(super) fn run_tool(&mut self, class: &str, words: &str) -> String {
+        let place = ["--bootstrap-server", &self.servers()];
         let main = format!("org.apache.kafka.tools.{class}");
-        let output = self.driver.tool(&main, &Vec::from_iter(words.split(' ')));
-        assert_eq!(output.code, 0, "{words}: {output:?}");
-        output.out.join(" ")
+        self.tool_at(place, &main, &Vec::from_iter(words.split(' ')))
     }
 
     /// The metadata of each running broker; `None` if one does not respond.
     pub(super) fn views(&mut self) -> Option<Vec<MetadataResponse>> {
         let request = MetadataRequest::default().with_topics(None);
-        self.brokers.fail_if_ended();
-        let views = self.running().into_iter().map(|id| {
-            call(
-                &mut connect(self.brokers.port(id), None).ok()?,
-                12,
-                &request,
-            )
-            .ok()
-        });
+        self.fail_if_broker_ended();
+        let views = self
+            .running()
+            .into_iter()
+            .map(|id| call(&mut connect(self.port(id), None).ok()?, 12, &request).ok());
         views.collect()
     }
 
@@ -215,10 +187,10 @@ impl Site {
     /// Waits until the reassignments are complete and all running replicas are in sync.
     pub(super) fn until_in_sync(&mut self, topic: Option<&str>) {
         until("all running replicas are in sync", TIMEOUT, || {
-            self.are_led(topic, |site, name, partition| {
+            self.are_led(topic, |twin, name, partition| {
                 partition.replica_nodes.iter().all(|id| {
-                    site.targets.get(name).is_none_or(|it| it.contains(&id.0))
-                        && site.running().contains(&id.0) == partition.isr_nodes.contains(id)
+                    twin.targets.get(name).is_none_or(|it| it.contains(&id.0))
+                        && twin.running().contains(&id.0) == partition.isr_nodes.contains(id)
                 })
             })
         });
@@ -283,7 +255,7 @@ impl Site {
         until("all partitions have a leader", TIMEOUT, || {
             self.are_led(None, |_, _, _| true)
         });
-        let running = self.running().into_iter().map(|id| &self.brokers[id]);
+        let running = self.running().into_iter().map(|id| &self[id]);
         let brokers = Vec::from_iter(running.chain(&self.retired));
         let count = |text| {
             brokers

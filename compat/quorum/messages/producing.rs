@@ -4,14 +4,9 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{MetadataRequest, TopicName};
-
 use super::check::{Message, check};
-use crate::harness::{
-    Brokers, Driver, Kind, Quorum, Server, Voters, call, connect, until, until_ok,
-};
-use crate::quorum::recovery::copy;
+use crate::harness::{Builder, Cluster, Kind, Voters, extends_cluster, until, until_ok};
+use crate::quorum::recovery::stop_and_back_up;
 
 pub(crate) const BROKERS: [i32; 3] = [100, 101, 102];
 /// Every order of the brokers, so each one leads two partitions and is next in line for two.
@@ -61,71 +56,36 @@ pub(super) struct Produced {
     pub(super) acknowledged: Vec<Message>,
 }
 
-pub(crate) struct Site {
+pub(crate) struct Producing {
     pub(super) produced: Produced,
-    driver: Driver,
-    brokers: Brokers,
-    /// Dropped last, with the directories of the brokers.
-    pub(crate) quorum: Quorum,
+    cluster: Cluster,
 }
 
-impl Site {
+extends_cluster!(Producing);
+
+impl Producing {
     /// Three kraftd voters. Each has a backup with the first leaders of the topic.
-    pub(super) fn start() -> Self {
-        let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &VOTER_LINES);
-        quorum.start_all(&[]);
-        let mut site = Self::start_on(quorum, &BROKER_LINES, PAUSE_MS);
-        let quorum = &mut site.quorum;
-        for id in quorum.ids() {
-            quorum.until_caught_up();
-            quorum.stop(id);
-            copy(&quorum.log_dir(id), &quorum.path(&format!("backup-{id}")));
-            quorum.start(id);
+    pub(super) fn with_backups() -> Self {
+        let builder = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd; 3])
+            .controller_lines(&VOTER_LINES)
+            .broker_lines(&BROKER_LINES);
+        let mut cluster = Self::launch(builder, PAUSE_MS);
+        for id in cluster.controllers() {
+            cluster.until_caught_up();
+            stop_and_back_up(&mut cluster, id);
+            cluster.start(id);
         }
-        site
+        cluster
     }
 
-    /// Starts the brokers and the producer for a running quorum.
-    pub(crate) fn start_on(quorum: Quorum, broker_lines: &[&str], pause_ms: u32) -> Self {
-        let mut brokers = Brokers::new(&BROKERS);
-        for id in BROKERS {
-            quorum.format_broker(id, brokers.port(id), RELEASE, broker_lines);
-            brokers.run(id, quorum.spawn_broker(id, RELEASE));
-        }
-        let mut site = Self {
-            produced: Produced::default(),
-            driver: quorum.start_driver(),
-            brokers,
-            quorum,
-        };
-        site.brokers.until_started(&BROKERS);
-        site.job("create-assigned", &[REPLICAS, "min.insync.replicas=2"]);
-        site.job(
-            "numbered",
-            &[&PARTITIONS.to_string(), &pause_ms.to_string()],
-        );
-        site
-    }
-
-    /// Runs a job on the topic.
-    #[track_caller]
-    fn job(&mut self, job: &str, args: &[&str]) -> Vec<String> {
-        let addresses = self.brokers.addresses(&BROKERS);
-        self.driver.job(&[&[job, &addresses, TOPIC], args].concat())
-    }
-
-    pub(crate) fn broker(&self, id: i32) -> &Server {
-        &self.brokers[id]
-    }
-
-    /// SIGKILL.
-    pub(crate) fn kill_broker(&mut self, id: i32) {
-        self.brokers.take(id).kill();
-    }
-
-    pub(crate) fn spawn_broker(&mut self, id: i32) {
-        let server = self.quorum.spawn_broker(id, RELEASE);
-        self.brokers.run(id, server);
+    /// Adds the brokers to a quorum, and starts all nodes and the producer.
+    pub(crate) fn launch(builder: Builder, pause_ms: u32) -> Self {
+        let mut cluster = builder.brokers(RELEASE, &BROKERS).launch(&[]);
+        cluster.create(TOPIC, REPLICAS, &["min.insync.replicas=2"]);
+        let (count, pause_ms) = (PARTITIONS.to_string(), pause_ms.to_string());
+        cluster.job("numbered", &[TOPIC, &count, &pause_ms]);
+        let produced = Produced::default();
+        Self { produced, cluster }
     }
 
     /// Waits until these brokers report the same partitions, all as `wanted`.
@@ -138,8 +98,8 @@ impl Site {
     ) -> Partitions {
         let mut first = None;
         until_ok(TIMEOUT, || {
-            self.brokers.fail_if_ended();
-            let mut views = brokers.iter().map(|id| describe(self.brokers.port(*id)));
+            self.fail_if_broker_ended();
+            let mut views = brokers.iter().map(|id| describe(self, *id));
             first = views.next().flatten();
             let is_wanted = first.as_ref().is_some_and(|it| it.values().all(&wanted));
             let is_done = is_wanted && views.all(|it| it == first);
@@ -153,7 +113,7 @@ impl Site {
     /// Waits until all voters and replicas have caught up and the producer makes progress.
     #[track_caller]
     pub(super) fn until_healthy(&mut self) -> Partitions {
-        self.quorum.until_caught_up();
+        self.until_caught_up();
         let what = "full ISRs and preferred leaders";
         let partitions = self.until_partitions(what, &BROKERS, |it| {
             it.isr.len() == BROKERS.len() && it.leader == it.preferred
@@ -217,7 +177,7 @@ impl Site {
     /// All messages in the order of reading, each with the leader epoch in which it was written.
     #[track_caller]
     fn read(&mut self) -> Vec<(Message, i32)> {
-        let lines = self.job("numbered-read", &[&PARTITIONS.to_string()]);
+        let lines = self.job("numbered-read", &[TOPIC, &PARTITIONS.to_string()]);
         let parsed = lines.iter().map(|line| {
             let [partition, offset, number, epoch] = line.split(' ').collect::<Vec<_>>()[..] else {
                 panic!("not a message: {line}");
@@ -241,14 +201,9 @@ fn parse<T: FromStr>(word: &str) -> T {
     number.unwrap_or_else(|| panic!("not a number: {word}"))
 }
 
-/// The topic as the broker on this port knows it; `None` if it does not respond or lacks the topic.
-fn describe(port: u16) -> Option<Partitions> {
-    let topic = MetadataRequestTopic::default().with_name(Some(TopicName(TOPIC.into())));
-    let request = MetadataRequest::default()
-        .with_topics(Some(vec![topic]))
-        .with_allow_auto_topic_creation(false);
-    let answer = call(&mut connect(port, None).ok()?, 12, &request).ok()?;
-    let partitions = answer.topics.first()?.partitions.iter().map(|it| {
+/// The topic as a broker knows it; `None` if it does not respond or lacks the topic.
+fn describe(cluster: &Cluster, broker: i32) -> Option<Partitions> {
+    let partitions = cluster.partitions(broker, TOPIC)?.into_iter().map(|it| {
         let partition = Partition {
             leader: it.leader_id.0,
             leader_epoch: it.leader_epoch,

@@ -1,17 +1,17 @@
-//! The files and processes of a scene.
+//! The cluster of a scene: on the scene's hosts, and with its mistakes in the files.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
-use tempfile::TempDir;
-
-use super::hosts::{BROKER, CLONE, Hosts, ODD, VOTERS};
+use super::hosts::{ALL, BROKER, CLONE, Hosts, ODD, SECOND_BROKER, VOTERS};
 use super::requests;
 use super::scene::{Advertised, Cast, Listener, Scene};
 use crate::harness::{
-    Kind, OLDEST, Server, View, Voters, describe_quorum_on, kraftd, release, run,
+    Builder, Cluster, Kind, OLDEST, Roles, Server, View, describe_quorum_on, extends_cluster,
+    kraftd, release, run, test_name,
 };
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -39,43 +39,40 @@ pub(super) fn until(what: &str, condition: impl FnMut() -> bool) {
     crate::harness::until(what, TIMEOUT, slowly(condition));
 }
 
-pub(super) struct Site {
+pub(super) struct Stage {
     pub(super) scene: Scene,
     pub(super) cast: Cast,
     /// The voters that a node's file lists, where these are not all.
     pub(super) lists: BTreeMap<i32, Vec<i32>>,
-    /// By host. A process that has ended by itself stays here, with its log.
-    pub(super) servers: BTreeMap<i32, Server>,
+    /// Each node has the number of its host.
+    cluster: Cluster,
     pub(super) hosts: Hosts,
     /// With some files, the broker never gets the topic.
     pub(super) never_had_orders: bool,
-    /// Dropped last, after the processes that write there.
-    dir: TempDir,
 }
 
-impl Site {
+extends_cluster!(Stage);
+
+impl Stage {
     pub(super) fn new(scene: Scene, cast: Cast, hosts: Hosts) -> Self {
+        let mut cluster = Builder::new(scene.voters)
+            .nodes(Roles::Controller, Kind::Kraftd, &[1, 2, 3, CLONE])
+            .brokers(release(), &[BROKER, SECOND_BROKER])
+            .broker_lines(&["log.cleaner.dedupe.buffer.size=2097152"])
+            .build();
+        for host in ALL {
+            let node = cluster.node_mut(host);
+            node.host = hosts.name(host);
+            (node.port, node.quorum_port) = (hosts.port(host), hosts.port(host));
+        }
         Self {
             scene,
             cast,
             lists: BTreeMap::new(),
-            servers: BTreeMap::new(),
+            cluster,
             hosts,
             never_had_orders: false,
-            dir: TempDir::with_prefix("kraftd-mistakes-").expect("a temporary directory"),
         }
-    }
-
-    pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
-    pub(super) fn log_dir(&self, host: i32) -> PathBuf {
-        self.path(&format!("node-{host}"))
-    }
-
-    pub(super) fn metadata_dir(&self, host: i32) -> PathBuf {
-        self.log_dir(host).join("__cluster_metadata-0")
     }
 
     /// Returns the new place.
@@ -83,19 +80,6 @@ impl Site {
         let place = self.path(&uuid::Uuid::new_v4().to_string());
         fs::rename(path, &place).expect("a directory");
         place
-    }
-
-    fn quorum_line(&self, host: i32) -> String {
-        let listed = self.lists.get(&host).map_or(&VOTERS[..], Vec::as_slice);
-        let each = listed.iter().map(|id| match self.scene.voters {
-            Voters::Static => format!("{id}@{}", self.hosts.address(*id)),
-            Voters::Dynamic => self.hosts.address(*id),
-        });
-        let key = match self.scene.voters {
-            Voters::Static => "controller.quorum.voters",
-            Voters::Dynamic => "controller.quorum.bootstrap.servers",
-        };
-        format!("{key}={}", Vec::from_iter(each).join(","))
     }
 
     fn controller_lines(&self, host: i32) -> Vec<String> {
@@ -112,7 +96,7 @@ impl Site {
             Advertised::Dead => Some(self.hosts.address(CLONE)),
         };
         let mut lines = vec![
-            "process.roles=controller".to_owned(),
+            format!("node.id={id}"),
             format!("listeners=CONTROLLER://{listener}:{port}"),
         ];
         lines.extend(
@@ -124,81 +108,51 @@ impl Site {
         lines
     }
 
-    /// Writes a node's file and returns its path.
-    pub(super) fn config(&self, host: i32) -> PathBuf {
-        let mut lines = match host {
-            BROKER.. => vec![
-                "process.roles=broker".to_owned(),
-                format!("listeners=PLAINTEXT://{}", self.hosts.address(host)),
-                "log.cleaner.dedupe.buffer.size=2097152".to_owned(),
-            ],
-            _ => self.controller_lines(host),
-        };
-        lines.extend([
-            format!("node.id={}", node_on(host)),
-            "controller.listener.names=CONTROLLER".to_owned(),
-            format!("log.dirs={}", self.log_dir(host).display()),
-            self.quorum_line(host),
-        ]);
-        let path = self.path(&format!("node-{host}.properties"));
-        fs::write(&path, lines.join("\n")).expect("a writable directory");
-        path
-    }
-
-    fn kind(&self, host: i32) -> Kind {
-        match host {
-            BROKER.. => Kind::Java(release()),
-            _ => self.cast.kind(node_on(host)),
+    /// Gives a node the kind and the file that the scene has for it now. Returns the file's path.
+    pub(super) fn prepare(&mut self, host: i32) -> PathBuf {
+        let listed = self.lists.get(&host).map_or(&VOTERS[..], Vec::as_slice);
+        self.cluster.node_mut(host).listed = Some(listed.to_vec());
+        if host < BROKER {
+            self.node_mut(host).lines = self.controller_lines(host);
+            self.node_mut(host).kind = self.cast.kind(node_on(host));
         }
+        self.config(host)
     }
 
     /// kraftd writes the files of the newest release's tool, and needs no JVM for that.
-    pub(super) fn format_with(&self, host: i32, options: &[&str]) {
+    pub(super) fn format_with(&mut self, host: i32, options: &[&str]) {
         if self.log_dir(host).exists() {
             self.move_away(&self.log_dir(host));
         }
-        let tool = if release() == OLDEST {
-            self.kind(host)
-        } else {
-            Kind::Kraftd
+        let config = self.prepare(host);
+        let tool = match release() {
+            OLDEST => self.kind(host),
+            _ => Kind::Kraftd,
         };
-        tool.format(&self.config(host), options);
+        tool.format(&config, options);
     }
 
     /// As the script that sets the cluster up.
-    pub(super) fn format(&self, host: i32) {
-        let entry = |id| format!("{id}@{}:kraftdCompatNode0000{id}w", self.hosts.address(id));
-        match (self.scene.voters, host) {
-            (Voters::Static, _) | (_, BROKER..) => self.format_with(host, &[]),
-            _ => self.format_with(
-                host,
-                &["--initial-controllers", &VOTERS.map(entry).join(",")],
-            ),
-        }
+    pub(super) fn set_up_disk(&mut self, host: i32) {
+        let voters = self.voters_option(host, &VOTERS);
+        self.format_with(host, voters.as_deref().as_slice());
     }
 
-    fn name(&self, host: i32) -> String {
-        format!("{} {:?} {host}", self.scene, self.cast).replace('/', "-")
+    pub(super) fn boot(&mut self, host: i32) {
+        self.prepare(host);
+        self.boot_with(host, &mut self.server_command(host, self.kind(host)));
     }
 
-    pub(super) fn spawn(&mut self, host: i32) {
-        let kind = self.kind(host);
-        let (name, config) = (self.name(host), self.config(host));
-        let server = self.hosts.on(host, || kind.start(&name, &config, ""));
-        self.servers.insert(host, server);
-    }
-
-    pub(super) fn spawn_kraftd(&mut self, host: i32, args: &[&str]) {
-        let name = format!("kraftd {}", self.name(host));
-        let server = self
-            .hosts
-            .on(host, || Server::start(&name, kraftd().args(args)));
-        self.servers.insert(host, server);
+    /// Starts a node's process on its host.
+    pub(super) fn boot_with(&mut self, host: i32, command: &mut Command) {
+        let name = format!("{} {} {host}", test_name(), self.kind(host));
+        let server = self.hosts.on(host, || Server::start(&name, command));
+        self.adopt(host, server);
     }
 
     /// Starts controllers, and waits until each listens or has ended.
-    pub(super) fn start(&mut self, hosts: &[i32]) {
-        hosts.iter().for_each(|host| self.spawn(*host));
+    pub(super) fn boot_all(&mut self, hosts: &[i32]) {
+        hosts.iter().for_each(|host| self.boot(*host));
         for &host in hosts {
             let address = self.hosts.address(host);
             until(&format!("{address} listens"), || {
@@ -210,25 +164,17 @@ impl Site {
         }
     }
 
-    pub(super) fn runs(&mut self, host: i32) -> bool {
-        self.servers.get_mut(&host).is_some_and(Server::is_running)
-    }
-
-    pub(super) fn kill(&mut self, host: i32) {
-        self.servers.remove(&host);
-    }
-
-    pub(super) fn stop(&mut self, host: i32) {
+    pub(super) fn shut_down(&mut self, host: i32) {
         if self.runs(host) {
-            self.servers.get_mut(&host).map(Server::stop);
+            self.stop(host);
         }
         self.kill(host);
     }
 
     /// The newest leader that has committed a record. A voter that leads only itself counts only if
     /// no other voter was started.
-    pub(super) fn leader(&self) -> Option<View> {
-        let started = Vec::from_iter(self.servers.keys().filter(|host| VOTERS.contains(host)));
+    pub(super) fn leader_view(&self) -> Option<View> {
+        let started = Vec::from_iter(VOTERS.iter().filter(|id| self.is_started(**id)));
         let view =
             |id: &&i32| describe_quorum_on(&mut requests::connect(&self.hosts.address(**id))?);
         let views = started.iter().filter_map(view);
@@ -242,10 +188,10 @@ impl Site {
     pub(super) fn settle(&self) -> View {
         let (mut first, mut found) = (None, None);
         until("a new commit on all voters", || {
-            found = self.leader().filter(|view| {
+            found = self.leader_view().filter(|view| {
                 let first = *first.get_or_insert(view.high_watermark);
                 let mut voters = view.voters.iter();
-                voters.all(|(id, end)| *end > first || !self.servers.contains_key(id))
+                voters.all(|(id, end)| *end > first || !self.is_started(*id))
             });
             found.is_some()
         });
@@ -253,7 +199,9 @@ impl Site {
     }
 
     pub(super) fn try_create(&self, topic: &'static str, broker: i32) -> bool {
-        let leader = self.leader().map(|view| self.hosts.address(view.leader));
+        let leader = self
+            .leader_view()
+            .map(|view| self.hosts.address(view.leader));
         leader.is_some_and(|leader| requests::create(&leader, topic, broker))
     }
 
@@ -264,7 +212,7 @@ impl Site {
     }
 
     #[track_caller]
-    pub(super) fn write(&self, topic: &'static str, broker: i32) {
+    pub(super) fn write_message(&self, topic: &'static str, broker: i32) {
         until(&format!("a message in {topic}"), || {
             self.try_write(topic, broker)
         });

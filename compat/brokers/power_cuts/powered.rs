@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::harness::security::{GUEST, Protocol};
 use crate::harness::{
-    Brokers, Driver, Ended, Kind, Quorum, Voters, kraftd, release, run, until_ok,
+    Builder, Cluster, Driver, Kind, Voters, extends_cluster, kraftd, release, run, until_ok,
 };
 
 pub(super) const BROKERS: [i32; 3] = [100, 101, 102];
@@ -18,11 +18,6 @@ pub(super) const ADMIN: &str = "admin";
 pub(super) const STATE: &str = "__transaction_state";
 pub(super) const OFFSETS: &str = "__consumer_offsets";
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
-/// Kafka's defaults, which the harness shortens.
-const DEFAULTS: [&str; 2] = [
-    "controller.socket.timeout.ms=30000",
-    "socket.connection.setup.timeout.ms=10000",
-];
 /// Of the controllers' login at the brokers.
 const RIGHTS: [&str; 2] = [
     "--cluster --operation Describe --operation DescribeConfigs",
@@ -39,12 +34,11 @@ pub(super) struct ColdStart {
     pub(super) failovers: i32,
 }
 
-pub(super) struct Site {
-    pub(super) driver: Driver,
-    pub(super) brokers: Brokers,
-    /// Dropped last, with the directories of the brokers.
-    pub(super) quorum: Quorum,
+pub(super) struct Powered {
+    cluster: Cluster,
 }
+
+extends_cluster!(Powered);
 
 /// Of an offline partition, with or without eligible leader replicas.
 pub(super) fn last_leader(state: &Value) -> i32 {
@@ -52,58 +46,36 @@ pub(super) fn last_leader(state: &Value) -> i32 {
     BROKERS.into_iter().find(is_last).expect("a last leader")
 }
 
-impl Site {
-    pub(super) fn start(kind: Kind, broker_lines: &[&str]) -> Self {
+impl Powered {
+    pub(super) fn launch(kind: Kind, broker_lines: &[&str]) -> Self {
         let protocol = match kind {
             Kind::Kraftd => Protocol::Scram,
             Kind::Java(_) => Protocol::ScramAndPlain,
         };
-        let quorum = Quorum::new(Voters::Static, &[kind; 3], &[]);
-        let mut site = Self {
-            driver: Driver::start(),
-            brokers: Brokers::new(&BROKERS),
-            quorum: quorum.secured(protocol).without_proxies(),
-        };
-        let login = format!("kraftd.broker.client.config={}", site.login(GUEST));
-        site.quorum.add_line(&login);
-        site.quorum
-            .add_line("kraftd.broker.client.listener=CLIENTS");
-        site.quorum.start_all(&[]);
-        for id in BROKERS {
-            let (port, lines) = (site.brokers.port(id), [&DEFAULTS, broker_lines].concat());
-            site.quorum.format_broker(id, port, release(), &lines);
-        }
-        site.spawn_brokers(&BROKERS);
-        site.brokers.until_started(&BROKERS);
-        let admin = site.login(ADMIN);
-        site.driver.job(&["clients", &admin]);
+        let mut cluster = Builder::quorum(Voters::Static, &[kind; 3])
+            .secured(protocol)
+            .without_proxies()
+            .controller_lines(&["kraftd.broker.client.listener=CLIENTS"])
+            .brokers(release(), &BROKERS)
+            .default_timeouts()
+            .broker_lines(broker_lines)
+            .build();
+        let login = cluster.client_file(GUEST);
+        cluster.add_to_controllers(&format!("kraftd.broker.client.config={login}"));
+        cluster.driver = Driver::on_demand(release(), "", Some(cluster.client_file(ADMIN)));
+        cluster.launch(&[]);
+        let mut cluster = Self { cluster };
         for right in RIGHTS {
             let options = format!("--add --allow-principal User:{GUEST} {right}");
-            site.tool("AclCommand", "--command-config", &options)
+            cluster
+                .try_tool("AclCommand", "--command-config", &options)
                 .expect("an ACL");
         }
-        site
+        cluster
     }
 
-    pub(super) fn spawn_brokers(&mut self, ids: &[i32]) {
-        for &id in ids {
-            self.brokers
-                .run(id, self.quorum.spawn_broker(id, release()));
-        }
-    }
-
-    /// The path of a user's client file.
-    pub(super) fn login(&self, user: &str) -> String {
-        let security = self.quorum.security.as_ref().expect("a secured quorum");
-        security.client_file(user).display().to_string()
-    }
-
-    pub(super) fn addresses(&self) -> String {
-        self.brokers.addresses(&BROKERS)
-    }
-
-    fn tool(&mut self, class: &str, login_flag: &str, options: &str) -> Result<(), String> {
-        let (addresses, login) = (self.addresses(), self.login(ADMIN));
+    fn try_tool(&mut self, class: &str, login_flag: &str, options: &str) -> Result<(), String> {
+        let (addresses, login) = (self.bootstrap(), self.client_file(ADMIN));
         let mut args = vec!["--bootstrap-server", &addresses, login_flag, &login];
         args.extend(options.split(' '));
         let output = self
@@ -114,34 +86,14 @@ impl Site {
             .ok_or_else(|| format!("{output:?}"))
     }
 
-    pub(super) fn create(&mut self, topic: &str, replicas: &str, min_isr: u8) {
-        let (addresses, config) = (self.addresses(), format!("min.insync.replicas={min_isr}"));
-        self.driver
-            .job(&["create-assigned", &addresses, topic, replicas, &config]);
-    }
-
     /// An action of `Transactions.java`.
     pub(super) fn try_client(&mut self, words: &[&str]) -> Result<Vec<String>, String> {
-        let addresses = self.addresses();
-        self.driver
-            .try_job(&[&["transactions", &addresses], words].concat())
+        self.try_job("transactions", words)
     }
 
     #[track_caller]
     pub(super) fn client(&mut self, words: &[&str]) -> Vec<String> {
-        let lines = self.try_client(words);
-        lines.unwrap_or_else(|error| panic!("{words:?}: {error}"))
-    }
-
-    pub(super) fn kraftd(&self, words: &[&str]) -> Ended {
-        let (controllers, login) = (self.quorum.controller_addresses(), self.login(ADMIN));
-        let connection = [
-            "--bootstrap-controller",
-            &controllers,
-            "--command-config",
-            &login,
-        ];
-        run(kraftd().args(words).args(connection))
+        self.job("transactions", words)
     }
 
     /// The metadata of each partition by its name, once `is_wanted` accepts them all.
@@ -152,8 +104,8 @@ impl Site {
     ) -> BTreeMap<String, Value> {
         let mut all = BTreeMap::new();
         until_ok(TIMEOUT, || {
-            self.brokers.fail_if_ended();
-            let dir = self.quorum.log_dir(1);
+            self.fail_if_broker_ended();
+            let dir = self.log_dir(1);
             let ended = run(kraftd()
                 .arg("state")
                 .arg(dir)
@@ -190,20 +142,18 @@ impl Site {
         let (_, index) = partition.rsplit_once('-').expect("a partition");
         let mut order = BROKERS;
         order.sort_by_key(|id| leader == *id);
-        let (addresses, replicas) = (self.addresses(), order.map(|id| id.to_string()).join(","));
-        self.driver
-            .job(&["reassign", &addresses, STATE, index, &replicas]);
+        let replicas = order.map(|id| id.to_string()).join(",");
+        self.job("reassign", &[STATE, index, &replicas]);
         let options = format!("--election-type preferred --topic {STATE} --partition {index}");
         until_ok(TIMEOUT, || {
-            self.tool("LeaderElectionCommand", "--admin.config", &options)
+            self.try_tool("LeaderElectionCommand", "--admin.config", &options)
         });
         self.until_partitions(|name, state| name != partition || state["leader"] == order[0]);
     }
 
     /// No log grows beyond its first segment.
     fn segment(&self, broker: i32, partition: &str) -> PathBuf {
-        self.quorum
-            .broker_dir(broker)
+        self.log_dir(broker)
             .join(partition)
             .join(format!("{:020}.log", 0))
     }
@@ -211,7 +161,7 @@ impl Site {
     /// The brokers pause meanwhile, so that all logs are of one moment.
     pub(super) fn logs(&self) -> Logs {
         self.signal(Signal::STOP);
-        let entries = fs::read_dir(self.quorum.broker_dir(BROKERS[0])).expect("a directory");
+        let entries = fs::read_dir(self.log_dir(BROKERS[0])).expect("a directory");
         let logs = Logs::from_iter(entries.filter_map(|entry| {
             let name = entry.ok()?.file_name().into_string().ok();
             let name = name.filter(|name| name != "__cluster_metadata-0")?;
@@ -223,8 +173,8 @@ impl Site {
     }
 
     fn signal(&self, signal: Signal) {
-        for id in self.brokers.running() {
-            self.brokers[id].signal(signal);
+        for id in self.started_brokers() {
+            self[id].signal(signal);
         }
     }
 
@@ -232,11 +182,11 @@ impl Site {
     /// leader of each partition goes back to `flushed`. Returns the logs before that loss.
     pub(super) fn cut_power(&mut self, flushed: &Logs) -> Logs {
         self.signal(Signal::STOP);
-        self.quorum.kill_all();
-        BROKERS.into_iter().for_each(|id| self.brokers.kill(id));
+        self.kill_controllers();
+        self.kill_all(&BROKERS);
         self.client(&["kill"]);
         let written = self.logs();
-        self.quorum.start_formatted();
+        self.start_controllers();
         for (name, state) in self.until_partitions(|_, state| state["leader"] == -1) {
             fs::write(self.segment(last_leader(&state), &name), &flushed[&name])
                 .expect("a segment");
@@ -246,14 +196,14 @@ impl Site {
 
     /// Starts all brokers together, and waits until all replicas are in sync.
     pub(super) fn cold_start(&mut self, topics: &str) -> ColdStart {
-        let epoch = self.quorum.until_led(&[]).epoch;
-        self.spawn_brokers(&BROKERS);
+        let epoch = self.until_led(&[]).epoch;
+        BROKERS.into_iter().for_each(|id| self.spawn(id));
         let lines = self.client(&["first-writes", topics]);
         let times = lines.iter().map(|line| line.parse().expect("milliseconds"));
         self.until_in_sync();
         ColdStart {
             writes: times.map(Duration::from_millis).collect(),
-            failovers: self.quorum.until_led(&[]).epoch - epoch,
+            failovers: self.until_led(&[]).epoch - epoch,
         }
     }
 
