@@ -17,6 +17,7 @@ mod platform;
 #[path = "../../protocol-tests/harness/ports.rs"]
 mod ports;
 mod process;
+mod scenes;
 pub(crate) mod security;
 pub(crate) mod stores;
 #[path = "../../protocol-tests/harness/timeout.rs"]
@@ -43,6 +44,7 @@ pub(crate) use network::Network;
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, run};
+pub(crate) use scenes::{Report, Scenes, load_average};
 pub(crate) use timeout::{Timeout, now};
 pub(crate) use wait::{until, until_connects, until_ok, within};
 

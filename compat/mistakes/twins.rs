@@ -4,13 +4,14 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::{env, fs, thread};
+use std::{env, fs};
 
 use super::hosts::Hosts;
 use super::outcome::{HEADER, Outcome, WATCH, fixture, recorded};
 use super::remedies::Operator;
 use super::scene::{Cast, Mistake, Plot, Scene};
 use super::stage::Stage;
+use crate::harness::{Report, Scenes};
 
 /// A scene mostly waits.
 const JOBS: usize = 6;
@@ -34,34 +35,12 @@ fn exception(scene: Scene, cast: Cast, own: Outcome, java: Outcome) -> Option<&'
     }
 }
 
-/// Each play has a thread of its own, because a thread stays in the network of its scene. Returns
-/// the names of those that fail.
-fn play_all(casts: fn(Scene) -> Vec<Cast>, play: impl Fn(Scene, Cast) + Sync) -> Vec<String> {
-    let parts = env::var("SCENES").unwrap_or_default();
-    let plays = Scene::all().into_iter().flat_map(|scene| {
+fn play_all(casts: fn(Scene) -> Vec<Cast>, play: impl Fn(Scene, Cast) -> String + Sync) -> Report {
+    let suite = Scene::all().into_iter().flat_map(|scene| {
         let casts = casts(scene).into_iter();
-        casts.map(move |cast| (format!("{scene}/{cast:?}"), scene, cast))
+        casts.map(move |cast| (format!("{scene}/{cast:?}"), (scene, cast)))
     });
-    let plays =
-        Vec::from_iter(plays.filter(|(name, ..)| parts.split(' ').any(|part| name.contains(part))));
-    assert!(!plays.is_empty(), "no scene has {parts} in its name");
-    let (plays, failed, play) = (Mutex::new(plays.into_iter()), Mutex::new(Vec::new()), &play);
-    let next = || plays.lock().expect("no panic").next();
-    let jobs = env::var("JOBS").ok().and_then(|jobs| jobs.parse().ok());
-    thread::scope(|scope| {
-        for _ in 0..jobs.unwrap_or(JOBS) {
-            scope.spawn(|| {
-                while let Some((name, scene, cast)) = next() {
-                    let player = thread::Builder::new().name(name.clone());
-                    let player = player.spawn_scoped(scope, move || play(scene, cast));
-                    if player.expect("a thread").join().is_err() {
-                        failed.lock().expect("no panic").push(name);
-                    }
-                }
-            });
-        }
-    });
-    failed.into_inner().expect("no panic")
+    Scenes::select(suite, |_| true).play_together(JOBS, |(scene, cast)| play(scene, cast))
 }
 
 fn play(scene: Scene, cast: Cast) -> (Stage, Outcome) {
@@ -71,7 +50,7 @@ fn play(scene: Scene, cast: Cast) -> (Stage, Outcome) {
     (stage, outcome)
 }
 
-fn record() -> Vec<String> {
+fn record() -> Report {
     let outcomes = Mutex::new(recorded());
     play_all(
         |_| vec![Cast::Java],
@@ -85,6 +64,7 @@ fn record() -> Vec<String> {
                 .map(|(scene, outcome)| format!("{scene}\t{outcome}\n"));
             let text = format!("{HEADER}\n{}", String::from_iter(lines));
             fs::write(fixture(), text).expect("a writable fixture");
+            "recorded".to_owned()
         },
     )
 }
@@ -102,9 +82,9 @@ fn follow_remedies(mut stage: Stage, outcome: Outcome, wants_orders: bool) {
     }
 }
 
-fn compare(follows_remedies: bool) -> Vec<String> {
+fn compare(follows_remedies: bool) -> Report {
     let (java, tally) = (recorded(), Mutex::new(BTreeMap::<_, usize>::new()));
-    let failed = play_all(Scene::casts, |scene, cast| {
+    let report = play_all(Scene::casts, |scene, cast| {
         let java = java[&scene.to_string()];
         let (stage, own) = play(scene, cast);
         let verdict = match own.compare(java) {
@@ -120,19 +100,20 @@ fn compare(follows_remedies: bool) -> Vec<String> {
         let table = include_str!("../../docs/differences.md");
         let is_listed = exception(scene, cast, own, java).is_some_and(|row| table.contains(row));
         assert!(own.compare(java).is_ge() || is_listed, "worse than Java");
+        verdict.to_owned()
     });
     println!("{:?}", tally.into_inner().expect("no panic"));
-    failed
+    report
 }
 
 #[test]
 fn quorum_is_never_worse_than_javas() {
     println!("{HEADER}");
-    let failed = match &*env::var("MISTAKES").unwrap_or_default() {
+    let report = match &*env::var("MISTAKES").unwrap_or_default() {
         "record" => record(),
         "outcomes" => compare(false),
         "" => compare(true),
         other => panic!("MISTAKES={other} is neither `record` nor `outcomes`"),
     };
-    assert!(failed.is_empty(), "SCENES=\"{}\" fail", failed.join(" "));
+    report.expect_passed();
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::clients::Clients;
 use super::fault::Fault;
 use super::{leader_first, number};
-use crate::harness::{Builder, Kind, Voters, now, within};
+use crate::harness::{Builder, Kind, Scenes, Voters, now, within};
 use crate::quorum::JAVA;
 
 /// A scene without a write in this time has failed.
@@ -106,8 +106,8 @@ fn seconds(time: Option<Duration>) -> String {
 fn writes_resume_in_each_scene() {
     let rounds = number("SICK_ROUNDS", 3).max(1);
     let mut rows = Vec::new();
-    let filter = std::env::var("SICK_SCENE").unwrap_or_default();
-    for scene in SCENES.iter().filter(|it| it.name.contains(&filter)) {
+    let suite = SCENES.map(|scene| (scene.name.to_owned(), scene));
+    let report = Scenes::select(suite, |_| true).play_in_turn(|scene| {
         let [ours, java] = [Kind::Kraftd, JAVA].map(|kind| {
             let mut times = Vec::from_iter((0..rounds).map(|_| scene.play(kind)));
             times.sort_by_key(|it| it.unwrap_or(Duration::MAX));
@@ -115,9 +115,10 @@ fn writes_resume_in_each_scene() {
             println!("{}: {kind:?}: {all}", scene.name);
             times
         });
-        rows.push((scene.name, ours, java));
-    }
-    assert!(!rows.is_empty(), "no scene has {filter:?} in its name");
+        rows.push((scene.name, ours.clone(), java));
+        assert!(!ours.contains(&None), "kraftd did not write again");
+        "kraftd writes again".to_owned()
+    });
     println!(
         "\n{:<56} {:>10} {:>10}",
         format!("median of {rounds}"),
@@ -134,7 +135,5 @@ fn writes_resume_in_each_scene() {
             seconds(java)
         );
     }
-    let failed = rows.iter().filter(|(_, ours, _)| ours.contains(&None));
-    let failed = Vec::from_iter(failed.map(|(name, ..)| name));
-    assert!(failed.is_empty(), "kraftd did not write again: {failed:?}");
+    report.expect_passed();
 }

@@ -18,13 +18,10 @@ mod switch;
 mod trial;
 mod voters;
 
-use std::sync::Mutex;
-use std::{env, thread};
-
 use self::record::Outcome::{self, Cured, Harmless, Refused};
 use self::trial::Trial;
 use crate::harness::Voters::{Dynamic, Static};
-use crate::harness::{now, release};
+use crate::harness::{Scenes, release};
 
 /// A slip waits for about half of its time.
 const JOBS: usize = 3;
@@ -83,56 +80,28 @@ fn slips() -> Vec<Slip> {
 }
 
 impl Slip {
-    /// Returns its row of the table: `Err` if the slip does not end as expected.
-    fn judge(&self) -> Result<String, String> {
-        let (name, start) = (self.name, now());
-        let (play, player) = (self.play, thread::Builder::new().name(name.to_owned()));
-        let player = player.spawn(move || play().conclude()).expect("a thread");
-        let Ok(record) = player.join() else {
-            return Err(format!("{name:36}FAILED"));
-        };
-        let (outcome, seconds) = (record.outcome(), start.elapsed().as_secs());
-        let row = format!("{name:36}{outcome:15}{seconds:4} s");
-        println!("{row}  {}", record.evidence());
-        if outcome == self.expected && record.unexplained.is_empty() {
-            return Ok(row);
-        }
-        eprintln!("{}", record.journal.join("\n"));
-        eprintln!("{}", record.unexplained.join("\n"));
-        match outcome == self.expected {
-            true => Err(format!("{row}  FAILED: no remedy, or a finding remains")),
-            false => Err(format!("{row}  FAILED: expected {}", self.expected)),
-        }
+    /// Plays the slip, which must end as expected. Returns its outcome.
+    fn judge(self) -> String {
+        let record = (self.play)().conclude();
+        let (outcome, journal) = (record.outcome(), record.journal.join("\n"));
+        println!("{}: {}", self.name, record.evidence());
+        assert_eq!(outcome, self.expected, "{journal}");
+        let rest = record.unexplained.join("\n");
+        assert!(
+            record.unexplained.is_empty(),
+            "{journal}\nno remedy, or a finding remains: {rest}"
+        );
+        outcome.to_string()
     }
 }
 
 /// For `make slips`.
 #[test]
 fn table_has_the_expected_outcomes() {
-    let parts = env::var("SCENES").unwrap_or_default();
-    let mut slips = slips();
-    slips.retain(|slip| parts.split(' ').any(|part| slip.name.contains(part)));
-    assert!(!slips.is_empty(), "no slip has {parts} in its name");
-    let (waiting, rows) = (Mutex::new(slips.iter().enumerate()), Mutex::new(Vec::new()));
-    let next = || waiting.lock().expect("no panic").next();
-    let jobs = env::var("JOBS").ok().and_then(|jobs| jobs.parse().ok());
-    thread::scope(|scope| {
-        for _ in 0..jobs.unwrap_or(JOBS) {
-            scope.spawn(|| {
-                while let Some((position, slip)) = next() {
-                    let row = slip.judge();
-                    rows.lock().expect("no panic").push((position, row));
-                }
-            });
-        }
-    });
-    let mut rows = rows.into_inner().expect("no panic");
-    rows.sort();
-    println!("\nSlips with Kafka {}:", release());
-    for (_, Ok(row) | Err(row)) in &rows {
-        println!("{row}");
-    }
-    assert!(rows.iter().all(|(_, row)| row.is_ok()), "see FAILED above");
+    let suite = slips().into_iter().map(|slip| (slip.name.to_owned(), slip));
+    let report = Scenes::select(suite, |_| true).play_together(JOBS, Slip::judge);
+    report.print(&format!("Slips with Kafka {}:", release()));
+    report.expect_passed();
 }
 
 #[test]

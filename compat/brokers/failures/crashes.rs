@@ -12,8 +12,8 @@ use serde_json::Value;
 use super::cluster::{DEFAULT_SESSION, builder};
 use crate::harness::gate::Gate;
 use crate::harness::{
-    CONTROLLER, Cluster, Kind, OLDEST, Release, Row, Timeout, call, connect, hold, release, run,
-    until,
+    CONTROLLER, Cluster, Kind, OLDEST, Release, Row, Scenes, Timeout, call, connect, hold, release,
+    run, until,
 };
 
 const BROKERS: [i32; 3] = [2, 3, 4];
@@ -128,8 +128,8 @@ fn secure(cluster: &mut Cluster) {
 fn bench_waits_of_a_producer() {
     let variable = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
     let kills = variable("KILLS").map_or(20, |it| it.parse().expect("a number"));
-    let scenes = variable("SCENES").unwrap_or_else(|| "kraftd floor java secure 3.9".to_owned());
-    for scene in scenes.split(' ') {
+    let suite = ["kraftd", "floor", "java", "secure", "3.9"].map(|name| (name.to_owned(), name));
+    let report = Scenes::select(suite, |_| true).play_in_turn(|scene| {
         let kind = match scene {
             "java" => Kind::Java("4.4.0"),
             _ => Kind::Kraftd,
@@ -139,10 +139,7 @@ fn bench_waits_of_a_producer() {
         match scene {
             "floor" => cluster.add_to_controllers("kraftd.broker.crash.detection=false"),
             "secure" => secure(&mut cluster),
-            _ => assert!(
-                matches!(scene, "kraftd" | "java" | "3.9"),
-                "no scene {scene}"
-            ),
+            _ => {}
         }
         cluster.add_to_brokers(&variable("BROKER_SETTINGS").unwrap_or_default());
         // The harness has no login for the secure controller, so only the brokers wait for it.
@@ -171,11 +168,12 @@ fn bench_waits_of_a_producer() {
         );
         waits.sort_unstable();
         fencings.sort_unstable();
-        println!(
-            "{scene}: mean of the longest waits {mean} ms {waits:?}; ms until the commit \
-             {fencings:?}; {messages} messages, none lost"
-        );
-    }
+        format!(
+            "mean of the longest waits {mean} ms {waits:?}; ms until the commit {fencings:?}; \
+             {messages} messages, none lost"
+        )
+    });
+    report.expect_passed();
 }
 
 /// With kraftd, returns the milliseconds until the fencing is committed.

@@ -4,39 +4,39 @@ use std::time::Duration;
 
 use super::faulty::{Access, Fault, Faulty, VICTIM};
 use super::load::{BOTH_ACKS, Load};
-use super::scene::{is_selected, load_average};
-use crate::harness::{Kind, hold, now, release, within};
+use crate::harness::{CONTROLLER, Kind, Scenes, hold, load_average, now, release, within};
 
 /// The test ends a fault after this time: twice what a leader needs to drop a follower.
 const LIMIT: Duration = Duration::from_secs(90);
 
 #[test]
 fn waits_and_losses_of_producers() {
+    let kinds = [("kraftd", Kind::Kraftd), ("java", Kind::Java(release()))];
+    let suite = kinds.into_iter().flat_map(|(name, kind)| {
+        let faults = [Fault::Crash, Fault::Frozen].into_iter().chain(Fault::SICK);
+        faults.map(move |fault| (format!("{name}/{}", fault.name()), (name, kind, fault)))
+    });
+    let (mut kept, mut table) = (None::<Faulty>, String::new());
+    let report = Scenes::select(suite, |_| true).play_in_turn(|(name, kind, fault)| {
+        let old = kept.take().filter(|old| old.kind(CONTROLLER) == kind);
+        let mut cluster = old.unwrap_or_else(|| Faulty::launch(&[kind], Access::Login));
+        let action = (kind == Kind::Kraftd && Fault::SICK.contains(&fault)).then_some("failover");
+        if let Some(action) = action {
+            cluster.set_action(action);
+            cluster.forget_faults();
+        }
+        let (action, figures) = (action.unwrap_or("not set"), measure(&mut cluster, fault));
+        let (fault, load) = (fault.name(), load_average());
+        table += &format!("| {fault} | {name} | {action} | {figures} | {load} |\n");
+        kept = Some(cluster);
+        figures
+    });
     println!(
         "| fault | controller | kraftd.sick.broker.action | leaders moved | longest wait \
          | lost, acks=all | lost, acks=1 | load |\n|---|---|---|---|---|---|---|---|"
     );
-    for (name, kind) in [("kraftd", Kind::Kraftd), ("java", Kind::Java(release()))] {
-        let mut cluster = None;
-        for fault in [Fault::Crash, Fault::Frozen].into_iter().chain(Fault::SICK) {
-            if is_selected(&format!("{name}/{}", fault.name())) == Some(false) {
-                continue;
-            }
-            let cluster = cluster.get_or_insert_with(|| Faulty::launch(&[kind], Access::Login));
-            let action =
-                (kind == Kind::Kraftd && Fault::SICK.contains(&fault)).then_some("failover");
-            if let Some(action) = action {
-                cluster.set_action(action);
-                cluster.forget_faults();
-            }
-            let (action, figures) = (action.unwrap_or("not set"), measure(cluster, fault));
-            println!(
-                "| {} | {name} | {action} | {figures} | {} |",
-                fault.name(),
-                load_average()
-            );
-        }
-    }
+    print!("{table}");
+    report.expect_passed();
 }
 
 fn measure(cluster: &mut Faulty, fault: Fault) -> String {

@@ -19,6 +19,10 @@ const SHORT: [&str; 4] = [
 
 #[test]
 fn each_outage_ends() {
+    play(&scenes(), |name| SHORT.contains(&name));
+}
+
+pub(super) fn scenes() -> Vec<Scene> {
     let mut scenes = Vec::new();
     for (group, access, producers) in [
         ("login", Access::Login, ONE),
@@ -54,7 +58,7 @@ fn each_outage_ends() {
             ..scene
         });
     }
-    play(scenes, |name| SHORT.contains(&name));
+    scenes
 }
 
 /// Returns the time until other brokers lead.

@@ -14,6 +14,12 @@ const BACKLOG: &str = "300000";
 
 #[test]
 fn no_broker_is_removed_wrongly() {
+    play(&scenes(), |name| {
+        !["followers/disks", "followers/unqueried"].contains(&name)
+    });
+}
+
+pub(super) fn scenes() -> Vec<Scene> {
     let under_load = |name, steps: fn(&mut Faulty)| {
         Scene::new(name, Access::Login, move |cluster| {
             expect_no_removal(cluster, steps)
@@ -24,7 +30,7 @@ fn no_broker_is_removed_wrongly() {
             hang_both_followers(cluster, fault)
         })
     };
-    let scenes = vec![
+    vec![
         Scene::new("well/idle", Access::Login, idle),
         under_load("well/pause", pause),
         under_load("well/slow-disks", slow_disks),
@@ -38,10 +44,7 @@ fn no_broker_is_removed_wrongly() {
         under_load("starved", starve),
         // Last, because the partitions stay.
         under_load("well/new-partitions", new_partitions),
-    ];
-    play(scenes, |name| {
-        !["followers/disks", "followers/unqueried"].contains(&name)
-    });
+    ]
 }
 
 fn expect_no_removal(cluster: &mut Faulty, steps: impl FnOnce(&mut Faulty)) -> String {

@@ -8,4 +8,4 @@ mod faulty;
 mod load;
 mod scene;
 
-pub(super) use self::scene::{burners, is_selected, last, load_average};
+pub(super) use self::scene::{burners, last};

@@ -1,11 +1,11 @@
 //! Plays scenes in turn on one cluster, because the start of a broker costs most.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
 use std::time::Duration;
 
 use super::faulty::{Access, Faulty};
-use crate::harness::{Kind, Server, hold, is_full, now};
+use super::{cures, false_alarms};
+use crate::harness::{CONTROLLER, Kind, Scenes, Server, hold, is_full};
 
 pub(super) struct Scene {
     pub(super) name: String,
@@ -30,20 +30,9 @@ impl Scene {
     }
 }
 
-/// Whether the name contains a word of `SCENES`; `None` without that variable.
-pub(crate) fn is_selected(name: &str) -> Option<bool> {
-    let words = std::env::var("SCENES").ok().filter(|it| !it.is_empty())?;
-    Some(words.split_whitespace().any(|it| name.contains(it)))
-}
-
 /// Lets a fault last for the seconds of the short or of the long form.
 pub(crate) fn last(short: u64, long: u64) {
     hold(Duration::from_secs(if is_full() { long } else { short }));
-}
-
-pub(crate) fn load_average() -> String {
-    let text = std::fs::read_to_string("/proc/loadavg").expect("Linux");
-    Vec::from_iter(text.split(' ').take(3)).join(" ")
 }
 
 /// `BURNERS` processes compete for the processors: by default, four for each.
@@ -54,40 +43,27 @@ pub(crate) fn burners() -> Vec<Server> {
     Vec::from_iter((0..count).map(|_| Server::start("burner", Command::new("sh").args(script))))
 }
 
-/// After a failure, the next scene gets a new cluster.
-pub(super) fn play(mut scenes: Vec<Scene>, is_short: impl Fn(&str) -> bool) {
-    scenes.retain(|it| is_selected(&it.name).unwrap_or_else(|| is_full() || is_short(&it.name)));
-    let (mut kept, mut failed) = (None::<Faulty>, Vec::new());
-    for Scene {
-        name,
-        controller,
-        access,
-        play,
-    } in scenes
-    {
-        let (start, old) = (now(), kept.take().filter(|it| it.kind(1) == controller));
-        let voters = vec![controller; if controller == Kind::Kraftd { 3 } else { 1 }];
-        let result = catch_unwind(AssertUnwindSafe(|| {
-            let mut cluster = old.unwrap_or_else(|| Faulty::launch(&voters, access));
-            cluster.set_access(access);
-            let earlier = cluster.warnings();
-            let figures = play(&mut cluster);
-            println!(
-                "{name}: {figures} ({:.0?}, load {})",
-                start.elapsed(),
-                load_average()
-            );
-            for line in cluster.warnings().iter().filter(|it| !earlier.contains(it)) {
-                println!("    {line}");
-            }
-            cluster
-        }));
-        kept = result.ok();
-        if kept.is_none() {
-            println!("{name}: FAILED (load {})", load_average());
-            failed.push(name);
+/// Plays the selected ones of a test's scenes. After a failure, the next scene gets a new cluster.
+pub(super) fn play(own: &[Scene], is_short: impl Fn(&str) -> bool) {
+    let suite = cures::scenes().into_iter().chain(false_alarms::scenes());
+    let suite = suite.map(|scene| (scene.name.clone(), scene));
+    let scenes = Scenes::select(suite, |name| is_full() || is_short(name))
+        .share(|scene| own.iter().any(|own| own.name == scene.name));
+    let mut kept = None::<Faulty>;
+    let report = scenes.play_in_turn(move |scene| {
+        let kind = scene.controller;
+        let voters = vec![kind; if kind == Kind::Kraftd { 3 } else { 1 }];
+        let old = kept.take().filter(|old| old.kind(CONTROLLER) == kind);
+        let mut cluster = old.unwrap_or_else(|| Faulty::launch(&voters, scene.access));
+        cluster.set_access(scene.access);
+        let earlier = cluster.warnings();
+        let figures = (scene.play)(&mut cluster);
+        let warnings = cluster.warnings();
+        for line in warnings.iter().filter(|line| !earlier.contains(line)) {
+            println!("    {}: {line}", scene.name);
         }
-    }
-    drop(kept);
-    assert!(failed.is_empty(), "{failed:?}");
+        kept = Some(cluster);
+        figures
+    });
+    report.expect_passed();
 }

@@ -7,11 +7,8 @@ mod disks;
 mod outages;
 mod watcher;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
 use self::watcher::{Controllers, Watched};
-use super::outages::{is_selected, load_average};
-use crate::harness::{now, release};
+use crate::harness::{Scenes, release};
 
 /// A scene returns its figures, and leaves a healthy cluster.
 type Scene = (&'static str, fn(&mut Watched) -> String);
@@ -50,42 +47,41 @@ const MEASURES: [Scene; 2] = [
 
 #[test]
 fn under_kraftd() {
-    let scenes = [&OUTAGES[..], &CALM, &CAUSES, &CURES, &MEASURES].concat();
-    play("kraftd", Controllers::Kraftd, &scenes);
+    play(Controllers::Kraftd);
 }
 
 #[test]
 fn beside_java() {
-    play("java", Controllers::Java, &OUTAGES);
+    play(Controllers::Java);
 }
 
 #[test]
 fn on_combined_nodes() {
-    play("combined", Controllers::Combined, &OUTAGES);
+    play(Controllers::Combined);
 }
 
 /// The scenes share a cluster, because the start of a broker costs most. After a failure, the next
 /// scene gets a new one. Only `SCENES` selects the measures.
-fn play(group: &str, controllers: Controllers, scenes: &[Scene]) {
-    let (mut kept, mut failed) = (None, Vec::new());
-    for (name, scene) in scenes {
-        let name = format!("{group}/{name}");
-        if !is_selected(&name).unwrap_or_else(|| !name.contains("measure/")) {
-            continue;
-        }
-        let (start, old) = (now(), kept.take());
-        let result = catch_unwind(AssertUnwindSafe(|| {
-            let mut cluster = old.unwrap_or_else(|| Watched::launch(controllers));
-            let figures = scene(&mut cluster);
-            cluster.until_healthy();
-            (cluster, figures)
-        }));
-        let outcome = result.as_ref().map_or("FAILED", |(_, figures)| figures);
-        let (took, load) = (start.elapsed(), load_average());
-        println!("{name} {}: {outcome} ({took:.0?}, load {load})", release());
-        failed.extend(result.is_err().then_some(name));
-        kept = result.ok().map(|(cluster, _)| cluster);
-    }
-    drop(kept);
-    assert!(failed.is_empty(), "{failed:?}");
+fn play(own: Controllers) {
+    let all = [&OUTAGES[..], &CALM, &CAUSES, &CURES, &MEASURES].concat();
+    let groups = [
+        ("kraftd", Controllers::Kraftd, &all[..]),
+        ("java", Controllers::Java, &OUTAGES),
+        ("combined", Controllers::Combined, &OUTAGES),
+    ];
+    let suite = groups.into_iter().flat_map(|(group, controllers, scenes)| {
+        let scenes = scenes.iter();
+        scenes.map(move |(name, scene)| (format!("{group}/{name}"), (controllers, scene)))
+    });
+    let scenes = Scenes::select(suite, |name| !name.contains("measure/"))
+        .share(|(controllers, _)| *controllers == own);
+    let mut kept = None;
+    let report = scenes.play_in_turn(move |(_, scene)| {
+        let mut cluster = kept.take().unwrap_or_else(|| Watched::launch(own));
+        let figures = scene(&mut cluster);
+        cluster.until_healthy();
+        kept = Some(cluster);
+        format!("Kafka {}, {figures}", release())
+    });
+    report.expect_passed();
 }

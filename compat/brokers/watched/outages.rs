@@ -4,14 +4,28 @@ use std::sync::mpsc::{TryRecvError, channel};
 use std::thread;
 use std::time::Duration;
 
+use jiff::{SignedDuration, Timestamp};
 use kafka_protocol::messages::{DescribeLogDirsRequest, InitProducerIdRequest};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::watcher::{Judge, TIMEOUT, VICTIM, Watched, finding};
 use crate::harness::{call, connect, hold, now, until, within};
 
 /// kraftd does not judge a broker for so long after its start.
-const WARM_UP: Duration = Duration::from_secs(30);
+const WARM_UP: SignedDuration = SignedDuration::from_secs(30);
+
+/// Waits until the victim's last change in the metadata is older than the warm-up.
+fn until_warm(cluster: &Watched) {
+    let history = cluster.ask("history --json --type broker").out;
+    let path = format!("cluster/brokers/{VICTIM}");
+    let mut changes = history.lines().flat_map(str::parse::<Value>);
+    let last = changes.rfind(|change| change["path"] == path);
+    let started = last.and_then(|change| change["time"].as_str()?.parse().ok());
+    let started: Timestamp = started.expect(&history);
+    until("a warm broker", TIMEOUT, || {
+        Timestamp::now() > started + WARM_UP
+    });
+}
 
 #[track_caller]
 pub(super) fn expect_culprit(cluster: &Watched, check: &str, topic: &str) {
@@ -24,7 +38,7 @@ pub(super) fn expect_culprit(cluster: &Watched, check: &str, topic: &str) {
 
 pub(super) fn slow_broker(cluster: &mut Watched) -> String {
     cluster.start_writes();
-    hold(WARM_UP);
+    until_warm(cluster);
     let (before, start) = (cluster.median_wait_ms(), now());
     cluster.delay_writes(VICTIM, 200);
     let found = cluster.until_finding(Judge::Node, "broker-slow");
@@ -58,7 +72,7 @@ pub(super) fn slow_broker(cluster: &mut Watched) -> String {
 /// A delay counts as found if the node names the broker within a minute.
 pub(super) fn least_delay(cluster: &mut Watched) -> String {
     cluster.start_writes();
-    hold(WARM_UP);
+    until_warm(cluster);
     let results = [10, 20, 30, 50, 100].map(|ms| {
         let is_named = || finding(&cluster.status(Judge::Node), "broker-slow").is_some();
         let start = now();

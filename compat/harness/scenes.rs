@@ -1,0 +1,125 @@
+//! Selects the scenes of a suite by `SCENES`, plays them, and reports each by its name.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Mutex;
+use std::{env, thread};
+
+use super::timeout::now;
+
+/// The selected scenes, each with its name.
+pub(crate) struct Scenes<T>(Vec<(String, T)>);
+
+struct Played {
+    name: String,
+    /// Its line of the output.
+    row: String,
+    has_passed: bool,
+}
+
+/// The played scenes, in the order of their suite.
+#[must_use = "a failed scene fails the test only in `expect_passed`"]
+pub(crate) struct Report(Vec<Played>);
+
+pub(crate) fn load_average() -> String {
+    let text = std::fs::read_to_string("/proc/loadavg").expect("Linux");
+    Vec::from_iter(text.split(' ').take(3)).join(" ")
+}
+
+impl<T> Scenes<T> {
+    /// Takes the scenes whose names contain a word of `SCENES`, or else those that `is_default`
+    /// accepts. A word that selects nothing fails the test.
+    #[track_caller]
+    pub(crate) fn select(
+        suite: impl IntoIterator<Item = (String, T)>,
+        is_default: impl Fn(&str) -> bool,
+    ) -> Self {
+        let (mut scenes, words) = (
+            Vec::from_iter(suite),
+            env::var("SCENES").unwrap_or_default(),
+        );
+        let words = Vec::from_iter(words.split_whitespace());
+        for word in &words {
+            let is_known = scenes.iter().any(|(name, _)| name.contains(word));
+            assert!(is_known, "SCENES: no scene has {word:?} in its name");
+        }
+        scenes.retain(|(name, _)| match words.is_empty() {
+            true => is_default(name),
+            false => words.iter().any(|word| name.contains(word)),
+        });
+        assert!(!scenes.is_empty(), "no scene plays by default: set SCENES");
+        Self(scenes)
+    }
+
+    /// Keeps the share of one test, if several tests play a suite.
+    pub(crate) fn share(mut self, is_own: impl Fn(&T) -> bool) -> Self {
+        self.0.retain(|(_, scene)| is_own(scene));
+        self
+    }
+
+    /// `play` returns the figures of a scene. It fails by a panic, and the next scene still plays.
+    pub(crate) fn play_in_turn(self, mut play: impl FnMut(T) -> String) -> Report {
+        let played = |(name, scene)| play_one(name, || play(scene));
+        Report(self.0.into_iter().map(played).collect())
+    }
+
+    /// The same for `JOBS` scenes at once. Each gets a new thread with its name, because a thread
+    /// stays in the network namespace of its scene.
+    pub(crate) fn play_together(
+        self,
+        default_jobs: usize,
+        play: impl Fn(T) -> String + Sync,
+    ) -> Report
+    where
+        T: Send,
+    {
+        let jobs = env::var("JOBS").ok().and_then(|jobs| jobs.parse().ok());
+        let waiting = Mutex::new(self.0.into_iter().enumerate());
+        let next = || waiting.lock().expect("no panic").next();
+        let (done, play) = (Mutex::new(BTreeMap::new()), &play);
+        thread::scope(|scope| {
+            for _ in 0..jobs.unwrap_or(default_jobs).max(1) {
+                scope.spawn(|| {
+                    while let Some((position, (name, scene))) = next() {
+                        let player = thread::Builder::new().name(name.clone());
+                        let player = player.spawn_scoped(scope, || play_one(name, || play(scene)));
+                        let played = player.expect("a thread").join().expect("a caught panic");
+                        done.lock().expect("no panic").insert(position, played);
+                    }
+                });
+            }
+        });
+        Report(done.into_inner().expect("no panic").into_values().collect())
+    }
+}
+
+fn play_one(name: String, play: impl FnOnce() -> String) -> Played {
+    let (start, result) = (now(), catch_unwind(AssertUnwindSafe(play)));
+    let (time, load) = (start.elapsed(), load_average());
+    // The Makefile counts the lines with ", load " as passed scenes.
+    let row = match &result {
+        Ok(figures) => format!("{name}: {figures} ({time:.0?}, load {load})"),
+        Err(_) => format!("{name}: FAILED after {time:.0?} (load {load})"),
+    };
+    println!("{row}");
+    Played {
+        name,
+        row,
+        has_passed: result.is_ok(),
+    }
+}
+
+impl Report {
+    /// Repeats the lines of all scenes, without the output between them.
+    pub(crate) fn print(&self, title: &str) {
+        println!("\n{title}");
+        self.0.iter().for_each(|scene| println!("{}", scene.row));
+    }
+
+    #[track_caller]
+    pub(crate) fn expect_passed(self) {
+        let failed = self.0.into_iter().filter(|scene| !scene.has_passed);
+        let names = Vec::from_iter(failed.map(|scene| scene.name));
+        assert!(names.is_empty(), "SCENES={:?} fail", names.join(" "));
+    }
+}
