@@ -5,6 +5,7 @@ use std::process::Command;
 
 use kraftd::image::ConfigResource;
 use kraftd::types::features::ELR_VERSION;
+use serde_json::Value;
 
 use super::compared::{Compared, TIMEOUT};
 use super::messages::{Messages, SHORT_RETENTION};
@@ -117,15 +118,14 @@ impl Roll {
     fn check_views(&self) {
         let dir = self.cluster.log_dir(ROLLED[0]);
         let output = |words: &[&str]| run(kraftd().arg(words[0]).arg(&dir).args(&words[1..]));
-        let history = output(&["history", "--topic", "eligible"]).out;
-        let count = |text| history.matches(text).count();
+        let history = output(&["history", "--json", "--topic", "eligible"]).out;
+        let changes = Vec::from_iter(history.lines().flat_map(str::parse::<Value>));
+        let is_deletion = |line: &&Value| line["type"] == "topic" && line["change"] == "removed";
+        let deletions = changes.iter().filter(is_deletion).count();
+        assert_eq!(deletions, ROLLED.len(), "{history}");
         // Each topic has one line for its creation, and one for its deletion.
-        let expected = [ROLLED.len(), 2 * ROLLED.len()];
-        assert_eq!(
-            ["eligible deleted", "min.insync.replicas"].map(count),
-            expected,
-            "{history}"
-        );
+        let (history, (key, _)) = (output(&["history", "--topic", "eligible"]).out, MIN_ISR);
+        assert_eq!(history.matches(key).count(), 2 * ROLLED.len(), "{history}");
         let rehearsal = output(&["rehearse", "--json"]).out;
         assert!(rehearsal.contains(r#""different":0"#), "{rehearsal}");
     }

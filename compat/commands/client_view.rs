@@ -6,11 +6,11 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, TopicName};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::{
-    BROKER, Builder, Cluster, Driver, Kind, Voters, call, connect, extends_cluster, free_port,
-    kraftd, release, run, until,
+    BROKER, Builder, Cluster, Driver, Kind, Voters, call, connect, extends_cluster, finding,
+    findings, free_port, items, kraftd, mentions, release, run, until_ok,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -19,6 +19,7 @@ const ACLS: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.S
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const FILE: &str = "min.insync.replicas=2\nlog.retention.hours=1\nlog.roll.hours=1\n\
                     num.partitions=3\nmax.request.partition.size.limit=2\nmax.connections=900";
+const STATUS: &str = "status --json";
 const SECOND: i32 = BROKER + 1;
 const DEFAULTS: &str = "--alter --entity-type brokers --entity-default";
 
@@ -78,35 +79,36 @@ impl Guarded {
         )
     }
 
-    /// Waits for the exit code and all `parts`; a part after `!` must be absent. Returns stdout.
+    /// Waits for the exit code, and until `holds` accepts the document on stdout and the text on
+    /// stderr. Returns the document.
     #[track_caller]
-    fn expect(&self, address: &str, words: &str, code: i32, parts: &[&str]) -> String {
-        let (mut command, mut out, mut last) = (kraftd(), String::new(), String::new());
+    fn expect(
+        &self,
+        address: &str,
+        words: &str,
+        code: i32,
+        holds: impl Fn(&Value, &str) -> bool,
+    ) -> Value {
+        let (mut command, mut document) = (kraftd(), Value::Null);
         command
             .args(words.split(' '))
             .args(["--bootstrap-server", address]);
-        until(&format!("{words}: {parts:?}"), TIMEOUT, || {
+        until_ok(TIMEOUT, || {
             let ended = run(command.current_dir(self.path("")));
-            let text = format!("{words}: {:?}\n{}{}", ended.code, ended.err, ended.out);
-            if text != last {
-                println!("{text}");
-            }
-            (out, last) = (ended.out, text);
-            let fits = |it: &&str| last.contains(it.trim_start_matches('!')) != it.starts_with('!');
-            ended.code == Some(code) && parts.iter().all(fits)
+            document = ended.out.parse().unwrap_or_default();
+            let fits = ended.code == Some(code) && holds(&document, &ended.err);
+            fits.then_some(())
+                .ok_or_else(|| format!("{words}: {ended:?}"))
         });
-        out
+        println!("{words}: {document}");
+        document
     }
 
     /// The controllers do not accept the file of this user.
     #[track_caller]
-    fn as_reader(&self, words: &str, code: i32, parts: &[&str]) -> String {
-        self.expect(
-            &self.guarded,
-            &format!("{words} --command-config right"),
-            code,
-            parts,
-        )
+    fn as_reader(&self, words: &str, code: i32, holds: impl Fn(&Value, &str) -> bool) -> Value {
+        let words = format!("{words} --command-config right");
+        self.expect(&self.guarded, &words, code, holds)
     }
 
     fn allow(&self, words: &str) {
@@ -120,17 +122,15 @@ impl Guarded {
         let values = "min.insync.replicas=1,log.retention.ms=7200000,log.roll.ms=3600000,\
                       listener.name.s.max.connections=50";
         self.script("configs", &format!("{DEFAULTS} --add-config {values}"));
-        let parts = [
-            "log.retention.hours=1 in",
-            "num.partitions=3 in",
-            "!log.roll",
-            "--entity-default",
-        ];
-        let status = self.expect(&self.open, "status --json", 0, &parts);
-        let status: Value = serde_json::from_str(&status).expect("a document");
-        let findings = status["findings"].as_array().expect("a list").iter();
-        for it in findings.filter(|it| it["check"] == "setting-overridden") {
-            self.sh(it["commands"][0].as_str().unwrap_or("true"), &[]);
+        let status = self.expect(&self.open, STATUS, 0, |status, _| {
+            let names = |check, name| findings(status, check).any(|found| mentions(found, name));
+            names("setting-overridden", "log.retention.hours=1")
+                && names("setting-overridden", "--entity-default")
+                && names("setting-misplaced", "num.partitions=3")
+                && !mentions(status, "log.roll")
+        });
+        for found in findings(&status, "setting-overridden") {
+            self.sh(found["commands"][0].as_str().unwrap_or("true"), &[]);
         }
         self.script(
             "configs",
@@ -138,62 +138,65 @@ impl Guarded {
         );
         self.add_to_controllers("num.partitions=3");
         self.restart(1);
-        self.expect(&self.open, "status", 0, &["![setting-"]);
+        self.expect(&self.open, STATUS, 0, |status, _| {
+            !items(&status["findings"]).any(|found| mentions(&found["check"], "setting-"))
+        });
+    }
+
+    /// Each error names the setting to correct, and the option with its file.
+    fn fail_to_log_in(&self) {
+        for (address, file, setting) in [
+            (&self.guarded, None, "SASL_PLAINTEXT"),
+            (&self.open, Some("right"), "=PLAINTEXT"),
+            (&self.guarded, Some("wrong"), "sasl.jaas.config"),
+        ] {
+            let (words, option) = match file {
+                Some(file) => (format!("status --broker-config {file}"), "--broker-config"),
+                None => ("status".to_owned(), "--command-config"),
+            };
+            self.expect(address, &words, 1, |_, error| {
+                error.contains(setting) && error.contains(option)
+            });
+        }
     }
 
     fn gain_rights(&self) {
-        self.expect(
-            &self.guarded,
-            "status",
-            1,
-            &["SASL_PLAINTEXT in --command-config"],
-        );
-        self.expect(
-            &self.open,
-            "status --broker-config right",
-            1,
-            &["=PLAINTEXT in --broker-config"],
-        );
-        self.expect(
-            &self.guarded,
-            "status --broker-config wrong",
-            1,
-            &["sasl.jaas.config in --broker-config"],
-        );
-        self.as_reader(
-            "status",
-            3,
-            &["0 partitions", "lacks DESCRIBE on the cluster"],
-        );
+        let is_partial = |status: &Value, name: &str| {
+            findings(status, "partial-view").any(|found| mentions(&found["text"], name))
+        };
+        self.as_reader(STATUS, 3, |status, _| {
+            status["partitions"]["total"] == 0 && is_partial(status, "DESCRIBE")
+        });
         self.allow("Describe --cluster --topic orders --topic single");
-        let parts = [
-            "this login cannot see",
-            "ontroller 1 leads",
-            "4 partitions",
-            "DESCRIBE_CONFIGS on 2 topics",
-            "as --broker-config",
-        ];
-        self.as_reader("status", 3, &parts);
-        self.as_reader("status --topic hidden", 1, &["lacks DESCRIBE"]);
-        self.expect(
-            &self.guarded,
-            "status --broker-config right",
-            0,
-            &["Healthy"],
-        );
+        self.as_reader(STATUS, 3, |status, notes| {
+            status["partitions"]["total"] == 4
+                && is_partial(status, &BROKER.to_string())
+                && !is_unchecked(status, "no-leader")
+                && is_unchecked(status, "unclean-election")
+                && mentions(&status["unchecked"], "DESCRIBE_CONFIGS")
+                && format!("{status}{notes}").contains("--broker-config")
+        });
+        self.as_reader("status --topic hidden", 1, |_, error| {
+            error.contains("DESCRIBE")
+        });
+        let words = "status --json --broker-config right";
+        self.expect(&self.guarded, words, 0, |status, _| {
+            status["verdict"] == "healthy"
+        });
         self.allow("DescribeConfigs --cluster");
-        let hidden = format!("Broker {BROKER} has 1 topic that this login cannot see");
-        self.as_reader(
-            &format!("can-stop --node {BROKER} --allow-unavoidable"),
-            3,
-            &[&hidden],
-        );
-        self.as_reader("quorum", 0, &["A broker has passed on"]);
-        self.as_reader(
-            "access --principal User:reader --topic orders --operation Describe",
-            0,
-            &["come from a broker"],
-        );
+        // No key tells a hidden topic from another missing right.
+        let words = format!("can-stop --json --node {BROKER} --allow-unavoidable");
+        self.as_reader(&words, 3, |answer, _| {
+            answer["answer"] == "unknown" && answer["final"] == true && mentions(answer, "1 topic")
+        });
+        // Both answers come from a broker, which does not tell the age of an ACL.
+        self.as_reader("quorum --json", 0, |report, _| {
+            report["leaderId"] == 1 && report["isOutside"] == true
+        });
+        let words = "access --json --principal User:reader --topic orders --operation Describe";
+        self.as_reader(words, 0, |answer, notes| {
+            answer["acls"][0].get("added") == Some(&Value::Null) && !notes.is_empty()
+        });
     }
 
     /// Kafka's tool refuses such a target.
@@ -210,36 +213,62 @@ impl Guarded {
     }
 
     fn lose_nodes(&mut self) {
+        // The notes of a plan have no keys.
+        let warns = |notes: &str| notes.contains("hidden topics");
         let words = "plan --topic single --replication-factor 2";
-        let plan = self.as_reader(words, 0, &["hidden topics", "copies 1 replica"]);
-        assert_eq!(plan, self.expect(&self.open, words, 0, &["!hidden topics"]));
+        let plan = self.as_reader(words, 0, |_, notes| warns(notes));
+        let lists = items(&plan["partitions"]).map(|partition| &partition["replicas"]);
+        assert_eq!(Vec::from_iter(lists), [&json!([BROKER, SECOND])]);
+        self.expect(&self.open, words, 0, |full, notes| {
+            *full == plan && !warns(notes)
+        });
         self.create("lonely", &SECOND.to_string(), &[]);
         self.kill(SECOND);
-        let fenced = format!("broker {SECOND} is fenced");
-        self.as_reader("status", 2, &[&fenced, "3 partitions reject acks=all"]);
+        let is_down = |status: &Value| {
+            findings(status, "broker-down").any(|found| found["brokers"] == json!([SECOND]))
+        };
+        let rejecting = |status: &Value| status["partitions"]["underMinIsr"].as_u64();
+        self.as_reader(STATUS, 2, |status, _| {
+            is_down(status) && rejecting(status) == Some(3)
+        });
         self.allow("Describe --topic lonely");
-        self.as_reader(
-            "status --topic lonely",
-            2,
-            &["lonely-0 is offline", "so it can lead"],
-        );
+        self.as_reader("status --json --topic lonely", 2, |status, _| {
+            let remedy = &status["explanations"][0]["remedies"][0];
+            let can_lead = matches!(remedy["mayLose"].as_str(), Some("nothing" | "lastMessages"));
+            is_explained(status, "lonely-0", "offline")
+                && can_lead
+                && remedy["action"] == "start-broker"
+        });
         self.move_to_dead_broker();
         self.allow("DescribeConfigs --topic orders --topic single");
-        self.as_reader(
-            "status",
-            2,
-            &["partitions reject acks=all", "[reassignment-stuck]"],
-        );
-        self.as_reader("status --topic orders", 2, &["orders-2 rejects acks=all"]);
+        self.as_reader(STATUS, 2, |status, _| {
+            rejecting(status) > Some(1) && finding(status, "reassignment-stuck").is_some()
+        });
+        self.as_reader("status --json --topic orders", 2, |status, _| {
+            is_explained(status, "orders-2", "underMinIsr")
+        });
         self.kill(1);
-        self.as_reader("status", 2, &[&fenced, "Critical: the broker at"]);
-        self.expect(&self.open, "status", 2, &[&fenced, "an active controller"]);
-        self.as_reader(
-            "plan --topic orders --replication-factor 1",
-            0,
-            &["reassignments are unknown"],
-        );
+        let is_isolated =
+            |found: &Value| found["check"] == "unreachable" && found["severity"] == "critical";
+        self.as_reader(STATUS, 2, |status, _| {
+            is_down(status) && is_isolated(&status["findings"][0])
+        });
+        self.expect(&self.open, STATUS, 2, |status, _| {
+            is_down(status) && items(&status["findings"]).any(is_isolated)
+        });
+        let words = "plan --topic orders --replication-factor 1";
+        self.as_reader(words, 0, |_, notes| {
+            notes.contains("reassignments are unknown")
+        });
     }
+}
+
+fn is_unchecked(status: &Value, check: &str) -> bool {
+    items(&status["uncheckedChecks"]).any(|name| name == check)
+}
+
+fn is_explained(status: &Value, partition: &str, state: &str) -> bool {
+    items(&status["explanations"]).any(|one| one["partition"] == partition && one["state"] == state)
 }
 
 #[test]
@@ -253,6 +282,7 @@ fn commands_answer_with_what_the_brokers_tell() {
         cluster.create(name, replicas, &[]);
     }
     cluster.mend_the_settings();
+    cluster.fail_to_log_in();
     cluster.gain_rights();
     cluster.lose_nodes();
 }

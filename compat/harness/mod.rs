@@ -1,9 +1,10 @@
-//! Starts and stops the processes of a scenario, each in a temporary directory. There are no fixed
-//! sleeps: each wait has a condition and a timeout.
+//! Starts and stops the processes of a scenario, each in a temporary directory. Each wait has a
+//! condition and a timeout; only faults and measurements last for a fixed time.
 
 mod client;
 mod cluster;
 mod driver;
+mod findings;
 pub(crate) mod gate;
 mod guide;
 mod java;
@@ -35,6 +36,7 @@ pub(crate) use cluster::{
     extends_cluster, test_name,
 };
 pub(crate) use driver::{Driver, ToolOutput};
+pub(crate) use findings::{finding, findings, items, mentions};
 pub(crate) use guide::{Block, block};
 pub(crate) use java::{OLDEST, SCRIPTS, release, run_java, script_of, shell, tool_script};
 pub(crate) use kind::{CLUSTER_ID, Kind, Release, SHUTDOWN_GRANTED, kraftd};

@@ -4,10 +4,13 @@
 use std::fs;
 use std::time::Duration;
 
+use serde_json::Value;
+
 use crate::harness::security::{Protocol, password};
 use crate::harness::stores::Ca;
 use crate::harness::{
-    BROKER, Builder, CLUSTER_ID, Cluster, Kind, Voters, hold, now, release, rows, run, until_ok,
+    BROKER, Builder, CLUSTER_ID, Cluster, Kind, Voters, findings, hold, mentions, now, release,
+    rows, run, until_ok,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -29,18 +32,22 @@ enum Mistake {
 }
 use Mistake::*;
 
-const ALL: [(Mistake, &str); 11] = [
-    (OtherClusterId, "its cluster id is 'BBECAwQFBgcICQoLDA0ODw'"),
-    (CopiedNodeId, "another running broker has the same node.id"),
-    (CopiedDirectory, "is already registered with directory"),
-    (NoTls, "does not use TLS, but this listener does"),
-    (NoSasl, "this listener expects SaslHandshake"),
-    (NeedlessTls, "TLS handshake on a plaintext listener"),
-    (WrongPassword, "wrong password for user 'broker'"),
-    (WrongMechanism, "unsupported SASL mechanism SCRAM-SHA-256"),
-    (WrongTrustStore, "does not accept this node's certificate"),
-    (UserWithoutRights, "lacks CLUSTER_ACTION"),
-    (CopiedAddress, "[listener-shared]"),
+const OTHER_ID: &str = "BBECAwQFBgcICQoLDA0ODw";
+const REFUSED: &str = "client-refused";
+
+/// With the check, and what its text must mention. The reason of a refusal has no key.
+const ALL: [(Mistake, &str, &str); 11] = [
+    (OtherClusterId, "fetch-refused", OTHER_ID),
+    (CopiedNodeId, "registration-refused", "node.id"),
+    (CopiedDirectory, "registration-refused", "directory"),
+    (NoTls, REFUSED, "does not use TLS"),
+    (NoSasl, REFUSED, "SaslHandshake"),
+    (NeedlessTls, REFUSED, "plaintext"),
+    (WrongPassword, REFUSED, "password for user 'broker'"),
+    (WrongMechanism, REFUSED, "SCRAM-SHA-256"),
+    (WrongTrustStore, REFUSED, "this node's certificate"),
+    (UserWithoutRights, REFUSED, "CLUSTER_ACTION"),
+    (CopiedAddress, "listener-shared", ""),
 ];
 
 impl Mistake {
@@ -79,7 +86,7 @@ impl Mistake {
         let path = |id| cluster.log_dir(id).join("meta.properties");
         let read = |id| fs::read_to_string(path(id)).expect("a formatted directory");
         let text = match self {
-            OtherClusterId => read(NEW).replace(CLUSTER_ID, "BBECAwQFBgcICQoLDA0ODw"),
+            OtherClusterId => read(NEW).replace(CLUSTER_ID, OTHER_ID),
             CopiedDirectory => read(BROKER) + &format!("node.id={NEW}\n"),
             _ => return,
         };
@@ -89,7 +96,7 @@ impl Mistake {
 
 #[test]
 fn status_names_the_mistake_of_a_broker() {
-    for (mistake, cause) in rows(&ALL[..1], &ALL[1..]) {
+    for (mistake, check, cause) in rows(&ALL[..1], &ALL[1..]) {
         let protocol = if mistake == NeedlessTls {
             Protocol::Plain
         } else {
@@ -102,12 +109,12 @@ fn status_names_the_mistake_of_a_broker() {
             cluster.add_broker(BROKER, release());
             cluster.launch_nodes(&[BROKER]);
         }
-        let mut status = cluster.command(&["status"]);
-        let mut until_status = |is_right: &dyn Fn(&str) -> bool| {
+        let mut status = cluster.command(&["status", "--json"]);
+        let mut until_status = |is_right: &dyn Fn(&Value) -> bool| {
             until_ok(TIMEOUT, || {
                 hold(Duration::from_millis(500));
                 let ended = run(&mut status);
-                is_right(&ended.out)
+                is_right(&ended.out.parse().unwrap_or_default())
                     .then_some(())
                     .ok_or_else(|| format!("{mistake:?}: {ended:?}"))
             });
@@ -118,7 +125,9 @@ fn status_names_the_mistake_of_a_broker() {
         mistake.change_directory(&cluster);
         cluster.spawn(NEW);
         let start = now();
-        until_status(&|out| out.contains(cause));
+        until_status(&|status| {
+            findings(status, check).any(|found| mentions(&found["text"], cause))
+        });
         println!(
             "{mistake:?}: named {:.1?} after the start of the JVM",
             start.elapsed()
@@ -127,6 +136,6 @@ fn status_names_the_mistake_of_a_broker() {
         cluster.add_broker(NEW, release());
         cluster.wipe(NEW);
         cluster.start(NEW);
-        until_status(&|out| out.starts_with("Healthy"));
+        until_status(&|status| status["verdict"] == "healthy");
     }
 }

@@ -46,7 +46,7 @@ impl Recovery {
         start(trial);
     }
 
-    fn step(self, trial: &mut Trial, block: Block) -> Answer {
+    fn step(self, trial: &mut Trial, script: &str) -> Answer {
         let [source, other] = [self.source, self.other].map(|id| trial.cluster.log_dir(id));
         let variables = [
             ("SOURCE", &*source.to_string_lossy()),
@@ -54,13 +54,15 @@ impl Recovery {
             ("VOTERS", &trial.cluster.voter_list(&trial.voters)),
             ("NEW", self.folder),
         ];
-        trial.step(block, self.source, &variables)
+        trial.command(script, self.source, &variables)
     }
 
     /// Step 2: takes the other copy as the source if the report says that it is newer.
     pub(super) fn compare(mut self, trial: &mut Trial) -> Self {
-        let report = self.step(trial, COMPARE).expect("a report");
-        if report.contains("is newer") {
+        let script = COMPARE.text();
+        self.step(trial, &script).expect("a report");
+        let report = self.step(trial, &format!("{} --json", script.trim_end()));
+        if !report.expect("a document").contains(r#""newerCopy":null"#) {
             (self.source, self.other) = (self.other, self.source);
         }
         self
@@ -68,7 +70,7 @@ impl Recovery {
 
     /// Step 3.
     pub(super) fn write(self, trial: &mut Trial) -> Answer {
-        self.step(trial, RECOVER)
+        self.step(trial, &RECOVER.text())
     }
 
     /// Step 5, until a voter refuses.

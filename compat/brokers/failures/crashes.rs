@@ -81,11 +81,8 @@ fn check_messages(cluster: &mut Cluster) -> usize {
 }
 
 fn registration(cluster: &Cluster, id: i32) -> Value {
-    cluster
-        .http(&format!("/api/v1/image/brokers/{id}"))
-        .1
-        .parse()
-        .expect("a broker")
+    let (_, body) = cluster.http(&format!("/api/v1/image/brokers/{id}"));
+    body.parse().expect("a broker")
 }
 
 /// TLS and a login on all listeners.

@@ -5,11 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::powered::{Powered, TIMEOUT};
-use crate::harness::until_ok;
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
+use crate::harness::{findings, items, until_ok};
 
 /// The JSON documents of a command, which a failover can interrupt.
 fn documents(cluster: &Powered, words: &[&str]) -> Vec<Value> {
@@ -48,13 +44,10 @@ fn compared(cluster: &Powered, offset: i64) -> BTreeMap<String, Vec<Value>> {
 /// Prints the cause of each loss since `offset`, and returns the faults.
 pub(super) fn judge(cluster: &Powered, offset: i64, shortened: &[String]) -> Vec<String> {
     let status = documents(cluster, &["status", "--all"]).remove(0);
-    let findings = |check: &'static str| {
-        items(&status["findings"]).filter(move |found| found["check"] == check)
-    };
-    let named = findings("possible-loss").flat_map(|found| items(&found["partitions"]));
+    let named = findings(&status, "possible-loss").flat_map(|found| items(&found["partitions"]));
     let named = BTreeSet::from_iter(named.filter_map(Value::as_str));
     let (mut faults, mut counts) = (Vec::new(), BTreeMap::<&str, usize>::new());
-    if findings("transactions-at-risk").next().is_none() {
+    if findings(&status, "transactions-at-risk").next().is_none() {
         faults.push("status does not point to the guide".to_owned());
     }
     let mut compared = compared(cluster, offset);

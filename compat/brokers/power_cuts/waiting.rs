@@ -3,16 +3,18 @@
 use std::fs;
 use std::process::Command;
 
+use serde_json::Value;
+
 use super::guide::{COMPARE_AGAIN, END_WAIT};
 use super::powered::{ADMIN, BROKERS, Powered, TIMEOUT, last_leader};
-use crate::harness::{run, until_ok};
+use crate::harness::{finding, mentions, run, until_ok};
 
-fn until_status(cluster: &Powered, is_wanted: impl Fn(&str) -> bool) {
+fn until_status(cluster: &Powered, is_wanted: impl Fn(&Value) -> bool) {
     until_ok(TIMEOUT, || {
-        let text = cluster.kraftd(&["status"]).out;
-        (!text.is_empty() && is_wanted(&text))
+        let status = cluster.document(&["status"]);
+        (status.is_object() && is_wanted(&status))
             .then_some(())
-            .ok_or(text)
+            .ok_or(status)
     });
 }
 
@@ -31,13 +33,19 @@ pub(super) fn end_the_wait(cluster: &mut Powered) {
         cluster[id].until_says("Successfully registered broker");
     }
     cluster.start(last);
-    until_status(cluster, |text| text.contains("power-cut.md#end-the-wait"));
+    until_status(cluster, |status| {
+        mentions(&status["findings"], "power-cut.md#end-the-wait")
+    });
     // The operator runs the command twice, and then forgets the second one for a while.
     for _ in 0..2 {
         cluster.step(END_WAIT, ADMIN).expect("a change");
     }
     cluster.until_partitions(|_, state| state["leader"] == last);
-    until_status(cluster, |text| text.contains("Not protected:"));
+    until_status(cluster, |status| {
+        finding(status, "protection-off").is_some()
+    });
     cluster.step(COMPARE_AGAIN, ADMIN).expect("a change");
-    until_status(cluster, |text| !text.contains("Not protected:"));
+    until_status(cluster, |status| {
+        finding(status, "protection-off").is_none()
+    });
 }

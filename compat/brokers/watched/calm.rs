@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::outages::start_producers;
-use super::watcher::{BROKERS, DISK_BYTES, Judge, VICTIM, WITNESS, Watched, finding, says};
+use super::watcher::{BROKERS, DISK_BYTES, Judge, VICTIM, WITNESS, Watched};
 use crate::brokers::outages::{burners, last};
-use crate::harness::{http_get, kraftd, run};
+use crate::harness::{finding, http_get, kraftd, mentions, run};
 
 const ALARMS: [&str; 9] = [
     "broker-slow",
@@ -90,7 +90,7 @@ pub(super) fn throttle(cluster: &mut Watched) -> String {
         last(70, 120);
         for judge in [Judge::Node, Judge::Command] {
             let found = cluster.until_finding(judge, "reassigning");
-            assert!(says(&found, " left."), "{found}");
+            assert!(mentions(&found, " left."), "{found}");
             estimate = found["advice"].to_string();
         }
     });

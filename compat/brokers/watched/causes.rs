@@ -3,12 +3,10 @@
 use std::fs;
 
 use kafka_protocol::messages::FindCoordinatorRequest;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::watcher::{
-    BROKERS, Judge, TIMEOUT, VICTIM, WITNESS, Watched, finding, peer_login, says,
-};
-use crate::harness::{CONTROLLER, Network, call, connect, until};
+use super::watcher::{BROKERS, Judge, TIMEOUT, VICTIM, WITNESS, Watched, peer_login};
+use crate::harness::{CONTROLLER, Network, call, connect, finding, items, mentions, until};
 
 const JUDGES: [Judge; 2] = [Judge::Node, Judge::Command];
 
@@ -20,12 +18,18 @@ pub(super) fn stuck_follower(cluster: &mut Watched) -> String {
     for judge in JUDGES {
         let found = cluster.until_finding(judge, "replica-stuck");
         assert_eq!(found["brokers"], json!([VICTIM]));
-        assert!(!says(&found, "Wait"), "{found}");
+        assert!(
+            items(&found["actions"]).all(|action| action != "wait"),
+            "{found}"
+        );
     }
     assert!(!cluster[VICTIM].lines_with("ReplicaFetcher").is_empty());
-    let ended = cluster.ask(&format!("can-stop --node {WITNESS} --wait 1h"));
+    let ended = cluster.ask(&format!("can-stop --node {WITNESS} --wait 1h --json"));
     assert_eq!(ended.code, Some(2), "{ended:?}");
-    assert!(ended.out.contains("waiting does not help"), "{ended:?}");
+    let answer: Value = ended.out.parse().expect("JSON");
+    // Without a final answer, only a stuck replica ends the wait before its limit.
+    assert_eq!(answer["final"], false, "{answer}");
+    assert_eq!(answer["waitFor"], json!([VICTIM]), "{answer}");
     cluster.add_to(VICTIM, &peer_login("right"));
     cluster.restart(VICTIM);
     cluster.stop_writes();
@@ -46,7 +50,7 @@ pub(super) fn cut_off(cluster: &mut Watched) -> String {
     for judge in JUDGES {
         let found = cluster.until_finding(judge, "broker-cut-off");
         assert_eq!(found["brokers"], json!([VICTIM]));
-        assert!(says(&found, &format!("localhost:{proxy}")), "{found}");
+        assert!(mentions(&found, &format!("localhost:{proxy}")), "{found}");
     }
     cluster.kill(VICTIM);
     cluster.node_mut(VICTIM).lines.pop();
@@ -71,7 +75,7 @@ pub(super) fn refused_topic(cluster: &mut Watched) -> String {
         finding(&cluster.status(Judge::Node), "client-refused").is_some()
     });
     let found = cluster.until_finding(Judge::Command, "client-refused");
-    assert!(says(&found, "__consumer_offsets") && says(&found, key));
+    assert!(mentions(&found, "__consumer_offsets") && mentions(&found, key));
     cluster.add_to(VICTIM, &format!("{key}=3"));
     cluster.restart(VICTIM);
     until("a coordinator", TIMEOUT, || has_offsets(cluster));
@@ -96,7 +100,7 @@ pub(super) fn removed_volume(cluster: &mut Watched) -> String {
     cluster.restart(VICTIM);
     for judge in JUDGES {
         let found = cluster.until_finding(judge, "partition-emptied");
-        assert!(says(&found, "single-0"), "{found}");
+        assert!(mentions(&found, "single-0"), "{found}");
     }
     let history = cluster.ask("history --topic single").out;
     assert!(history.contains("empty unless"), "{history}");

@@ -8,8 +8,8 @@ use kafka_protocol::messages::{BrokerId, TopicName};
 use serde_json::{Value, json};
 
 use super::outages::expect_culprit;
-use super::watcher::{DISK_BYTES, Judge, TIMEOUT, VICTIM, Watched, says};
-use crate::harness::{call, connect, now, until};
+use super::watcher::{DISK_BYTES, Judge, TIMEOUT, VICTIM, Watched};
+use crate::harness::{call, connect, mentions, now, until};
 
 const GUIDE: &str = include_str!("../../../docs/guide/alerts.md");
 const JUDGES: [Judge; 3] = [Judge::Node, Judge::Command, Judge::Client];
@@ -43,13 +43,15 @@ fn offsets(cluster: &Watched) -> [i64; 2] {
     })
 }
 
-/// Waits until each judge has a finding with all these words, and no command.
+/// Waits until each judge has a finding that blames this topic or none, mentions `name`, and has
+/// no command.
 #[track_caller]
-fn until_all_say(cluster: &Watched, words: &[&str]) {
+fn until_all_say(cluster: &Watched, topic: Option<&str>, name: &str) {
     let fits = |found: &Value| {
         found["check"] == "disk-filling"
             && found["commands"] == json!([])
-            && words.iter().all(|part| says(found, part))
+            && found["topics"][0].as_str() == topic
+            && mentions(&found["advice"], name)
     };
     for judge in JUDGES {
         cluster.until_status(judge, |status| {
@@ -91,8 +93,12 @@ pub(super) fn full_disk(cluster: &mut Watched) -> String {
     let found = cluster.until_finding(Judge::Command, "disk-filling");
     assert_eq!(found["brokers"], json!([VICTIM]));
     assert_eq!(found["topics"][0], "clicks");
-    assert!(says(&found, &cluster.log_dir(VICTIM).display().to_string()));
-    assert!(says(&found, "At the present rate"), "{found}");
+    assert!(mentions(
+        &found,
+        &cluster.log_dir(VICTIM).display().to_string()
+    ));
+    // Only a forecast makes the finding critical.
+    assert_eq!(found["severity"], "critical", "{found}");
     expect_culprit(cluster, "disk-filling", "clicks");
     let partial = cluster.until_finding(Judge::Client, "disk-filling");
     assert_eq!(partial["topics"][0], "clicks");
@@ -110,7 +116,6 @@ pub(super) fn full_disk(cluster: &mut Watched) -> String {
     assert!(ended.err.contains("The plan must fill broker"), "{ended:?}");
     let ended = cluster.ask(&format!("plan --drain {VICTIM} --topic clicks"));
     assert!(ended.err.contains("The copies have 10"), "{ended:?}");
-    assert!(says(&found, "Enlarge the volume"), "{found}");
     assert_eq!(found["commands"], json!([]));
     cluster.resize_disk(VICTIM, 2 * DISK_BYTES);
     cluster.until_healthy();
@@ -127,7 +132,7 @@ pub(super) fn full_disk_and_plan(cluster: &mut Watched) -> String {
     fill_disk(cluster, "views", &["101"; 8].join(";"), 92);
     let found = cluster.until_finding(Judge::Command, "disk-filling");
     let words = format!("plan --drain {VICTIM} --topic NAME");
-    assert!(says(&found, &words), "{found}");
+    assert!(mentions(&found, &words), "{found}");
     let topic = found["topics"][0].as_str().expect("a topic");
     let ended = cluster.ask(&words.replace("NAME", topic));
     assert!(!ended.err.contains("must fill"), "{ended:?}");
@@ -148,13 +153,8 @@ pub(super) fn other_files(cluster: &mut Watched) -> String {
     fill_disk(cluster, ORDERS, "101", 25);
     let file = cluster.log_dir(VICTIM).join("application.log");
     fs::write(&file, vec![0; 70_000_000]).expect("enough space");
-    until_all_say(
-        cluster,
-        &[
-            "other files or reserved space take 7",
-            "Look for the other files",
-        ],
-    );
+    // No key has the size of the other files.
+    until_all_say(cluster, None, "take 7");
     expect_culprit(cluster, "disk-filling", "");
     fs::remove_file(file).expect("a file");
     cluster.until_healthy();
@@ -164,7 +164,7 @@ pub(super) fn other_files(cluster: &mut Watched) -> String {
 
 pub(super) fn shorter_retention(cluster: &mut Watched) -> String {
     fill_disk(cluster, ORDERS, "101", 92);
-    until_all_say(cluster, &["the space goes to orders"]);
+    until_all_say(cluster, Some(ORDERS), ORDERS);
     let [_, end] = offsets(cluster);
     let settings = run_guide(cluster, "", from_guide("--describe --all --topic"));
     for line in ["cleanup.policy=delete", "remote.storage.enable=false"].map(from_guide) {
@@ -205,7 +205,7 @@ pub(super) fn second_disk(cluster: &mut Watched) -> String {
         status["partitions"]["reassigning"] == 0
     });
     let second = cluster.add_disk(VICTIM);
-    until_all_say(cluster, &[&format!("{} can take", second.display())]);
+    until_all_say(cluster, Some(ORDERS), &second.display().to_string());
     let before = offsets(cluster);
     let replicas = run_guide(cluster, "", from_guide("kafka-topics.sh"));
     assert!(replicas.contains("Replicas: 101,102"), "{replicas}");
@@ -218,7 +218,8 @@ pub(super) fn second_disk(cluster: &mut Watched) -> String {
     let ballast = second.join("ballast");
     fs::write(&ballast, vec![0; DISK_BYTES as usize * 9 / 10]).expect("enough space");
     run_guide(cluster, "RATE=1000", execute);
-    until_all_say(cluster, &["still copies orders", "Cancel that move"]);
+    // The second disk has only the copy.
+    until_all_say(cluster, None, ORDERS);
     fs::remove_file(ballast).expect("a file");
     run_guide(cluster, "", &format!("{tool} --cancel"));
     until("the end of the copy", TIMEOUT, || {

@@ -8,8 +8,8 @@ use jiff::{SignedDuration, Timestamp};
 use kafka_protocol::messages::{DescribeLogDirsRequest, InitProducerIdRequest};
 use serde_json::{Value, json};
 
-use super::watcher::{Judge, TIMEOUT, VICTIM, Watched, finding};
-use crate::harness::{call, connect, hold, now, until, within};
+use super::watcher::{Judge, TIMEOUT, VICTIM, Watched};
+use crate::harness::{call, connect, finding, hold, now, until, within};
 
 /// kraftd does not judge a broker for so long after its start.
 const WARM_UP: SignedDuration = SignedDuration::from_secs(30);

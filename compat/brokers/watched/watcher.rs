@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::harness::{
-    Builder, CONTROLLER, Cluster, Ended, Kind, Roles, Server, Voters, extends_cluster, free_port,
-    hold, http_get, kraftd, release, run, tool_script, until, until_ok,
+    Builder, CONTROLLER, Cluster, Ended, Kind, Roles, Server, Voters, extends_cluster, finding,
+    free_port, hold, http_get, kraftd, release, run, tool_script, until, until_ok,
 };
 
 pub(super) const BROKERS: [i32; 3] = [101, 102, 103];
@@ -278,20 +278,6 @@ pub(super) enum Judge {
     Command,
     /// The command of a user who reaches only the brokers.
     Client,
-}
-
-pub(super) fn finding<'a>(status: &'a Value, check: &str) -> Option<&'a Value> {
-    let all = status["findings"].as_array()?;
-    all.iter().find(|found| found["check"] == check)
-}
-
-/// Whether the text or the advice of a finding has these words.
-pub(super) fn says(finding: &Value, words: &str) -> bool {
-    ["text", "advice"].iter().any(|key| {
-        finding[key]
-            .as_str()
-            .is_some_and(|text| text.contains(words))
-    })
 }
 
 /// Whether the disks and the log ends of all brokers are known.

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use serde_json::Value;
+
 use super::{CONTROLLER, Cluster};
 use crate::harness::{Ended, http_get, kraftd, run, shell, tool_script};
 
@@ -62,6 +64,12 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn kraftd(&self, words: &[&str]) -> Ended {
         run(&mut self.command(words))
+    }
+
+    /// The output of a command with `--json`, or null.
+    pub(crate) fn document(&self, words: &[&str]) -> Value {
+        let ended = run(self.command(words).arg("--json"));
+        ended.out.parse().unwrap_or_default()
     }
 
     /// Runs a script that finds `kraftd` and Kafka's scripts, in the cluster's directory.

@@ -6,10 +6,11 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{
     CreateAclsRequest, CreateTopicsRequest, DeleteAclsRequest, TopicName,
 };
+use serde_json::Value;
 
 use crate::brokers::failures::cluster::{DEFAULT_SESSION, builder};
 use crate::brokers::failures::status::eventually;
-use crate::harness::{CONTROLLER, Cluster, Kind, call, connect};
+use crate::harness::{CONTROLLER, Cluster, Kind, call, connect, items, mentions};
 
 const ANY: i8 = 1;
 const TOPIC: i8 = 2;
@@ -19,13 +20,22 @@ const ALLOW: i8 = 3;
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 
+/// Waits until all protections are on, or else until `best-copy` is off for the hidden topic.
 #[track_caller]
-fn until_protections(cluster: &Cluster, code: i32, text: &str) {
+fn until_protections(cluster: &Cluster, hidden: Option<&str>) {
     eventually(|| {
-        let ended = cluster.kraftd(&["protections"]);
-        (ended.code == Some(code) && ended.out.contains(text))
-            .then_some(())
-            .ok_or(ended.out)
+        let ended = cluster.kraftd(&["protections", "--json"]);
+        let table: Value = ended.out.parse().unwrap_or_default();
+        let mut rows = items(&table["protections"]).filter(|row| row["name"] == "best-copy");
+        let voter = &rows.next().ok_or(ended.err)?["voters"][0];
+        let fits = match hidden {
+            None => ended.code == Some(0) && table["state"] == "on",
+            Some(topic) => {
+                let is_named = mentions(voter, "READ") && mentions(&voter["reason"], topic);
+                ended.code == Some(2) && voter["state"] == "off" && is_named
+            }
+        };
+        fits.then_some(()).ok_or(ended.out)
     });
 }
 
@@ -44,7 +54,7 @@ fn each_kind_of_acl_turns_best_copy_off_until_its_removal() {
         ("t13.x", "t13.x", LITERAL, "User:other", ALLOW),
         ("later", "la", PREFIXED, "User:other", ALLOW),
     ] {
-        until_protections(&cluster, 0, "all default protections");
+        until_protections(&cluster, None);
         let acl = AclCreation::default()
             .with_resource_type(TOPIC)
             .with_resource_name(name.into())
@@ -57,17 +67,13 @@ fn each_kind_of_acl_turns_best_copy_off_until_its_removal() {
         let request = CreateAclsRequest::default().with_creations(vec![acl]);
         call(&mut controller, 3, &request).expect("a response");
         if topic == "later" {
-            until_protections(&cluster, 0, "all default protections");
+            until_protections(&cluster, None);
             let new = CreatableTopic::default().with_name(TopicName(topic.into()));
             let new = new.with_num_partitions(1).with_replication_factor(1);
             let request = CreateTopicsRequest::default().with_topics(vec![new]);
             call(&mut controller, 7, &request).expect("a response");
         }
-        until_protections(
-            &cluster,
-            2,
-            &format!("denied it READ on the topic {topic}."),
-        );
+        until_protections(&cluster, Some(topic));
         let all = DeleteAclsFilter::default()
             .with_resource_type_filter(ANY)
             .with_resource_name_filter(None)
@@ -79,5 +85,5 @@ fn each_kind_of_acl_turns_best_copy_off_until_its_removal() {
         let request = DeleteAclsRequest::default().with_filters(vec![all]);
         call(&mut controller, 3, &request).expect("a response");
     }
-    until_protections(&cluster, 0, "all default protections");
+    until_protections(&cluster, None);
 }

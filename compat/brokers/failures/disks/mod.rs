@@ -7,15 +7,18 @@ use std::path::PathBuf;
 
 use super::cluster::builder;
 use super::status::{eventually, status};
-use crate::harness::{Cluster, Kind, Row};
+use crate::harness::{Cluster, Kind, Row, finding, mentions};
 
+/// Waits for a finding that mentions `name`; with `None`, until the check finds nothing.
 #[track_caller]
-fn until_advice(cluster: &Cluster, text: &str, is_given: bool) {
+fn until_advice(cluster: &Cluster, check: &str, name: Option<&str>) {
     eventually(|| {
-        let report = status(cluster, &[]).to_string();
-        (report.contains(text) == is_given)
-            .then_some(())
-            .ok_or(report)
+        let report = status(cluster, &[]);
+        let fits = match finding(&report, check) {
+            Some(found) => name.is_some_and(|name| mentions(found, name)),
+            None => name.is_none(),
+        };
+        fits.then_some(()).ok_or_else(|| report.to_string())
     });
 }
 
@@ -35,12 +38,12 @@ fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
     cluster.launch(&["--release-version", "3.7-IV1"]);
     cluster.create("pair", "3,2", &[]);
     cluster.job("send", &["pair", "1", "2", "3"]);
-    until_advice(&cluster, "Upgrade metadata.version to 3.7-IV2", true);
+    until_advice(&cluster, "disk-hold-blind", Some("3.7-IV2"));
     cluster.tool(
         "org.apache.kafka.tools.FeatureCommand",
         &["upgrade", "--metadata", "3.9"],
     );
-    until_advice(&cluster, "disk-hold-blind", false);
+    until_advice(&cluster, "disk-hold-blind", None);
 
     cluster.stop(2);
     cluster.stop(3);
@@ -48,7 +51,7 @@ fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
     cluster.add_to(3, &only(cluster.second_log_dir(3)));
     cluster.format(3, &["--ignore-formatted"]);
     cluster.start_all(&[2, 3]);
-    until_advice(&cluster, "move the new folders", true);
+    until_advice(&cluster, "disk-replaced", Some("disk.brokers=3"));
     assert_eq!(cluster.rows("pair").expect("a row")[0].leader, None);
 
     cluster.stop(3);

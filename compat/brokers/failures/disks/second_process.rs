@@ -2,7 +2,7 @@
 
 use crate::brokers::failures::cluster::{DEFAULT_SESSION, builder};
 use crate::brokers::failures::status::{eventually, status};
-use crate::harness::{CONTROLLER, Cluster, Kind, Row, release};
+use crate::harness::{CONTROLLER, Cluster, Kind, Row, finding, release};
 
 const CAN_STOP: [&str; 4] = ["can-stop", "--node=2", "--min-isr=1", "--allow-unavoidable"];
 const ROUTE: &str = "/api/v1/can-stop?node=2&min-isr=1&allow-unavoidable=true";
@@ -69,15 +69,14 @@ fn until_refused_and_named(cluster: &mut Cluster) {
             .then_some(())
             .ok_or_else(|| "no refused report".to_owned())
     });
-    let text = format!("node.id of broker 2: it advertises {}", cluster.address(4));
+    let address = cluster.address(4);
     eventually(|| {
         let (answer, (code, body)) = (cluster.kraftd(&CAN_STOP), cluster.http(ROUTE));
-        let (summary, (_, page)) = (
-            status(cluster, &[])["summary"].to_string(),
-            cluster.http("/"),
-        );
-        let views = [summary, answer.out, body, page];
-        let is_named = views.iter().all(|view| view.contains(&text));
+        let (report, (_, page)) = (status(cluster, &[]), cluster.http("/"));
+        let found = finding(&report, "second-process").filter(|found| found["brokers"][0] == 2);
+        found.ok_or_else(|| report.to_string())?;
+        let views = [report["summary"].to_string(), answer.out, body, page];
+        let is_named = views.iter().all(|view| view.contains(&address));
         (is_named && (answer.code, code) == (Some(2), 409))
             .then_some(())
             .ok_or_else(|| views.join("\n"))

@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use super::super::cluster::builder;
 use super::super::status::{eventually, status};
 use crate::brokers::segments;
-use crate::harness::{CONTROLLER, Cluster, Kind, Row, hold, is_full, kraftd, now, release, run};
+use crate::harness::{
+    CONTROLLER, Cluster, Kind, Row, hold, is_full, items, kraftd, now, release, run,
+};
 
 const FILE: &str = "kraftd-elect.json";
 /// A process runs so long between two looks at its progress.
@@ -116,19 +118,17 @@ fn printed_commands_keep_the_writes_after_an_early_fencing() {
     assert!(!findings.to_string().contains("--election-type unclean"));
     let listing = findings[0]["commands"][0].as_str().expect("a command");
     let text = output_of(&cluster, listing, 2);
-    assert!(text.contains("cannot be compared") && !text.contains("reuse offsets"));
-    assert_eq!(
-        text.matches("broker 3 stayed in sync longest.\n").count(),
-        2
-    );
+    expect_costs(&output_of(&cluster, &format!("{listing} --json"), 2));
     let flags = text.split('`').nth(1).expect("the next step");
     // Slips: each flag alone, and a broker beside the recommendation.
     for flag in flags.split(' ') {
         output_of(&cluster, &format!("{listing} {flag}"), 2);
     }
     output_of(&cluster, &format!("! {listing} {flags} --broker 2"), 0);
-    let text = output_of(&cluster, &format!("{listing} {flags}"), 0);
-    assert!(text.starts_with("2 of 2 offline partitions have a leader now."));
+    let text = output_of(&cluster, &format!("{listing} {flags} --json"), 0);
+    let report: Value = text.parse().expect("JSON");
+    let outcomes = items(&report["partitions"]).map(|case| &case["outcome"]);
+    assert_eq!(Vec::from_iter(outcomes), ["online"; 2]);
     for (topic, kept) in topics.into_iter().zip([4, 2, 4]) {
         let is_back = |row: &Row| row.isr == [2, 3] && row.replicas == [2, 3, 4];
         cluster.until_rows("both are in sync", topic, is_back);
@@ -139,6 +139,22 @@ fn printed_commands_keep_the_writes_after_an_early_fencing() {
                 .ok_or_else(|| format!("{topic}: {read:?}"))
         });
     }
+}
+
+/// Two logs cannot be compared, and each cost of compared logs names messages.
+fn expect_costs(listing: &str) {
+    let plan: Value = listing.parse().expect("JSON");
+    let cases = || items(&plan["partitions"]);
+    let costs = || cases().flat_map(|case| items(&case["costs"]));
+    assert!(costs().any(|cost| cost["compared"] == false));
+    for cost in costs().filter(|cost| cost["compared"] == true) {
+        let ranges = ["dropped", "trimmed", "revived"];
+        assert!(ranges.iter().any(|key| cost[key].is_array()), "{cost}");
+    }
+    let follows_isr = |case: &&Value| {
+        case["costs"] != json!([]) && case["longestInSync"] == 3 && case["recommended"] == 3
+    };
+    assert_eq!(cases().filter(follows_isr).count(), 2);
 }
 
 fn folder(cluster: &Cluster, id: i32, topic: &str) -> PathBuf {
@@ -271,7 +287,8 @@ fn elect_after_kill(cluster: &mut Cluster, topic: &str) {
     });
     let second = run(elect_command(cluster, topic).arg("--execute"));
     child.kill().and_then(|()| child.wait()).expect("it ends");
-    assert!(second.err.contains("another `kraftd elect"), "{second:?}");
+    assert_eq!(second.code, Some(1), "{second:?}");
+    assert!(second.err.contains("kraftd elect --execute"), "{second:?}");
     assert_eq!(
         elect(cluster, topic, &[], 2)["unrestored"][0],
         format!("{topic}-0")

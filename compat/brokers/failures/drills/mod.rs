@@ -13,7 +13,9 @@ use serde_json::Value;
 
 use super::cluster::builder;
 use super::status::{CONFIGS, eventually, status};
-use crate::harness::{CONTROLLER, Cluster, Kind, OLDEST, Row, kraftd, now, release, run, until};
+use crate::harness::{
+    CONTROLLER, Cluster, Kind, OLDEST, Row, finding, items, kraftd, now, release, run, until,
+};
 
 /// The kinds that other tests execute.
 const ELSEWHERE: [&str; 8] = [
@@ -105,10 +107,7 @@ fn list(value: &Value) -> &[Value] {
 impl Drill {
     fn find(&self, check: &str) -> Result<Value, String> {
         let status = status(&self.cluster, &[]);
-        let found = list(&status["findings"])
-            .iter()
-            .find(|it| it["check"] == check);
-        found
+        finding(&status, check)
             .cloned()
             .ok_or_else(|| format!("no {check}: {status}"))
     }
@@ -187,7 +186,9 @@ impl Drill {
         self.cluster.create("__consumer_offsets", "2", &[]);
         self.sh(&format!("kafka-topics.sh {topic} --delete"));
         eventually(|| self.find("internal-topic-deleted").map(drop));
-        self.sh(&format!("kraftd history {topic} | grep deleted"));
+        self.sh(&format!(
+            r#"kraftd history --json --type topic {topic} | grep '"change":"removed"'"#
+        ));
     }
 
     fn stopped_broker(&mut self) {
@@ -262,7 +263,11 @@ impl Drill {
         self.cluster.kill(3);
         let listing = self.expect("broker-down", "compare-replicas")["commands"][0].take();
         let listing = listing.as_str().expect("a command");
-        self.sh(&format!("{listing} | grep 'pair-0: elect broker 4'"));
+        let ended = self.cluster.try_sh(&format!("{listing} --json"), &[]);
+        let plan: Value = ended.out.parse().expect(&ended.err);
+        let case = items(&plan["partitions"]).find(|case| case["partition"] == "pair-0");
+        let is_planned = |case: &Value| case["outcome"] == "planned" && case["choice"] == 4;
+        assert!(case.is_some_and(is_planned), "{plan}");
         let remedy = self.expect_remedy("pair", 2, "elect-unclean");
         assert_eq!(remedy["mayLose"], "messages");
         self.sh(remedy["command"].as_str().expect("a command"));

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::{Value, json};
+
 use super::Drill;
 use crate::brokers::failures::cluster::builder;
 use crate::brokers::failures::status::eventually;
-use crate::harness::Kind;
-use crate::harness::block;
+use crate::harness::{Kind, block, mentions};
 
 impl Drill {
     fn step(&self, heading: &'static str, position: usize) {
@@ -17,10 +18,10 @@ impl Drill {
         ));
     }
 
-    fn until_finding_says(&self, check: &str, words: &str) {
+    fn until_finding(&self, check: &str, holds: impl Fn(&Value) -> bool) {
         eventually(|| {
-            let finding = self.find(check)?.to_string();
-            finding.contains(words).then_some(()).ok_or(finding)
+            let found = self.find(check)?;
+            holds(&found).then_some(()).ok_or_else(|| found.to_string())
         });
     }
 }
@@ -47,15 +48,19 @@ fn extended_wait_outlasts_the_restart_of_a_stuck_broker() {
     drill.cluster.spawn(4);
     drill.cluster[4].until_says("Successfully registered broker");
     drill.cluster.start(3);
-    drill.until_finding_says("broker-down", "waits for the start of broker 4");
-    drill.until_finding_says("broker-down", "power-cut.md#extend-the-wait");
+    // Only a broker for whose start an election waits gets this link.
+    drill.until_finding("broker-down", |found| {
+        found["brokers"] == json!([4]) && mentions(found, "power-cut.md#extend-the-wait")
+    });
 
     // The operator runs the command twice.
     (0..2).for_each(|_| drill.step("Extend the wait", 0));
     drill.cluster.kill(4);
     std::fs::remove_file(checkpoint).expect("the pipe");
     drill.cluster.start(4);
-    drill.until_finding_says("recent-comparison", "none had more: pair-0");
+    drill.until_finding("recent-comparison", |found| {
+        found["partitions"] == json!(["pair-0"])
+    });
     drill.step("End the wait", 1);
     assert_eq!(drill.cluster.job("read", &["pair"]), ["first"]);
 }
