@@ -4,11 +4,13 @@
 use std::fs;
 use std::time::Duration;
 
+use serde_json::Value;
+
 use crate::harness::security::{Protocol, password};
 use crate::harness::stores::Ca;
 use crate::harness::{
-    BROKER, CLUSTER_ID, Kind, Quorum, Voters, free_port, hold, kraftd, now, release, rows, run,
-    until_ok,
+    BROKER, Builder, CLUSTER_ID, Cluster, Kind, Voters, findings, hold, mentions, now, release,
+    rows, run, until_ok,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -30,23 +32,27 @@ enum Mistake {
 }
 use Mistake::*;
 
-const ALL: [(Mistake, &str); 11] = [
-    (OtherClusterId, "its cluster id is 'BBECAwQFBgcICQoLDA0ODw'"),
-    (CopiedNodeId, "another running broker has the same node.id"),
-    (CopiedDirectory, "is already registered with directory"),
-    (NoTls, "does not use TLS, but this listener does"),
-    (NoSasl, "this listener expects SaslHandshake"),
-    (NeedlessTls, "TLS handshake on a plaintext listener"),
-    (WrongPassword, "wrong password for user 'broker'"),
-    (WrongMechanism, "unsupported SASL mechanism SCRAM-SHA-256"),
-    (WrongTrustStore, "does not accept this node's certificate"),
-    (UserWithoutRights, "lacks CLUSTER_ACTION"),
-    (CopiedAddress, "[listener-shared]"),
+const OTHER_ID: &str = "BBECAwQFBgcICQoLDA0ODw";
+const REFUSED: &str = "client-refused";
+
+/// With the check, and what its text must mention. The reason of a refusal has no key.
+const ALL: [(Mistake, &str, &str); 11] = [
+    (OtherClusterId, "fetch-refused", OTHER_ID),
+    (CopiedNodeId, "registration-refused", "node.id"),
+    (CopiedDirectory, "registration-refused", "directory"),
+    (NoTls, REFUSED, "does not use TLS"),
+    (NoSasl, REFUSED, "SaslHandshake"),
+    (NeedlessTls, REFUSED, "plaintext"),
+    (WrongPassword, REFUSED, "password for user 'broker'"),
+    (WrongMechanism, REFUSED, "SCRAM-SHA-256"),
+    (WrongTrustStore, REFUSED, "this node's certificate"),
+    (UserWithoutRights, REFUSED, "CLUSTER_ACTION"),
+    (CopiedAddress, "listener-shared", ""),
 ];
 
 impl Mistake {
     /// The lines that override those of a correct file.
-    fn lines(self, quorum: &Quorum) -> String {
+    fn lines(self, cluster: &Cluster) -> String {
         let login = |bits: u32, user: &str, password: &str| {
             format!(
                 "sasl.mechanism.controller.protocol=SCRAM-SHA-{bits}\n\
@@ -59,7 +65,7 @@ impl Mistake {
         match self {
             OtherClusterId | CopiedDirectory => String::new(),
             CopiedNodeId => format!("node.id={BROKER}"),
-            CopiedAddress => format!("advertised.listeners=CLIENTS://{}", quorum.broker_address()),
+            CopiedAddress => format!("advertised.listeners=CLIENTS://{}", cluster.address(BROKER)),
             NoTls => map("SASL_PLAINTEXT,CLIENTS:SASL_SSL"),
             NoSasl => map("SSL,CLIENTS:SASL_SSL"),
             NeedlessTls => map("SASL_SSL,CLIENTS:SASL_PLAINTEXT"),
@@ -67,7 +73,7 @@ impl Mistake {
             WrongMechanism => login(256, "broker", &password("broker")),
             UserWithoutRights => login(512, "guest", &password("guest")),
             WrongTrustStore => {
-                let other = Ca::new(&quorum.path(""), "other-ca").certificate();
+                let other = Ca::new(&cluster.path(""), "other-ca").certificate();
                 format!(
                     "listener.name.controller.ssl.truststore.location={}",
                     other.display()
@@ -76,11 +82,11 @@ impl Mistake {
         }
     }
 
-    fn change_directory(self, quorum: &Quorum) {
-        let path = |id| quorum.broker_dir(id).join("meta.properties");
+    fn change_directory(self, cluster: &Cluster) {
+        let path = |id| cluster.log_dir(id).join("meta.properties");
         let read = |id| fs::read_to_string(path(id)).expect("a formatted directory");
         let text = match self {
-            OtherClusterId => read(NEW).replace(CLUSTER_ID, "BBECAwQFBgcICQoLDA0ODw"),
+            OtherClusterId => read(NEW).replace(CLUSTER_ID, OTHER_ID),
             CopiedDirectory => read(BROKER) + &format!("node.id={NEW}\n"),
             _ => return,
         };
@@ -90,47 +96,46 @@ impl Mistake {
 
 #[runs::in_long_form]
 fn status_names_the_mistake_of_a_broker() {
-    for (mistake, cause) in rows(&ALL[..1], &ALL[1..]) {
+    for (mistake, check, cause) in rows(&ALL[..1], &ALL[1..]) {
         let protocol = if mistake == NeedlessTls {
             Protocol::Plain
         } else {
             Protocol::Scram
         };
-        let mut quorum = Quorum::new(Voters::Static, &[Kind::Kraftd], &[]).secured(protocol);
-        quorum.start_all(&[]);
+        let mut cluster = Builder::quorum(Voters::Static, &[Kind::Kraftd])
+            .secured(protocol)
+            .launch(&[]);
         if matches!(mistake, CopiedNodeId | CopiedDirectory | CopiedAddress) {
-            quorum.start_broker(release());
+            cluster.add_broker(BROKER, release());
+            cluster.launch_nodes(&[BROKER]);
         }
-        let file = quorum
-            .security
-            .as_ref()
-            .expect("secured")
-            .client_file("admin");
-        let address = format!("--bootstrap-controller={}", quorum.controller_addresses());
-        let until_status = |is_right: &dyn Fn(&str) -> bool| {
+        let mut status = cluster.command(&["status", "--json"]);
+        let mut until_status = |is_right: &dyn Fn(&Value) -> bool| {
             until_ok(TIMEOUT, || {
                 hold(Duration::from_millis(500));
-                let ended = run(kraftd()
-                    .args(["status", &address, "--command-config"])
-                    .arg(&file));
-                is_right(&ended.out)
+                let ended = run(&mut status);
+                is_right(&ended.out.parse().unwrap_or_default())
                     .then_some(())
                     .ok_or_else(|| format!("{mistake:?}: {ended:?}"))
             });
         };
-        quorum.format_broker(NEW, free_port(), release(), &[&mistake.lines(&quorum)]);
-        mistake.change_directory(&quorum);
-        let (mut broker, start) = (quorum.spawn_broker(NEW, release()), now());
-        until_status(&|out| out.contains(cause));
+        cluster.add_broker(NEW, release());
+        cluster.add_to(NEW, &mistake.lines(&cluster));
+        cluster.format(NEW, &[]);
+        mistake.change_directory(&cluster);
+        cluster.spawn(NEW);
+        let start = now();
+        until_status(&|status| {
+            findings(status, check).any(|found| mentions(&found["text"], cause))
+        });
         println!(
             "{mistake:?}: named {:.1?} after the start of the JVM",
             start.elapsed()
         );
-        broker.kill();
-        fs::remove_dir_all(quorum.broker_dir(NEW)).expect("a directory");
-        quorum.format_broker(NEW, free_port(), release(), &[]);
-        let mut broker = quorum.spawn_broker(NEW, release());
-        broker.until_says("Kafka Server started");
-        until_status(&|out| out.starts_with("Healthy"));
+        cluster.kill(NEW);
+        cluster.add_broker(NEW, release());
+        cluster.wipe(NEW);
+        cluster.start(NEW);
+        until_status(&|status| status["verdict"] == "healthy");
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::clients::Clients;
 use super::fault::Fault;
-use super::{leader_first, number, within};
-use crate::harness::{Kind, Quorum, Voters, now};
+use super::{leader_first, number};
+use crate::harness::{Builder, Kind, Scenes, Voters, now, within};
 use crate::quorum::JAVA;
 
 /// A scene without a write in this time has failed.
@@ -55,18 +55,18 @@ const SCENES: [Scene; 3] = [
 impl Scene {
     /// `None` without a write within [`LIMIT`].
     fn play(&self, kind: Kind) -> Option<Duration> {
-        let mut quorum = Quorum::new(Voters::Dynamic, &[kind; 3], &[]);
-        quorum.start_on_machines();
-        quorum.until_caught_up();
-        let clients = Clients::start(&quorum);
+        let builder = Builder::quorum(Voters::Dynamic, &[kind; 3]);
+        let mut cluster = builder.controllers_on_machines().launch(&[]);
+        cluster.until_caught_up();
+        let clients = Clients::start(&cluster);
         let await_writes = |count: usize| {
             let wanted = clients.history().writes.len() + count;
             within(LIMIT, || clients.history().writes.len() >= wanted)
         };
         assert!(await_writes(HEALTHY_WRITES), "a healthy quorum commits");
         for (at, fault) in self.before {
-            let id = quorum.ids()[*at];
-            fault.begin(&mut quorum, id);
+            let id = cluster.controllers()[*at];
+            fault.begin(&mut cluster, id);
         }
         if !await_writes(SICK_WRITES) {
             println!(
@@ -75,12 +75,12 @@ impl Scene {
             );
             return None;
         }
-        let voters = leader_first(&mut quorum);
+        let voters = leader_first(&mut cluster);
         for (at, fault) in self.faults {
-            fault.prepare(&mut quorum, voters[*at]);
+            fault.prepare(&mut cluster, voters[*at]);
         }
         for (at, fault) in self.faults {
-            fault.begin(&mut quorum, voters[*at]);
+            fault.begin(&mut cluster, voters[*at]);
         }
         let (start, not_by) = (now(), self.needs_new_leader.then_some(voters[0]));
         let mut time = None;
@@ -106,8 +106,8 @@ fn seconds(time: Option<Duration>) -> String {
 fn writes_resume_in_each_scene() {
     let rounds = number("SICK_ROUNDS", 3).max(1);
     let mut rows = Vec::new();
-    let filter = std::env::var("SICK_SCENE").unwrap_or_default();
-    for scene in SCENES.iter().filter(|it| it.name.contains(&filter)) {
+    let suite = SCENES.map(|scene| (scene.name.to_owned(), scene));
+    let report = Scenes::select(suite, |_| true).play_in_turn(|scene| {
         let [ours, java] = [Kind::Kraftd, JAVA].map(|kind| {
             let mut times = Vec::from_iter((0..rounds).map(|_| scene.play(kind)));
             times.sort_by_key(|it| it.unwrap_or(Duration::MAX));
@@ -115,9 +115,10 @@ fn writes_resume_in_each_scene() {
             println!("{}: {kind:?}: {all}", scene.name);
             times
         });
-        rows.push((scene.name, ours, java));
-    }
-    assert!(!rows.is_empty(), "no scene has {filter:?} in its name");
+        rows.push((scene.name, ours.clone(), java));
+        assert!(!ours.contains(&None), "kraftd did not write again");
+        "kraftd writes again".to_owned()
+    });
     println!(
         "\n{:<56} {:>10} {:>10}",
         format!("median of {rounds}"),
@@ -134,7 +135,5 @@ fn writes_resume_in_each_scene() {
             seconds(java)
         );
     }
-    let failed = rows.iter().filter(|(_, ours, _)| ours.contains(&None));
-    let failed = Vec::from_iter(failed.map(|(name, ..)| name));
-    assert!(failed.is_empty(), "kraftd did not write again: {failed:?}");
+    report.expect_passed();
 }

@@ -2,55 +2,55 @@
 
 use std::time::Duration;
 
+use super::faulty::{Access, Fault, Faulty, VICTIM};
 use super::load::{BOTH_ACKS, Load};
-use super::scene::{is_selected, load_average};
-use super::site::{Access, Fault, Site, VICTIM};
-use crate::harness::{Kind, hold, now, release, within};
+use crate::harness::{CONTROLLER, Kind, Scenes, hold, load_average, now, release, within};
 
 /// The test ends a fault after this time: twice what a leader needs to drop a follower.
 const LIMIT: Duration = Duration::from_secs(90);
 
 #[runs::as_benchmark]
 fn waits_and_losses_of_producers() {
+    let kinds = [("kraftd", Kind::Kraftd), ("java", Kind::Java(release()))];
+    let suite = kinds.into_iter().flat_map(|(name, kind)| {
+        let faults = [Fault::Crash, Fault::Frozen].into_iter().chain(Fault::SICK);
+        faults.map(move |fault| (format!("{name}/{}", fault.name()), (name, kind, fault)))
+    });
+    let (mut kept, mut table) = (None::<Faulty>, String::new());
+    let report = Scenes::select(suite, |_| true).play_in_turn(|(name, kind, fault)| {
+        let old = kept.take().filter(|old| old.kind(CONTROLLER) == kind);
+        let mut cluster = old.unwrap_or_else(|| Faulty::launch(&[kind], Access::Login));
+        let action = (kind == Kind::Kraftd && Fault::SICK.contains(&fault)).then_some("failover");
+        if let Some(action) = action {
+            cluster.set_action(action);
+            cluster.forget_faults();
+        }
+        let (action, figures) = (action.unwrap_or("not set"), measure(&mut cluster, fault));
+        let (fault, load) = (fault.name(), load_average());
+        table += &format!("| {fault} | {name} | {action} | {figures} | {load} |\n");
+        kept = Some(cluster);
+        figures
+    });
     println!(
         "| fault | controller | kraftd.sick.broker.action | leaders moved | longest wait \
          | lost, acks=all | lost, acks=1 | load |\n|---|---|---|---|---|---|---|---|"
     );
-    for (name, kind) in [("kraftd", Kind::Kraftd), ("java", Kind::Java(release()))] {
-        let mut site = None;
-        for fault in [Fault::Crash, Fault::Frozen].into_iter().chain(Fault::SICK) {
-            if is_selected(&format!("{name}/{}", fault.name())) == Some(false) {
-                continue;
-            }
-            let site = site.get_or_insert_with(|| Site::start(&[kind], Access::Login));
-            let action =
-                (kind == Kind::Kraftd && Fault::SICK.contains(&fault)).then_some("failover");
-            if let Some(action) = action {
-                site.set_action(action);
-                site.forget_faults();
-            }
-            let (action, figures) = (action.unwrap_or("not set"), measure(site, fault));
-            println!(
-                "| {} | {name} | {action} | {figures} | {} |",
-                fault.name(),
-                load_average()
-            );
-        }
-    }
+    print!("{table}");
+    report.expect_passed();
 }
 
-fn measure(site: &mut Site, fault: Fault) -> String {
-    let mut load = Load::start(site, BOTH_ACKS);
+fn measure(cluster: &mut Faulty, fault: Fault) -> String {
+    let mut load = Load::start(cluster, BOTH_ACKS);
     // The JVMs warm up.
     hold(Duration::from_secs(5));
     let start = now();
-    site.inject(VICTIM, fault);
-    let moved = within(LIMIT, || site.have_leaders_moved()).then(|| start.elapsed());
-    let number = load.next_number(site);
+    cluster.inject(VICTIM, fault);
+    let moved = within(LIMIT, || cluster.have_leaders_moved()).then(|| start.elapsed());
+    let number = load.next_number(cluster);
     let has_ended = within(LIMIT.saturating_sub(start.elapsed()), || {
-        load.has_written(site, number)
+        load.has_written(cluster, number)
     });
-    let outcome = load.finish(site);
+    let outcome = load.finish(cluster);
     let [moved, wait] = [moved, has_ended.then_some(outcome.all.longest_wait)].map(|time| {
         time.map_or_else(
             || format!("over {LIMIT:?}"),
