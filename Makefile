@@ -71,11 +71,11 @@ SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick o
 
 .PHONY: test-all
 test-all: $(LINTING) $(TASKS) ## make test, then each other test once; continues where it stopped (FRESH=1 starts anew)
-	+@$(TASKS) in-turn $@ $(ALL)
+	@$(TASKS) in-turn $@ $(ALL)
 
 .PHONY: soak
 soak: $(TASKS) ## the long durations and counts, and Kafka 3.9; takes hours, and continues like test-all
-	+@$(TASKS) in-turn $@ $(SOAK)
+	@$(TASKS) in-turn $@ $(SOAK)
 
 .PHONY: fix
 fix: cargo ## apply clippy's suggestions and rustfmt
@@ -181,8 +181,7 @@ drills: cargo java preload ## advice followed with Java brokers; true and false 
 .PHONY: outages
 outages: cargo java preload ## sick Java brokers: failover, advice and false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names" BURNERS=n)
 	rm -rf target/outages && mkdir -p target/outages
-	COMPAT_LOGS=$(CURDIR)/target/outages cargo test --test compat-suites -- --test-threads=2 --nocapture \
-	  outages::cures outages::false_alarms
+	COMPAT_LOGS=$(CURDIR)/target/outages cargo test --test compat-suites -- --test-threads=2 --nocapture outages::
 
 .PHONY: watched
 watched: cargo java preload ## full disks, slow brokers, floods and mistakes: named, remedied, and no false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names")
@@ -325,9 +324,9 @@ release-diff: cargo java ## the schemas, keys and levels in which a Kafka releas
 # The two halves of `make test`. Each has a job beside it, so that no core is idle.
 .PHONY: building running
 building: $(TASKS)
-	+@$(TASKS) stages lint-rest test-programs
+	@$(TASKS) stages lint-rest test-programs
 running: $(TASKS)
-	+@$(TASKS) stages quick:ALL_SEEDS_FOLLOW=1 compat $(if $(T),,suite-quick)
+	@$(TASKS) stages quick:ALL_SEEDS_FOLLOW=1 compat $(if $(T),,suite-quick)
 
 .PHONY: compat-jars
 compat-jars: java

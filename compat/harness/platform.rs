@@ -6,7 +6,6 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
-use super::cluster::Cluster;
 use super::java::{java, strimzi_jars};
 use super::kind::{CLUSTER_ID, Kind};
 use super::kubernetes::Api;
@@ -57,13 +56,12 @@ pub(crate) enum Platform {
 }
 
 impl Platform {
-    /// Puts the cluster's certificates into the secrets that the controllers read.
-    pub(crate) fn strimzi(cluster: &Cluster) -> Self {
-        let dir = &cluster.path("");
+    /// Puts the certificates in `dir` into the secrets that the controllers read.
+    pub(crate) fn strimzi(dir: &Path, controllers: &[i32]) -> Self {
         let api = Api::start(dir);
         let ca = fs::read_to_string(dir.join("ca.pem")).expect("a CA");
         api.put("trustbundle", &[("ca.crt", &ca), ("ca.password", "hush")]);
-        for id in cluster.controllers() {
+        for id in controllers {
             let name = format!("controller-{id}");
             api.put_pem(&name, &dir.join(format!("{name}.pem")));
         }

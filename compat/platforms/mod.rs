@@ -17,7 +17,7 @@ const RELOAD: Duration = Duration::from_secs(90);
 
 pub(crate) fn strimzi(kinds: &[Kind]) -> Builder {
     let builder = Builder::quorum(Voters::Static, kinds).secured(Protocol::Ssl(Store::Pem));
-    builder.on_platform(Platform::strimzi)
+    builder.on_platform(|cluster| Platform::strimzi(&cluster.path(""), &cluster.controllers()))
 }
 
 /// Strimzi restarts a pod whose described configuration differs from the desired one.

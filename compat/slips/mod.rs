@@ -13,6 +13,7 @@ mod moves;
 mod record;
 mod recovery;
 mod secured;
+mod setup;
 mod short_stop;
 mod switch;
 mod trial;

@@ -7,20 +7,8 @@ use serde_json::Value;
 
 use super::faulty::{Access, Fault, Faulty, TIMEOUT, TOPIC, VICTIM, WITNESS};
 use super::load::{BOTH_ACKS, CROWD, Load, ONE, Producers};
-use super::scene::{Scene, last, play};
+use super::scene::{Scene, last};
 use crate::harness::{Ended, Kind, hold, kraftd, now, release, run, until, until_ok, within};
-
-const SHORT: [&str; 4] = [
-    "crowd/hung-disk",
-    "report/unreachable",
-    "lasting",
-    "blind/hung-files",
-];
-
-#[runs::in_own_target]
-fn each_outage_ends() {
-    play(&scenes(), |name| SHORT.contains(&name));
-}
 
 pub(super) fn scenes() -> Vec<Scene> {
     let mut scenes = Vec::new();

@@ -6,18 +6,11 @@ use kafka_protocol::messages::ApiKey;
 
 use super::faulty::{Access, BROKERS, Fault, Faulty, TIMEOUT, VICTIM, WITNESS};
 use super::load::{Load, ONE};
-use super::scene::{Scene, burners, last, play};
+use super::scene::{Scene, burners, last};
 use crate::harness::{hold, until};
 
 /// About 9 MB. A follower fetches 1 MB at a time.
 const BACKLOG: &str = "300000";
-
-#[runs::in_own_target]
-fn no_broker_is_removed_wrongly() {
-    play(&scenes(), |name| {
-        !["followers/disks", "followers/unqueried"].contains(&name)
-    });
-}
 
 pub(super) fn scenes() -> Vec<Scene> {
     let under_load = |name, steps: fn(&mut Faulty)| {

@@ -7,5 +7,6 @@ mod false_alarms;
 mod faulty;
 mod load;
 mod scene;
+mod suite;
 
 pub(super) use self::scene::{burners, last};

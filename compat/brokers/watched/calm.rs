@@ -69,7 +69,7 @@ fn without_alarm(cluster: &mut Watched, steps: impl FnOnce(&mut Watched)) -> Str
 pub(super) fn rolling_restart(cluster: &mut Watched) -> String {
     without_alarm(cluster, |cluster| {
         for id in BROKERS {
-            let ended = cluster.ask(&format!("can-stop --node {id} --wait 2m"));
+            let ended = cluster.kraftd_says(&format!("can-stop --node {id} --wait 2m"));
             assert_eq!(ended.code, Some(0), "{ended:?}");
             cluster.restart(id);
         }

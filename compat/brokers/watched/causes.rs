@@ -24,7 +24,7 @@ pub(super) fn stuck_follower(cluster: &mut Watched) -> String {
         );
     }
     assert!(!cluster[VICTIM].lines_with("ReplicaFetcher").is_empty());
-    let ended = cluster.ask(&format!("can-stop --node {WITNESS} --wait 1h --json"));
+    let ended = cluster.kraftd_says(&format!("can-stop --node {WITNESS} --wait 1h --json"));
     assert_eq!(ended.code, Some(2), "{ended:?}");
     let answer: Value = ended.out.parse().expect("JSON");
     // Without a final answer, only a stuck replica ends the wait before its limit.
@@ -93,7 +93,9 @@ pub(super) fn removed_volume(cluster: &mut Watched) -> String {
         .lines()
         .find_map(|line| line.strip_prefix("directory.id="));
     until("the report of the directory", TIMEOUT, || {
-        let state = cluster.ask("state topics/byName/single/0 --json").out;
+        let state = cluster
+            .kraftd_says("state topics/byName/single/0 --json")
+            .out;
         state.contains(id.expect("an id"))
     });
     cluster.add_to(VICTIM, &format!("log.dirs={}", first.display()));
@@ -102,7 +104,7 @@ pub(super) fn removed_volume(cluster: &mut Watched) -> String {
         let found = cluster.until_finding(judge, "partition-emptied");
         assert!(mentions(&found, "single-0"), "{found}");
     }
-    let history = cluster.ask("history --topic single").out;
+    let history = cluster.kraftd_says("history --topic single").out;
     assert!(history.contains("empty unless"), "{history}");
     assert!(second.join("single-0").exists());
     cluster.job("delete", &["single"]);

@@ -112,9 +112,9 @@ pub(super) fn full_disk(cluster: &mut Watched) -> String {
     drop(writer);
     assert!((forecast / truth - 1.0).abs() < 0.25, "{forecast} {truth}");
 
-    let ended = cluster.ask("plan --replication-factor 3 --topic clicks");
+    let ended = cluster.kraftd_says("plan --replication-factor 3 --topic clicks");
     assert!(ended.err.contains("The plan must fill broker"), "{ended:?}");
-    let ended = cluster.ask(&format!("plan --drain {VICTIM} --topic clicks"));
+    let ended = cluster.kraftd_says(&format!("plan --drain {VICTIM} --topic clicks"));
     assert!(ended.err.contains("The copies have 10"), "{ended:?}");
     assert_eq!(found["commands"], json!([]));
     cluster.resize_disk(VICTIM, 2 * DISK_BYTES);
@@ -134,7 +134,7 @@ pub(super) fn full_disk_and_plan(cluster: &mut Watched) -> String {
     let words = format!("plan --drain {VICTIM} --topic NAME");
     assert!(mentions(&found, &words), "{found}");
     let topic = found["topics"][0].as_str().expect("a topic");
-    let ended = cluster.ask(&words.replace("NAME", topic));
+    let ended = cluster.kraftd_says(&words.replace("NAME", topic));
     assert!(!ended.err.contains("must fill"), "{ended:?}");
     fs::write(cluster.path("plan.json"), ended.out).expect("a writable directory");
     let script = format!(

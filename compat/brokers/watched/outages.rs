@@ -16,7 +16,7 @@ const WARM_UP: SignedDuration = SignedDuration::from_secs(30);
 
 /// Waits until the victim's last change in the metadata is older than the warm-up.
 fn until_warm(cluster: &Watched) {
-    let history = cluster.ask("history --json --type broker").out;
+    let history = cluster.kraftd_says("history --json --type broker").out;
     let path = format!("cluster/brokers/{VICTIM}");
     let mut changes = history.lines().flat_map(str::parse::<Value>);
     let last = changes.rfind(|change| change["path"] == path);
@@ -54,7 +54,7 @@ pub(super) fn slow_broker(cluster: &mut Watched) -> String {
     assert_eq!(found["brokers"], json!([VICTIM]));
     let during = cluster.median_wait_ms();
 
-    let ended = cluster.ask(&format!("can-stop --node {VICTIM} --wait 2m"));
+    let ended = cluster.kraftd_says(&format!("can-stop --node {VICTIM} --wait 2m"));
     assert_eq!(ended.code, Some(0), "{ended:?}");
     cluster.stop(VICTIM);
     cluster.until_finding(Judge::Node, "broker-down");

@@ -214,7 +214,7 @@ impl Watched {
         self.machine(id).delay_files(&disk, Some(ms));
     }
 
-    pub(super) fn ask(&self, words: &str) -> Ended {
+    pub(super) fn kraftd_says(&self, words: &str) -> Ended {
         let at = ["--bootstrap-server", &self.address(WITNESS)];
         run(kraftd().args(words.split(' ')).args(at))
     }
@@ -228,10 +228,10 @@ impl Watched {
     pub(super) fn status(&self, judge: Judge) -> Value {
         let text = match judge {
             Judge::Node => self.get("/api/v1/status"),
-            Judge::Command => self.ask("status --json").out,
+            Judge::Command => self.kraftd_says("status --json").out,
             Judge::Client => {
                 let closed = format!("--bootstrap-controller=localhost:{}", free_port());
-                self.ask(&format!("status --json {closed}")).out
+                self.kraftd_says(&format!("status --json {closed}")).out
             }
         };
         text.parse().unwrap_or_default()

@@ -545,7 +545,8 @@ fn status_shows_the_comparisons_of_the_controller() {
     cluster.return_on_new_disk();
     cluster.note(1, NoteKind::NewDisk, "");
     cluster.note_comparison(true);
-    assert!(cluster.finding("disk-replaced").advice.contains(numbers));
+    let advice = cluster.finding("disk-replaced").advice;
+    assert!(advice.contains(numbers) && advice.contains("move the new folders"));
     assert!(cluster.explained("t")[0].ends_with("So far, broker 2 has not answered."));
 }
 
