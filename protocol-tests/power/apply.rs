@@ -119,7 +119,7 @@ impl Tool for Apply {
         replacement
             .write()
             .map(drop)
-            .map_err(|failure| failure.text)
+            .map_err(|fault| fault.sentence)
     }
 
     fn is_safe(&self, disk: &Memory) -> Verdict {

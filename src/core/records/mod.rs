@@ -1,6 +1,6 @@
 //! The encoding of the metadata log and its snapshots.
 //!
-//! [`metadata`] declares every record in the notation of [`schema`]; [`frame`] adds type and
+//! [`metadata`] declares every record in the notation of `schema`; `frame` adds type and
 //! version. The input is untrusted: decoding returns a value or a typed fault and never panics, and
 //! a count in the input reserves no memory.
 

@@ -36,12 +36,13 @@ impl Owner {
 
 /// Creates `dir` and the missing directories above it, which only their owner can enter.
 pub fn create_private(dir: &Path, owner: Option<Owner>) -> Result<()> {
-    let missing = dir
-        .ancestors()
-        .take_while(|path| *path != "" && !fs::exists(path));
-    for path in Vec::from_iter(missing).into_iter().rev() {
-        fs::create_private_dir(path).context("create", path)?;
-        Owner::give(owner, path)?;
+    let mut path = PathBuf::new();
+    for name in dir.components() {
+        path.push(name);
+        if !fs::exists(&path) {
+            fs::create_private_dir(&path).context("create", &path)?;
+            Owner::give(owner, &path)?;
+        }
     }
     // An interrupted run may have created some of them.
     atomic::sync_path(dir.parent().unwrap_or(dir))

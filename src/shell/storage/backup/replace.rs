@@ -6,7 +6,6 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd_core::types::Failure;
 use rustix::io::Errno;
 
 use super::files::{Owner, copy_log, create_private, free_name};
@@ -44,7 +43,7 @@ pub struct Kept {
 
 impl Replacement<'_> {
     /// The log is replaced before the file, because an old file is harmless on the new log.
-    pub fn write(&self) -> std::result::Result<Kept, Failure> {
+    pub fn write(&self) -> Result<Kept> {
         let stage = |file| Staged::write(self.config, file, self.owner);
         let staged = self.file.as_ref().map(stage).transpose()?;
         let logs = self.write_directory()?;
@@ -107,4 +106,54 @@ fn keep_old(root: &Path) -> Result<Vec<PathBuf>> {
         }
     }
     Ok(kept)
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+
+    use super::*;
+
+    /// Permissions then bind this thread, even if root runs the test.
+    fn drop_privileges() {
+        let mut sets = capabilities(None).unwrap();
+        sets.effective = CapabilitySet::empty();
+        set_capabilities(None, sets).unwrap();
+    }
+
+    #[test]
+    fn folder_that_this_user_cannot_sync_stops_no_run() {
+        let dir = tempfile::tempdir().unwrap();
+        let [root, log, outer] = ["data/.", "a/../log", "etc"].map(|name| dir.path().join(name));
+        let (inner, config) = (outer.join("kafka"), outer.join("kafka/server.properties"));
+        create_private(&log, None).unwrap();
+        create_private(&inner, None).unwrap();
+        fs::write(&config, b"old").unwrap();
+        let new = NewFile {
+            bytes: b"new".to_vec(),
+            has_new_secret: false,
+        };
+        for (closed, mode, file) in [(&inner, 0o300, Some(new)), (&outer, 0, None)] {
+            let replacement = Replacement {
+                root: &root,
+                config: &config,
+                owner: None,
+                log: Some(&log),
+                forgets_vote: false,
+                identity: None,
+                file,
+            };
+            fs::set_mode(closed, mode).unwrap();
+            std::thread::scope(|scope| {
+                scope.spawn(|| {
+                    drop_privileges();
+                    assert!(names(&inner).is_err());
+                    replacement.write().unwrap();
+                });
+            });
+            fs::set_mode(closed, 0o700).unwrap();
+            assert_eq!(fs::read(&config).unwrap(), b"new");
+        }
+    }
 }

@@ -4,8 +4,6 @@ use std::fs::Metadata;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
-use kraftd_core::types::Failure;
-
 use super::files::{Owner, create_private, free_name, write_private};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, atomic};
@@ -27,11 +25,7 @@ pub(super) struct Staged<'a> {
 impl<'a> Staged<'a> {
     /// The file keeps the owner and the mode of the present one, unless every user could then read
     /// a new secret. Otherwise only the `owner` of the node can read it.
-    pub(super) fn write(
-        place: &'a Path,
-        file: &NewFile,
-        owner: Option<Owner>,
-    ) -> std::result::Result<Self, Failure> {
+    pub(super) fn write(place: &'a Path, file: &NewFile, owner: Option<Owner>) -> Result<Self> {
         create_private(place.parent().unwrap_or(place), owner)?;
         let temporary = beside(place, "new-");
         let staged = Self { temporary, place };
@@ -42,10 +36,7 @@ impl<'a> Staged<'a> {
             }
             _ => Owner::give(owner, &staged.temporary),
         };
-        write_private(&staged.temporary, &file.bytes, grant).map_err(|fault| {
-            let why = fault.sentence;
-            format!("{why} If this user may not write there, run this as root")
-        })?;
+        write_private(&staged.temporary, &file.bytes, grant)?;
         Ok(staged)
     }
 
@@ -56,7 +47,7 @@ impl<'a> Staged<'a> {
         if let Some(copy) = &kept {
             let grant = || fs::ownership(place).map_or(Ok(()), |old| copy_access(&old, copy));
             write_private(copy, &fs::read(place).context("read", place)?, grant)?;
-            atomic::sync_parent(copy)?;
+            atomic::sync_path(copy.parent().unwrap_or(copy))?;
         }
         fs::rename(&self.temporary, place).context("replace", place)?;
         Ok(kept)

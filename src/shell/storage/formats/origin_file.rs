@@ -30,7 +30,7 @@ impl Run {
     /// Reads the file in the partition's directory `dir`; `None` if it does not exist.
     ///
     /// # Errors
-    /// `Damaged` unless the file is exactly what [`Self::write`] writes.
+    /// `Damaged` unless the file is exactly what `Self::write` writes.
     pub fn read(dir: &Path) -> Result<Option<Self>> {
         let path = dir.join(ORIGIN_FILE);
         let Some(bytes) = atomic::read_small(&path, BYTES_MAX)? else {

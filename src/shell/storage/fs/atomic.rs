@@ -57,7 +57,10 @@ pub(crate) fn sync_path(dir: &Path) -> Result<()> {
     let mut device = None;
     for dir in dir.ancestors() {
         let dir = if dir == "" { Path::new(".") } else { dir };
-        let own = paths::metadata(dir).context("read", dir)?.device;
+        let own = match paths::metadata(dir) {
+            Err(error) if error.kind() == PermissionDenied => continue,
+            found => found.context("read", dir)?.device,
+        };
         if *device.get_or_insert(own) != own {
             break;
         }

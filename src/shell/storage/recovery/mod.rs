@@ -1,12 +1,12 @@
 //! Recovery of the partition's directory.
 //!
-//! [`examine`] reads everything and changes nothing. It returns a [`Plan`] with all findings. A
-//! start refuses the directory if a finding says so ([`Plan::accept`]), else it carries the plan
-//! out ([`Plan::apply`]): it deletes leftovers, cuts a torn tail, or restarts the log at a
+//! `examine` reads everything and changes nothing. It returns a `Plan` with all findings. A
+//! start refuses the directory if a finding says so (`Plan::accept`), else it carries the plan
+//! out (`Plan::apply`): it deletes leftovers, cuts a torn tail, or restarts the log at a
 //! snapshot. Damage that other voters can replace is set aside first (`repair`). `fsck` prints
 //! the findings.
 //!
-//! Rules beside those in [`log`] and [`snapshots`]:
+//! Rules beside those in `log` and `snapshots`:
 //! - Records that are known to have been durable must be there: below the commit offset in
 //!   `kraftd-commit`, the end of a snapshot, and the offset that a clean stop or a start marked.
 //! - A damaged log does not decide who the voters are (`peers`).

@@ -49,7 +49,7 @@ pub fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()> {
     Err(StorageFault::new(FaultKind::Identity, &path, sentence))
 }
 
-/// [`misplaced::check`] for the directories of a node in which it would begin empty.
+/// `misplaced::check` for the directories of a node in which it would begin empty.
 ///
 /// # Errors
 /// The first directory whose data may be one level off.
