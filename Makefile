@@ -42,23 +42,22 @@ check: cargo ## type-check all targets
 	cargo check --test compat
 
 # The crate with the module that T begins with, as src/core/raft for T=raft::log.
-MODULE = $(firstword $(subst ::, ,$(T)))
-PART ?= $(if $(T),$(foreach part,core diagnosis shell,$(if $(wildcard src/$(part)/$(MODULE)),$(part))))
+MODULE = $(filter-out tests,$(firstword $(subst ::, ,$(T))))
+CRATE ?= $(if $(MODULE),$(foreach name,core diagnosis shell,$(if $(wildcard src/$(name)/$(MODULE)),$(name))))
 
 .PHONY: unit
-unit: cargo ## only the unit tests: the fastest result after an edit (T=raft:: or PART=core|diagnosis|shell builds only that crate)
-	cargo test $(addprefix --package kraftd-,$(PART)) --lib -- $(T)
+unit: cargo ## only the unit tests: the fastest result after an edit (T=raft:: or CRATE=core|diagnosis|shell builds only that crate)
+	cargo test $(addprefix --package kraftd-,$(CRATE)) --lib -- $(T)
 
 .PHONY: quick
 quick: cargo ## unit tests, protocol-tests, a part of the model twins and 30 seeds of the simulation: no Java, no network (T=filter)
-	cargo test --lib --test protocol --test twins --example release-diff -- --test-threads=4 $(T)
-	$(if $(T)$(ALL_SEEDS_FOLLOW),,cargo test --test sim)
+	cargo test --lib --test protocol --example release-diff $(if $(WITHOUT_MODELS),,--test twins --test sim) -- --test-threads=4 $(T)
 
 .PHONY: test
 test test-all: export RUSTC_WORKSPACE_WRAPPER := $(LINTING)
 test: cargo java python $(LINTING) $(TASKS) ## lint, quick, compat, sim-short and suite-quick: what CI runs (T=filter)
 	@$(MAKE) --no-print-directory -j2 building $(if $(T),compat-jars,suite-jars)
-	@$(MAKE) --no-print-directory -j2 running $(if $(T),,sim-short)
+	@$(MAKE) --no-print-directory -j2 running $(if $(T),,models)
 
 # Each is a target, with its variables after colons. long-compat includes the tests of observer.
 ALL := test rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
@@ -99,7 +98,6 @@ lint: lint-rest ## format and clippy
 compat: cargo space compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
 	cargo test --no-fail-fast --test compat $(if $(COMPAT)$(T),--test compat-long) -- --test-threads=$(COMPAT_THREADS) $(T)
 
-# `make test` runs it in the time that the other tests leave while they wait.
 .PHONY: sim-short
 sim-short: cargo ## the simulation: 44 seeds, and each script once
 	nice -n 19 cargo test --test sim -- --short
@@ -326,7 +324,12 @@ release-diff: cargo java ## the schemas, keys and levels in which a Kafka releas
 building: $(TASKS)
 	@$(TASKS) stages lint-rest test-programs
 running: $(TASKS)
-	@$(TASKS) stages quick:ALL_SEEDS_FOLLOW=1 compat $(if $(T),,suite-quick)
+	@$(TASKS) stages quick$(if $(T),,:WITHOUT_MODELS=1) compat $(if $(T),,suite-quick)
+
+# These only compute, so they get the time that the other tests leave while they wait.
+.PHONY: models
+models: sim-short
+	nice -n 19 cargo test --test twins
 
 .PHONY: compat-jars
 compat-jars: java
