@@ -89,8 +89,7 @@ pub use messages::{
     VoteRequest, VoteResponse, VoterNode, VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
-pub use recovery::loss::ProvenLoss;
-pub use recovery::loss::{Loss, Mark, RecoveryOptions};
+pub use recovery::loss::{Loss, Mark, ProvenLoss, RecoveryOptions};
 pub use recovery::survey::Survey;
 pub use role_name::RoleName;
 

@@ -10,10 +10,9 @@ mod paths;
 pub(crate) use self::file::{File, Name};
 pub use self::mounted::{FileSystem, Handle, Kind, Metadata, Mode, Mounted, Site, Space, mount};
 pub(crate) use self::mounted::{is_mounted, mounted_id};
-pub use self::paths::create_dir_all;
-pub use self::paths::is_file;
 pub(crate) use self::paths::{
     check_writable, copy, create_dir, create_private_dir, exchange, exists, hard_link, is_dir,
     metadata, modified, ownership, persist, read, read_dir, read_link, remove_dir_all, remove_file,
     rename, set_mode, write,
 };
+pub use self::paths::{create_dir_all, is_file};

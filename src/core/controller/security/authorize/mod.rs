@@ -16,10 +16,7 @@ use crate::types::{ApiError, ErrorCode, OneLine, Principal};
 use cidr::Block;
 
 pub use crate::controller::settings::AuthorizerRules;
-pub use names::operation_name;
-pub use names::pattern_name;
-pub use names::permission_name;
-pub use names::resource_name;
+pub use names::{operation_name, pattern_name, permission_name, resource_name};
 
 /// The target of the audit log.
 const AUDIT: &str = "kafka.authorizer.logger";
