@@ -29,13 +29,13 @@ impl Source {
         }
     }
 
-    /// The top-level module in the file's crate, such as `raft` for `src/core/raft/log/mod.rs`. The
-    /// diagnosis counts as one module.
+    /// The module in the file's part, such as `raft` for `src/core/raft/log/mod.rs`. The diagnosis,
+    /// `runtime` and `cli` each count as one module.
     pub(crate) fn module(&self) -> Option<&str> {
-        let roots = ["src/core/", "src/shell/", "src/"];
+        let roots = ["src/core/", "src/shell/", "src/observer/", "src/"];
         let below = roots.iter().find_map(|root| self.path.strip_prefix(root))?;
         let module = below.split('/').next()?.trim_end_matches(".rs");
-        (!["lib", "main", "tests"].contains(&module)).then_some(module)
+        (!["lib", "main", "mod", "tests"].contains(&module)).then_some(module)
     }
 
     /// The number of the line with this position of the bare text.

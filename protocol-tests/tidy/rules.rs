@@ -28,9 +28,11 @@ server: auth config net wire
 diagnosis:
 
 version:
-observer: version
-runtime: observer version
-cli: observer runtime version
+metadata:
+clients:
+http: metadata version
+runtime: clients http metadata version
+cli: clients http metadata runtime version
 ";
 
 const PURE: [&str; 2] = ["src/core/", "src/diagnosis/"];
@@ -127,6 +129,7 @@ pub(crate) fn imports(source: &Source) -> Vec<Finding> {
     };
     let mut found = Vec::new();
     for (line, path) in crate_paths(source) {
+        let path = path.trim_start_matches("observer::");
         let target = path.split("::").next().unwrap_or_default();
         let is_module = modules.iter().any(|(name, _)| *name == target);
         let is_allowed = allowed.split(' ').any(|name| name == target);

@@ -11,7 +11,8 @@ imports src/core/raft/a.rs | use crate::image::Image; | 1: `raft` must not impor
 imports src/core/types/ids.rs | \nfn f(x: crate::raft::Epoch) {} | 2: `types` must not
 imports src/core/image/mod.rs | use crate::{\n types::A,\n node::{B},\n}; | 1: `image` must not
 imports src/shell/wire/a.rs | use crate::net::Stream; | 1: `wire` must not import `net`
-imports src/observer/http/a.rs | use crate::cli::A; | 1: `observer` must not import `cli`
+imports src/observer/http/a.rs | use crate::cli::A; | 1: `http` must not import `cli`
+imports src/observer/metadata/a.rs | use crate::observer::http::A; | 1: `metadata` must not
 imports src/core/raft/mod.rs | use kafka_protocol::messages; | 1: only `controller`,
 imports src/attic/mod.rs | | 1: `attic` is unknown
 imports src/core/controller/mod.rs | use crate::image::Image; |
