@@ -16,7 +16,7 @@ use kraftd_core::types::ids::base64url;
 use kraftd_core::types::{NodeId, Offset, ReplicaKey, Uuid};
 use kraftd_shell::config::moved::AUTHORIZER;
 use kraftd_shell::config::{self, Config, own_host};
-use kraftd_shell::storage::directory::{Opened, PARTITION_DIR, random_id};
+use kraftd_shell::storage::directory::{Opened, random_id};
 
 use super::clock::Clock;
 
@@ -288,7 +288,7 @@ fn registration(endpoints: &[config::Endpoint], settings: &Settings) -> Registra
 fn lacks_static_voters(config: &Config, opened: &Opened, raft: &Raft) -> bool {
     // Up to 4.3, `format` leaves the same files for a node that joins a dynamic quorum.
     let is_kind_known =
-        opened.recovered.log_end > Offset::ZERO || opened.bootstrap.source.contains(PARTITION_DIR);
+        opened.recovered.log_end > Offset::ZERO || opened.bootstrap.is_from_snapshot;
     let is_controller = !config.advertised_listeners.is_empty();
     is_kind_known && is_controller && raft.kraft_version() == 0 && raft.voters().is_empty()
 }

@@ -78,7 +78,7 @@ fn is_restored(text: &str, written: Timestamp, now: Timestamp) -> Result<bool, S
 /// The refusal, with the value that accepts the damage if `--accept-lost-log` would.
 pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> Result<(), String> {
     let sentence = fault.sentence;
-    if !sentence.contains("start with --accept-lost-log") {
+    if !fault.offers_loss {
         return Err(sentence);
     }
     // A refused start changes no segment, and a repair or a new record changes one.

@@ -37,9 +37,9 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
     }
     if let Some(section) = scope.jaas_section() {
         let entries = section.entries.as_ref().map_err(|rule| {
-            let fix = match rule.starts_with("cannot be read") {
-                true => format!("correct -D{PROPERTY}"),
-                false => format!("write each section as: NAME {{ {form} }};"),
+            let fix = match section.is_readable {
+                true => format!("write each section as: NAME {{ {form} }};"),
+                false => format!("correct -D{PROPERTY}"),
             };
             hidden(scope, Severity::Error, rule, &fix)
         })?;
@@ -186,5 +186,20 @@ mod tests {
             let error = found(text, PLAIN, false).unwrap_err();
             assert!(error.contains(words) && !error.contains("Tea"), "{error}");
         }
+    }
+
+    #[test]
+    fn missing_file_has_another_fix_than_an_invalid_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("jaas.conf");
+        let fix = || {
+            let options = Options::of(&format!("-D{PROPERTY}={}", path.display()));
+            let section = File::read(&options).unwrap().section("CONTROLLER");
+            let scope = Scope::of(BTreeMap::new()).with_jaas(Some(section));
+            find(&scope, "M", PLAIN).unwrap_err().fix
+        };
+        assert_eq!(fix(), format!("correct -D{PROPERTY}"));
+        std::fs::write(&path, "KafkaServer").unwrap();
+        assert!(fix().starts_with("write each section"));
     }
 }

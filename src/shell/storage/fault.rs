@@ -34,6 +34,8 @@ pub struct StorageFault {
     pub sentence: String,
     /// What to do, as at the end of `sentence`, if it can be shown separately.
     pub help: Option<String>,
+    /// The remedies in `sentence` include `--accept-lost-log`.
+    pub offers_loss: bool,
 }
 
 impl StorageFault {
@@ -43,6 +45,7 @@ impl StorageFault {
             path: path.to_path_buf(),
             sentence: sentence.into(),
             help: None,
+            offers_loss: false,
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::types::{ApiError, Instant, NodeId, OneLine, Uuid};
+use crate::types::{ApiError, ErrorCode, Instant, NodeId, OneLine, Uuid};
 
 /// A broker repeats its request several times a second; repetitions are logged once in this time.
 const INTERVAL_MS: u64 = 60_000;
@@ -41,9 +41,9 @@ impl RejectionLog {
         let key = (broker, incarnation, error.code.code());
         let reason = error.message.as_deref().unwrap_or_default().chars();
         let reason: String = reason.take(REASON_CHARS_MAX).collect();
-        let remedy = match reason.contains("does not support finalized version") {
-            true => REMEDY,
-            false => "",
+        let remedy = match error.code {
+            ErrorCode::UnsupportedVersion => REMEDY,
+            _ => "",
         };
         let reason = OneLine(&reason);
         let line = format!("Rejected the registration of broker {broker}: {reason}{remedy}");
@@ -54,7 +54,6 @@ impl RejectionLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::ErrorCode;
 
     #[test]
     fn lines_are_limited_in_number_and_length() {
@@ -73,8 +72,7 @@ mod tests {
 
     #[test]
     fn line_about_an_older_broker_names_the_remedy() {
-        let message = "Unable to register because the broker does not support finalized version 33";
-        let error = ApiError::new(ErrorCode::UnsupportedVersion, message);
+        let error = ApiError::new(ErrorCode::UnsupportedVersion, "in any words");
         let line = RejectionLog::default().line(NodeId(1), Uuid::nil(), &error, Instant::default());
         assert!(line.unwrap().contains("KRAFTD_FORMAT_OPTIONS"));
     }

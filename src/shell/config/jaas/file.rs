@@ -24,6 +24,7 @@ type Sections = BTreeMap<String, Vec<Entry>>;
 pub struct File {
     path: String,
     sections: Result<Sections, String>,
+    is_readable: bool,
     /// Whether this process uses the section of clients instead of those of servers.
     pub is_for_client: bool,
 }
@@ -35,6 +36,8 @@ pub struct Section {
     pub name: String,
     /// The entries, or why there are none. The reason contains no password.
     pub entries: Result<Vec<Entry>, String>,
+    /// Whether the text of the file could be read, even if it is invalid.
+    pub is_readable: bool,
 }
 
 impl File {
@@ -49,6 +52,7 @@ impl File {
         });
         let text = text.map_err(|why| format!("cannot be read: {why}"));
         Some(Self {
+            is_readable: text.is_ok(),
             sections: text.and_then(|text| parse_file(&text, options)),
             path: path.unwrap_or_else(|_| name.to_owned()),
             is_for_client: false,
@@ -78,7 +82,11 @@ impl File {
             Err(_) => format!("the JAAS file {}", quote(&self.path)),
         };
         let entries = found.map(|(_, entries)| entries.clone());
-        Section { name, entries }
+        Section {
+            name,
+            entries,
+            is_readable: self.is_readable,
+        }
     }
 }
 

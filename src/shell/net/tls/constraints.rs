@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use kraftd_core::types::quote;
 
 use super::host;
-use super::words::Rejection;
+use super::words::{Cause, Rejection};
 use super::x509::{Certificate, GeneralName, is_host_name};
 
 /// Limits the work for one certificate: the number of its names times that of the constraints.
@@ -51,6 +51,7 @@ pub(super) fn check(
             let name = quote(&name.to_string());
             let authority = quote(&authority.subject.to_string());
             let rejection = Rejection {
+                cause: Cause::Other,
                 is_stricter: is_ignored_by_java || name.contains(['*', '_']),
                 why: format!(
                     "has the name {name}, which the CA \"{authority}\" must not sign (name \

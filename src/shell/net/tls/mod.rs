@@ -41,7 +41,7 @@ pub use self_test::SelfTest;
 use settings::Usage;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
-use words::Role;
+use words::{Cause, Refusal, Role};
 
 use super::aside;
 use super::stream::{Stream, is_alert};
@@ -210,8 +210,9 @@ impl Tls {
             Ok(stream) => Ok(Stream::Connected(Box::new(stream), withheld)),
             Err(error) => {
                 let text = withheld.filter(|_| is_alert(&error));
-                let text = text.unwrap_or_else(|| words::handshake(&error, Role::Server));
-                Err(io::Error::new(error.kind(), text))
+                let sentence = text.unwrap_or_else(|| words::handshake(&error, Role::Server));
+                let cause = words::cause(&error);
+                Err(io::Error::new(error.kind(), Refusal { sentence, cause }))
             }
         }
     }
@@ -219,6 +220,11 @@ impl Tls {
     /// Whether TLS itself has ended a connection, not the network.
     pub(crate) fn is_refusal(error: &io::Error) -> bool {
         error.kind() == io::ErrorKind::InvalidData
+    }
+
+    /// Whether a handshake has failed because the peer's certificate, or a CA of it, has expired.
+    pub(crate) fn is_expired(error: &io::Error) -> bool {
+        words::cause(error) == Cause::Expired
     }
 
     /// Why a connection to a server failed later: with TLS 1.3, a server refuses the certificate of

@@ -57,10 +57,7 @@ pub(super) fn check_strictly<'a>(
             }
             other => format!("breaks a rule for public certificates ({other:?})"),
         };
-        Rejection {
-            why: format!("{why}, and kraftd.ssl.strict.certificates is true"),
-            is_stricter: true,
-        }
+        Rejection::stricter(format!("{why}, and kraftd.ssl.strict.certificates is true"))
     })
 }
 

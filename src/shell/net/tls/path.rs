@@ -1,10 +1,9 @@
 //! Java's rules for a path of certificates whose signatures are valid. A path begins with the
 //! peer's certificate and ends below the trusted one, the anchor.
 
-use kraftd_core::types::certificate::EXPIRED;
 use rustls::pki_types::UnixTime;
 
-use super::words::{self, Rejection, Role};
+use super::words::{self, Cause, Rejection, Role};
 use super::x509::Certificate;
 use super::{constraints, policies};
 
@@ -99,7 +98,10 @@ pub(super) fn check_purpose(certificate: &Certificate<'_>, role: Role) -> Result
 
 fn check_dates(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Rejection> {
     match (certificate.starts, certificate.ends) {
-        (_, end) if now > end => Err(format!("{EXPIRED} {}", words::date(end)).into()),
+        (_, end) if now > end => {
+            let why = format!("expired on {}", words::date(end));
+            Err(Rejection::of(Cause::Expired, why))
+        }
         (start, _) if now < start => {
             Err(format!("is not valid before {}", words::date(start)).into())
         }

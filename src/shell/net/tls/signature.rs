@@ -3,11 +3,11 @@
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{AlgorithmIdentifier, alg_id};
 
-use super::words::Rejection;
+use super::words::{Cause, Rejection};
 use super::x509::{Algorithm, Certificate, KeyType, Pss, PublicKey};
 use crate::auth::pkcs::der::Value;
 
-pub(super) const WRONG: &str = "is not signed by the CA of that name: the signature does not fit";
+const WRONG: &str = "is not signed by the CA of that name: the signature does not fit";
 
 /// Names for messages.
 const NAMES: [(&str, &str); 16] = [
@@ -59,7 +59,7 @@ fn verify(
     });
     match is_valid && is_allowed(key, certificate.algorithm.pss.as_ref()) {
         true => Ok(()),
-        false => Err(WRONG.to_owned().into()),
+        false => Err(Rejection::of(Cause::WrongSignature, WRONG.to_owned())),
     }
 }
 

@@ -8,7 +8,7 @@ use rustls::DistinguishedName;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use super::words::{Rejection, Role};
+use super::words::{Cause, Rejection, Role};
 use super::x509::{Certificate, KeyType, Name};
 use super::{outdated, path, signature};
 
@@ -91,11 +91,8 @@ impl Trust {
         now: UnixTime,
         role: Role,
         host: Option<&str>,
-    ) -> Result<(), String> {
-        if let Some(why) = self
-            .judge(own, others, now, role, host)
-            .map_err(|it| it.why)?
-        {
+    ) -> Result<(), Rejection> {
+        if let Some(why) = self.judge(own, others, now, role, host)? {
             self.warnings.warn_once(&Certificate::parse(own)?, &why);
         }
         Ok(())
@@ -244,7 +241,7 @@ impl<'a> Search<'a> {
             };
             // A wrong signature says least: it may be the turn of another CA with the same name.
             let old = self.rejection.as_ref();
-            if new.is_stricter || old.is_none_or(|it| it.why.ends_with(signature::WRONG)) {
+            if new.is_stricter || old.is_none_or(|old| old.cause == Cause::WrongSignature) {
                 self.rejection = Some(new);
             }
         }

@@ -39,9 +39,11 @@ impl Trust {
         role: Role,
         host: Option<&str>,
     ) -> Result<(), Error> {
-        self.check(own, others, now, role, host).map_err(|reason| {
+        let verdict = self.check(own, others, now, role, host);
+        verdict.map_err(|rejection| {
             let (peer, subject) = (words::peer(role), subject(own));
-            words::refusal(format!("the {peer}'s certificate ({subject}) {reason}"))
+            let sentence = format!("the {peer}'s certificate ({subject}) {}", rejection.why);
+            words::refusal_for(rejection.cause, sentence)
         })
     }
 

@@ -15,23 +15,39 @@ pub(super) struct Rejection {
     pub(super) why: String,
     /// Java may accept it, so a cluster can work with it until kraftd joins.
     pub(super) is_stricter: bool,
+    pub(super) cause: Cause,
+}
+
+/// The causes of a rejection on which a decision depends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The certificate has expired, or a CA of its path has.
+    Expired,
+    WrongSignature,
+    Other,
 }
 
 impl From<String> for Rejection {
     fn from(why: String) -> Self {
-        Self {
-            why,
-            is_stricter: false,
-        }
+        Self::of(Cause::Other, why)
     }
 }
 
 impl Rejection {
+    pub(super) const fn of(cause: Cause, why: String) -> Self {
+        Self {
+            why,
+            is_stricter: false,
+            cause,
+        }
+    }
+
     /// For what Java may accept.
     pub(super) const fn stricter(why: String) -> Self {
         Self {
             why,
             is_stricter: true,
+            cause: Cause::Other,
         }
     }
 
@@ -59,13 +75,16 @@ pub(super) fn date(time: UnixTime) -> String {
     )
 }
 
-/// A rejection by a verifier, passed through rustls as an error.
+/// Why a handshake fails, as an error: from a verifier through rustls, and then to the caller.
 #[derive(Debug)]
-struct Refusal(String);
+pub(super) struct Refusal {
+    pub(super) sentence: String,
+    pub(super) cause: Cause,
+}
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.sentence)
     }
 }
 
@@ -73,7 +92,26 @@ impl std::error::Error for Refusal {}
 
 /// The error for a certificate, with the alert that Java sends (46).
 pub(super) fn refusal(sentence: String) -> Error {
-    CertificateError::Other(OtherError(std::sync::Arc::new(Refusal(sentence)))).into()
+    refusal_for(Cause::Other, sentence)
+}
+
+pub(super) fn refusal_for(cause: Cause, sentence: String) -> Error {
+    let refusal = std::sync::Arc::new(Refusal { sentence, cause });
+    CertificateError::Other(OtherError(refusal)).into()
+}
+
+/// The cause of the [`Refusal`] in an error, whether or not rustls has wrapped it.
+pub(super) fn cause(error: &io::Error) -> Cause {
+    let Some(inner) = error.get_ref() else {
+        return Cause::Other;
+    };
+    let refusal = match inner.downcast_ref::<Error>() {
+        Some(Error::InvalidCertificate(CertificateError::Other(OtherError(wrapped)))) => {
+            wrapped.downcast_ref::<Refusal>()
+        }
+        _ => inner.downcast_ref::<Refusal>(),
+    };
+    refusal.map_or(Cause::Other, |refusal| refusal.cause)
 }
 
 pub(super) const fn peer(role: Role) -> &'static str {

@@ -16,6 +16,8 @@ pub struct PeerError {
     pub text: String,
     /// One side has refused the certificate or the login of the other.
     pub is_rejection: bool,
+    /// The TLS handshake has failed because the peer's certificate, or a CA of it, has expired.
+    pub is_expired: bool,
     pub step: CallStep,
 }
 
@@ -25,6 +27,7 @@ impl PeerError {
             fault,
             text,
             is_rejection: false,
+            is_expired: false,
             step: CallStep::Request,
         }
     }
@@ -40,6 +43,7 @@ impl PeerError {
             step: self.step,
             error: self.text,
             address: address.to_string(),
+            is_expired: self.is_expired,
         })
     }
 }
@@ -56,6 +60,7 @@ impl From<io::Error> for PeerError {
             fault: fault_of(&error),
             text: text_of(&error),
             is_rejection: Tls::is_refusal(&error),
+            is_expired: Tls::is_expired(&error),
             step: CallStep::Request,
         }
     }
@@ -82,6 +87,7 @@ pub(super) fn rejected(text: String) -> PeerError {
 pub(super) fn of_handshake(error: &io::Error, text: String) -> PeerError {
     PeerError {
         is_rejection: Tls::is_refusal(error),
+        is_expired: Tls::is_expired(error),
         ..silent(text)
     }
 }

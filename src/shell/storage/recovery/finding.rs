@@ -52,6 +52,8 @@ pub struct Finding {
     pub refusal: Option<FaultKind>,
     /// The leader can replace what is damaged, so only a node without other voters refuses it.
     pub is_repairable: bool,
+    /// The remedies in `advice` include `--accept-lost-log`.
+    pub offers_loss: bool,
 }
 
 impl Finding {
@@ -71,6 +73,7 @@ impl Finding {
             advice: String::new(),
             refusal: None,
             is_repairable: false,
+            offers_loss: false,
         }
     }
 
@@ -83,9 +86,12 @@ impl Finding {
         Self::new(Severity::Rot, check, path, what).repairable()
     }
 
-    pub(crate) fn repairable(mut self) -> Self {
-        self.is_repairable = true;
-        self.advise(FETCH_AGAIN).refuse(FaultKind::Damaged)
+    pub(crate) fn repairable(self) -> Self {
+        Self {
+            is_repairable: true,
+            offers_loss: true,
+            ..self.advise(FETCH_AGAIN).refuse(FaultKind::Damaged)
+        }
     }
 
     /// An invalid file that a start refuses.
@@ -104,6 +110,7 @@ impl Finding {
 
     pub fn advise(mut self, advice: impl Into<String>) -> Self {
         self.advice = advice.into();
+        self.offers_loss = false;
         self
     }
 

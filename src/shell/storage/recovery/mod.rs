@@ -266,7 +266,10 @@ impl Plan {
     pub(crate) fn accept(self) -> Result<Self> {
         let refusals = (self.findings.iter()).filter_map(|it| Some((it, it.refusal?)));
         if let Some((finding, kind)) = refusals.min_by_key(|(it, _)| it.is_repairable) {
-            return Err(StorageFault::new(kind, &finding.path, finding.sentence()));
+            return Err(StorageFault {
+                offers_loss: finding.offers_loss,
+                ..StorageFault::new(kind, &finding.path, finding.sentence())
+            });
         }
         for finding in &self.findings {
             if finding.severity > Severity::Torn {

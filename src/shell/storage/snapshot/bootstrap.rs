@@ -32,8 +32,8 @@ pub struct Bootstrap {
     pub records: Vec<VersionedRecord>,
     /// `kraft.version` and voters of 0-0.
     pub control: Vec<ControlRecord>,
-    /// The file of the metadata records, for messages.
-    pub source: String,
+    /// The metadata records come from 0-0, not from the file of older releases.
+    pub is_from_snapshot: bool,
 }
 
 impl Bootstrap {
@@ -70,7 +70,7 @@ pub fn load(metadata_log_dir: &Path) -> Result<Bootstrap> {
         bootstrap.control = control;
         if !records.is_empty() {
             bootstrap.records = records;
-            bootstrap.source = path.display().to_string();
+            bootstrap.is_from_snapshot = !path.ends_with(BOOTSTRAP_FILE);
         }
     }
     Ok(bootstrap)

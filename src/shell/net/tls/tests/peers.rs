@@ -198,3 +198,21 @@ async fn client_with_a_certificate_of_another_ca_names_the_issuer() {
         assert!(error.ends_with(expected), "{version}: {error}");
     }
 }
+
+#[tokio::test]
+async fn only_an_expired_certificate_marks_the_error_as_expired() {
+    let client = load(&pem("client.pem", "ca.pem", &[]));
+    for (keys, is_expired) in [
+        ("expired.pem", true),
+        ("ca-leaf-expired.pem", true),
+        ("future.pem", false),
+        ("forged.pem", false),
+    ] {
+        let server = load(&pem(keys, "ca.pem", &[]));
+        let (accepted, connected) = sockets().await;
+        let handshake = client.handshake(connected, "localhost");
+        let (_, result) = tokio::join!(server.accept(accepted), handshake);
+        let error = crate::server::peer::PeerError::from(result.map(drop).unwrap_err());
+        assert_eq!(error.is_expired, is_expired, "{keys}: {error}");
+    }
+}

@@ -145,6 +145,7 @@ fn judge(row: &[String; 7], role: Role) -> Result<(), String> {
     loaded
         .trust
         .check(&chain[0], &chain[1..], UnixTime::now(), role, None)
+        .map_err(|rejection| rejection.why)
 }
 
 fn reason<'a>(list: &[(&str, &'a str)], name: &str) -> Option<&'a str> {
@@ -256,7 +257,8 @@ fn damaged_chains_are_rejected() {
     let intact = Vec::from_iter(parts(&row.unwrap()[2]).map(|it| STANDARD.decode(it).unwrap()));
     let check = |chain: &[Vec<u8>]| {
         let [own, other] = [0, 1].map(|at| CertificateDer::from(chain[at].as_slice()));
-        trust.check(&own, &[other], UnixTime::now(), Role::Server, None)
+        let verdict = trust.check(&own, &[other], UnixTime::now(), Role::Server, None);
+        verdict.map_err(|rejection| rejection.why)
     };
     assert_eq!(check(&intact), Ok(()));
     for (which, certificate) in intact.iter().enumerate() {

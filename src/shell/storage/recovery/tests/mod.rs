@@ -84,6 +84,8 @@ fn refused(options: &OpenOptions, kind: FaultKind, words: &[&str]) {
         assert!(fault.sentence.contains(word), "{word:?} is not in: {fault}");
     }
     assert!(!fault.sentence.contains('\n'), "{fault}");
+    let names_option = fault.sentence.contains("start with --accept-lost-log");
+    assert_eq!(fault.offers_loss, names_option, "{fault}");
     assert_eq!(contents(&options.dir), before, "something was written");
 }
 
