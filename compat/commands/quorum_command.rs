@@ -96,7 +96,8 @@ fn watch_names_missing_voters_after_its_bootstrap_node_stopped() {
         missing.all(|it| it["lastContactMs"].as_i64() > Some(1_000))
     });
     assert_eq!(report["controllers"][1]["address"], address(&cluster, 2));
-    assert_eq!(report["controllers"][1]["error"], "no response in time");
+    let error = report["controllers"][1]["error"].to_string();
+    assert!(error.contains("in time"), "{error}");
 }
 
 /// Runs the commands of the first finding with Kafka's tools.

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::buffers::{reserve, take_frame};
 use super::dial::{self, Ready};
-use super::errors::{PeerError, silent};
+use super::errors::{PeerError, silent, unserved};
 use super::login;
 use super::protocol::{self, Protocol};
 use super::resolver::{self, Resolver};
@@ -126,7 +126,8 @@ impl Connection {
 
     pub(super) async fn agree_on_versions(&mut self, deadline: Instant) -> Result<(), PeerError> {
         while !self.protocol.is_open() {
-            let frame = in_time(deadline, self.exchange()).await?;
+            let exchanged = timeout_at(deadline, self.exchange()).await;
+            let frame = exchanged.map_err(|_| unserved())??;
             self.protocol.receive(frame)?;
         }
         Ok(())

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::buffers::{reserve, take_frame, write};
 use super::dial::{self, Ready};
-use super::errors::{PeerError, fault_of, text_of};
+use super::errors::{PeerError, fault_of, text_of, unserved};
 use super::login::log_in;
 use super::protocol::{self, Protocol, Received};
 use super::shared::{Shared, lock};
@@ -482,6 +482,9 @@ impl Connection<'_> {
                     }
                 }
                 () = sleep_until(until) => {
+                    if !protocol.is_open() {
+                        return End::Failed(unserved());
+                    }
                     if protocol.waiting() > 0 {
                         return failed(CallFault::Silent, "no response in time");
                     }

@@ -96,7 +96,7 @@ pub(super) async fn open(
         Some(tls) => {
             let failed = |error| of_handshake(&error, error.to_string());
             let connected = async { tls.handshake(stream, host).await.map_err(failed) };
-            let result = steps.run("TLS handshake", connected).await;
+            let result = steps.run_first(connected).await;
             result.map_err(|error| error.at(CallStep::Tls))?
         }
         None => Stream::Plain(stream),

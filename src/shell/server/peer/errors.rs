@@ -18,6 +18,8 @@ pub struct PeerError {
     pub is_rejection: bool,
     /// The TLS handshake has failed because the peer's certificate, or a CA of it, has expired.
     pub is_expired: bool,
+    /// The port has accepted the connection, but has not responded to one of its first messages.
+    pub(super) is_unserved: bool,
     pub step: CallStep,
 }
 
@@ -28,6 +30,7 @@ impl PeerError {
             text,
             is_rejection: false,
             is_expired: false,
+            is_unserved: false,
             step: CallStep::Request,
         }
     }
@@ -61,6 +64,7 @@ impl From<io::Error> for PeerError {
             text: text_of(&error),
             is_rejection: Tls::is_refusal(&error),
             is_expired: Tls::is_expired(&error),
+            is_unserved: false,
             step: CallStep::Request,
         }
     }
@@ -74,6 +78,16 @@ impl From<Garbage> for PeerError {
 
 pub(super) const fn silent(text: String) -> PeerError {
     PeerError::new(CallFault::Silent, text)
+}
+
+/// The kernel accepts connections also for a process that does not take them from its queue.
+pub(super) fn unserved() -> PeerError {
+    let text = "the port accepts connections, but does not respond in time (the process is at its \
+                max.connections, is overloaded, or hangs)";
+    PeerError {
+        is_unserved: true,
+        ..silent(text.to_owned())
+    }
 }
 
 pub(super) fn rejected(text: String) -> PeerError {

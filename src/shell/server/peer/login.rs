@@ -42,7 +42,7 @@ pub(super) async fn log_in(
         stream,
         correlation: 0,
     };
-    let (code, offered) = steps.run(RESPONSE, calls.handshake(mechanism)).await?;
+    let (code, offered) = steps.run_first(calls.handshake(mechanism)).await?;
     match code {
         ErrorCode::None => {}
         ErrorCode::UnsupportedSaslMechanism => {

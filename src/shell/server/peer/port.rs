@@ -58,9 +58,14 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
     work: impl FnOnce(Connection) -> F,
 ) -> Result<T, Unusable> {
     let (limit, outgoing) = (settings.request_timeout, &settings.security.outgoing);
-    let deadline = Instant::now() + limit;
-    let result = match Connection::open(settings, to).await {
-        Ok(connection) if connection.is_controller() => work(connection).await,
+    // The step that hangs has to fail before a caller ends the whole visit at `limit`.
+    let opening = PeerSettings {
+        request_timeout: limit - limit / 10,
+        ..settings.clone()
+    };
+    let deadline = Instant::now() + opening.request_timeout;
+    let result = match Connection::open(&opening, to).await {
+        Ok(connection) if connection.is_controller() => work(connection.with_timeout(limit)).await,
         Ok(broker) => {
             return Err(Unusable {
                 text: name_controllers(broker, limit / 4).await,
@@ -68,6 +73,8 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
                 step: CallStep::Identity,
             });
         }
+        // Silence says nothing against the certificate or the login.
+        Err(error) if error.is_unserved => Err(error.at(CallStep::Request)),
         Err(error) => Err(error),
     };
     let error = match result {
@@ -100,6 +107,10 @@ fn with_remedy(error: PeerError, own: &Outgoing) -> String {
 
 /// Why a request to the broker at `to` has failed with `error`, and what to do.
 pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerError) -> String {
+    // Another connection would only double the wait.
+    if error.is_unserved {
+        return error.text;
+    }
     let (limit, own) = (settings.request_timeout, &settings.security.outgoing);
     let mismatch = async {
         let port = Port::examine(to, own.tls.as_ref(), limit).await?;

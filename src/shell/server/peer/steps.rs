@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::errors::{PeerError, silent};
+use super::errors::{PeerError, silent, unserved};
 
 /// The timeout of each step, and who learns of the progress.
 #[derive(Clone, Copy)]
@@ -18,6 +18,15 @@ impl Steps<'_> {
     pub(super) const fn of(limit: Duration) -> Self {
         let progressed = &|| ();
         Self { limit, progressed }
+    }
+
+    /// For a step with which a protocol begins.
+    pub(super) async fn run_first<T>(
+        self,
+        step: impl Future<Output = Result<T, PeerError>>,
+    ) -> Result<T, PeerError> {
+        let result = timeout(self.limit, step).await.map_err(|_| unserved())?;
+        result.inspect(|_| (self.progressed)())
     }
 
     /// `lacking` names what the step waits for.

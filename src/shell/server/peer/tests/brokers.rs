@@ -186,3 +186,18 @@ async fn broker_that_closes_connections_has_rejected_nothing() {
         assert!(matches!(ends, Err(QueryFailure::Failed(_))), "{ends:?}");
     }
 }
+
+#[tokio::test]
+async fn port_that_only_accepts_connections_points_to_the_limit() {
+    let (server, mut settings) = (Server::new().await, settings());
+    settings.request_timeout = Duration::from_millis(500);
+    let (host, port) = (server.peer().host, server.address.port());
+    let to = HostPort { host, port };
+    let error = Connection::open(&settings, &to).await.err().unwrap();
+    let of_broker = explain_broker(&settings, &to, error).await;
+    let visited = visit(&settings, &to, |_| async { Ok(()) }).await;
+    for text in [of_broker, visited.unwrap_err().text] {
+        assert!(text.starts_with("the port accepts connections"), "{text}");
+        assert!(text.contains("max.connections"), "{text}");
+    }
+}
