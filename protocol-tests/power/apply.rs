@@ -1,7 +1,7 @@
 //! `kraftd apply` replaces a live log. After any cut, the node has one whole log and a file that
 //! fits it, the old ones still exist, and a second run finishes the work.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::replace::Replacement;
@@ -166,6 +166,11 @@ impl Tool for Apply {
         let mut folders = disk.names(Path::new(ROOT));
         folders.retain(|path| disk.content(path).is_none());
         law(folders == [partition()], "a further log is left")?;
+        let is_temporary = |path: &PathBuf| path.to_string_lossy().contains(".kraftd-");
+        law(
+            !disk.names(Path::new(CONFIG_DIR)).iter().any(is_temporary),
+            "a temporary file is left",
+        )?;
         let started = open(&disk.fork())
             .map_err(|fault| fault.sentence)?
             .recovered;

@@ -168,8 +168,12 @@ fn broker_keeps_its_identity_and_gets_the_new_log_and_file() {
     site.write("new").assert(0, "shows no stop of broker 1");
     assert_eq!(mode(site.path("new/node-1/server.properties")), 0o600);
     let (identity, old_mode) = (site.identity(), mode(site.node.path("server.properties")));
-    // An interrupted run has left half a log.
-    fs::create_dir(site.node.path("__cluster_metadata-1")).unwrap();
+    // An interrupted run has left half a log and half a file.
+    let (half, staged) = ("__cluster_metadata-1", "server.properties.kraftd-new");
+    fs::create_dir(site.node.path(half)).unwrap();
+    let origin = fs::read(site.path("new/node-1").join(PARTITION).join("kraftd-origin")).unwrap();
+    fs::write(site.node.path(half).join("kraftd-origin"), &origin[..9]).unwrap();
+    fs::write(site.node.path(staged), "node").unwrap();
     for _ in 0..2 {
         site.apply("new", 1, "").assert(0, "");
         let file = fs::read(&site.node.config).unwrap();
@@ -181,10 +185,12 @@ fn broker_keeps_its_identity_and_gets_the_new_log_and_file() {
     }
     assert_eq!(site.identity(), identity);
     assert_eq!(mode(site.node.path("server.properties")), old_mode);
-    assert!(!site.node.path("__cluster_metadata-1").exists());
+    for left in [half, staged, "__cluster_metadata-0/replaced-2"] {
+        assert!(!site.node.path(left).exists(), "{left}");
+    }
     let log = |dir: PathBuf| Vec::from_iter(content(dir).into_values());
     assert!(
-        log(site.node.path(PARTITION).join("replaced-2")) == log(site.path("old").join(PARTITION))
+        log(site.node.path(PARTITION).join("replaced-1")) == log(site.path("old").join(PARTITION))
     );
     let state = site.kraftd(&format!("diff new/node-11 {}", site.node.root()));
     assert!(state.out.starts_with("no difference"), "{state:?}");

@@ -337,11 +337,14 @@ impl<'a> Node<'a> {
             true => format!("{dir} has the new log already."),
             false => format!("{dir} has the new log."),
         }];
-        lines.extend(
-            kept.logs
-                .iter()
-                .map(|path| format!("The old log is in {}.", path.display())),
-        );
+        let places = list(kept.logs.iter().map(|path| path.display()));
+        lines.extend(match kept.logs.len() {
+            0 => None,
+            1 => Some(format!("The old log is in {places}.")),
+            _ => Some(format!(
+                "The old log and what an interrupted run has left are in {places}."
+            )),
+        });
         lines.extend(replacement.file.map(|_| match kept.file {
             Some(old) => format!("{name} is the new file. The old one is {}.", old.display()),
             None => format!("{name} is the new file."),

@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod files;
+mod mounts;
 pub mod rebuild;
 pub mod replace;
 pub mod staged;

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use rustix::io::Errno;
 
 use super::files::{Owner, copy_log, create_private, free_name};
-use super::staged::{NewFile, Staged};
+use super::mounts::check_replaceable;
+use super::staged::{self, NewFile, Staged};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
@@ -37,6 +38,7 @@ pub struct Replacement<'a> {
 
 /// Where the replaced files are now.
 pub struct Kept {
+    /// If there are several, all but the old log are from an interrupted run.
     pub logs: Vec<PathBuf>,
     pub file: Option<PathBuf>,
 }
@@ -44,6 +46,10 @@ pub struct Kept {
 impl Replacement<'_> {
     /// The log is replaced before the file, because an old file is harmless on the new log.
     pub fn write(&self) -> Result<Kept> {
+        self.check_mounts()?;
+        create_private(self.root, self.owner)?;
+        let _lock = DirLock::acquire(self.root)?;
+        staged::remove_temporaries(self.config);
         let stage = |file| Staged::write(self.config, file, self.owner);
         let staged = self.file.as_ref().map(stage).transpose()?;
         let logs = self.write_directory()?;
@@ -52,10 +58,19 @@ impl Replacement<'_> {
         Ok(Kept { logs, file })
     }
 
+    /// A rename that fails later would leave the node with a part of the changes.
+    fn check_mounts(&self) -> Result<()> {
+        let replaced = [
+            self.file.as_ref().map(|_| self.config.to_path_buf()),
+            self.log.map(|_| self.root.join(PARTITION_DIR)),
+            self.identity.map(|_| self.root.join(META_PROPERTIES_FILE)),
+        ];
+        let mut paths = replaced.iter().flatten();
+        paths.try_for_each(|path| check_replaceable(path))
+    }
+
     fn write_directory(&self) -> Result<Vec<PathBuf>> {
         let (root, live) = (self.root, self.root.join(PARTITION_DIR));
-        create_private(root, self.owner)?;
-        let _lock = DirLock::acquire(root)?;
         if let Some(from) = self.log {
             replace_log(root, from, self.owner)?;
         }
@@ -75,7 +90,7 @@ impl Replacement<'_> {
 }
 
 fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Result<()> {
-    let (live, new) = (root.join(PARTITION_DIR), free_name(root, WAITING));
+    let (live, new) = (root.join(PARTITION_DIR), place_for_copy(root, from, owner)?);
     if let Err(fault) = copy_log(from, &new, owner) {
         // A full disk needs that space back. The fault above is the one to report.
         let _ = fs::remove_dir_all(&new);
@@ -93,17 +108,48 @@ fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Result<()> {
     swapped.context("replace", &live)
 }
 
+/// Empties the copy of `from` that an interrupted run has left, or else finds a free name.
+fn place_for_copy(root: &Path, from: &Path, owner: Option<Owner>) -> Result<PathBuf> {
+    let Some(dir) = waiting(root)?.into_iter().find(|dir| is_copy(dir, from)) else {
+        return Ok(free_name(root, WAITING));
+    };
+    for name in names(&dir)? {
+        atomic::remove(&dir.join(name))?;
+    }
+    Owner::give(owner, &dir).map(|()| dir)
+}
+
+/// Whether `from` has all that `dir` has. A power cut can leave zeros in the place of any bytes.
+fn is_copy(dir: &Path, from: &Path) -> bool {
+    let is_part = |name: &String| {
+        let read = |parent: &Path| fs::read(&parent.join(name));
+        let files = read(from).and_then(|whole| Ok((read(dir)?, whole)));
+        files.is_ok_and(|(part, whole)| {
+            let mut pairs = part.iter().zip(&whole);
+            part.len() <= whole.len() && pairs.all(|(own, right)| own == right || *own == 0)
+        })
+    };
+    // Through a link, the files could be those of `from` itself.
+    fs::read_link(dir).is_none() && names(dir).is_ok_and(|all| all.iter().all(is_part))
+}
+
+/// The logs that are not in their place.
+fn waiting(root: &Path) -> Result<Vec<PathBuf>> {
+    let found = names(root)?.into_iter().filter(|name| {
+        let number = name.strip_prefix(WAITING).map(str::parse::<u32>);
+        matches!(number, Some(Ok(1..)))
+    });
+    Ok(found.map(|name| root.join(name)).collect())
+}
+
 /// Moves the replaced log, and what an interrupted run has left, into the partition's directory.
 /// Returns their new paths.
 fn keep_old(root: &Path) -> Result<Vec<PathBuf>> {
     let (live, mut kept) = (root.join(PARTITION_DIR), Vec::new());
-    for name in names(root)? {
-        let number = name.strip_prefix(WAITING).map(str::parse::<u32>);
-        if matches!(number, Some(Ok(1..))) {
-            let (old, place) = (root.join(name), free_name(&live, REPLACED));
-            fs::rename(&old, &place).context("rename", &old)?;
-            kept.push(place);
-        }
+    for old in waiting(root)? {
+        let place = free_name(&live, REPLACED);
+        fs::rename(&old, &place).context("rename", &old)?;
+        kept.push(place);
     }
     Ok(kept)
 }
@@ -154,6 +200,24 @@ mod tests {
             });
             fs::set_mode(closed, 0o700).unwrap();
             assert_eq!(fs::read(&config).unwrap(), b"new");
+        }
+    }
+
+    #[test]
+    fn only_a_part_of_the_new_log_counts_as_a_copy() {
+        let [dir, from] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let (dir, from) = (dir.path(), from.path());
+        fs::write(&from.join("log"), b"abc").unwrap();
+        assert!(is_copy(dir, from));
+        for (name, bytes, expected) in [
+            ("log", "abx", false),
+            ("log", "abcd", false),
+            ("log", "a\0c", true),
+            ("log", "ab", true),
+            ("other", "", false),
+        ] {
+            fs::write(&dir.join(name), bytes.as_bytes()).unwrap();
+            assert_eq!(is_copy(dir, from), expected, "{name}: {bytes:?}");
         }
     }
 }
