@@ -95,3 +95,17 @@ fn stray_folder_is_reported_and_keeps_the_exit_codes() {
         assert_eq!(ended.code, output(&[command, plain.root()]).code);
     }
 }
+
+#[test]
+fn format_warns_at_each_level_that_an_older_java_controller_supports() {
+    for (option, is_warned) in [
+        ("--release-version=3.9", true),
+        ("--release-version=4.3", true),
+        ("--feature=metadata.version=21", true),
+        ("--release-version=4.4-IV0", false),
+    ] {
+        let ended = Node::new().format(CLUSTER, &["--standalone", option]);
+        let has_warning = ended.assert(0, "").err.contains("older than Kafka 4.4");
+        assert_eq!(has_warning, is_warned, "{option}: {ended:?}");
+    }
+}

@@ -175,10 +175,10 @@ fn check(name: &str, dir: &Path, step: &Step) {
     }
     if step.err.iter().all(|line| same_words(line)) {
         let wanted = normal_lines(step.err.iter().map(String::as_str).collect());
-        // Only kraftd names the options that `--ignore-formatted` drops.
+        // Only kraftd names the options that `--ignore-formatted` drops, and only it warns.
         let shared = err
             .lines()
-            .filter(|line| !line.starts_with("Not applied: "));
+            .filter(|line| !line.starts_with("Not applied: ") && !line.starts_with("Warning: "));
         assert_eq!(normal_lines(shared.collect()), wanted, "stderr of {at}");
     } else {
         assert!(!err.trim().is_empty(), "a reason on stderr of {at}");

@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::format::list;
 use kraftd_core::types::ids::{base64url, is_reserved};
-use kraftd_core::types::{NodeId, Timestamp, Uuid};
+use kraftd_core::types::{MetadataVersion, NodeId, Timestamp, Uuid};
 use kraftd_shell::config::access::explain;
 use kraftd_shell::config::{Config, Role};
 use kraftd_shell::storage::directory::{PARTITION_DIR, random_id};
@@ -22,17 +22,27 @@ use super::features::{Levels, QuorumKind};
 use super::voters::{self, Voter};
 use super::{FormatArgs, ended, info, report, restore, scram};
 
+/// 4.3-IV0, the highest level of the releases that read their first records only from
+/// `bootstrap.checkpoint`. Like Kafka 4.4, this command writes them to the snapshot 0-0.
+const LAST_WITH_BOOTSTRAP_FILE: MetadataVersion = MetadataVersion(30);
+
 /// Formats the directories that are not formatted yet.
 pub(crate) fn format(args: &FormatArgs) -> ExitCode {
     let mut output = String::new();
     let config = args.config.load(&[]);
     let result = config.and_then(|config| run(args, &config, &mut output));
-    ended(&output, result)
+    let warnings = result.clone().unwrap_or_default();
+    let code = ended(&output, result.map(drop));
+    for warning in warnings {
+        report::complain(&format!("Warning: {warning}"));
+    }
+    code
 }
 
-/// Formats without the output, which has the keys of SCRAM users.
+/// Formats for a start of kraftd: without the output, which has the keys of SCRAM users, and
+/// without the warnings.
 pub(crate) fn format_silently(args: &FormatArgs, overrides: &[String]) -> Result<(), String> {
-    run(args, &args.config.load(overrides)?, &mut String::new())
+    run(args, &args.config.load(overrides)?, &mut String::new()).map(drop)
 }
 
 /// The content to write, complete before the first write.
@@ -44,12 +54,13 @@ struct Plan {
     metadata_directory: Uuid,
 }
 
-fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<(), String> {
+/// Returns the warnings.
+fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<Vec<String>, String> {
     let plan = plan(args, config)?;
     let Some(mut todo) = unformatted(args, config, output)? else {
         *output += "All of the log directories are already formatted.\n";
         warn_of_unapplied(args, config);
-        return Ok(());
+        return Ok(Vec::new());
     };
     presence::check_placement(&config.metadata_log_dir, &config.log_dirs)
         .map_err(|fault| format!("{fault} No directory was changed."))?;
@@ -61,8 +72,11 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<(), St
         *output += &line;
         todo.retain(|dir| *dir != config.metadata_log_dir);
     }
+    let mut warnings = Vec::new();
     if !todo.contains(&config.metadata_log_dir) {
         warn_of_unapplied(args, config);
+    } else if config.roles.contains(&Role::Controller) {
+        warnings.extend(older_java(&plan));
     }
     if !todo.is_empty() {
         *output += &format!("Bootstrap metadata: {}\n", describe(&plan));
@@ -71,7 +85,14 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<(), St
         *output += &formatting(&dir, config, &plan);
         format_one(&dir, args, config, &plan)?;
     }
-    Ok(())
+    Ok(warnings)
+}
+
+/// A level that an older release supports suggests that its controller can use the directory.
+fn older_java(plan: &Plan) -> Option<String> {
+    let text = "a Java controller older than Kafka 4.4 would miss the levels and users of this \
+                directory. Format for such a controller with its own kafka-storage.sh.";
+    (plan.levels.metadata_version <= LAST_WITH_BOOTSTRAP_FILE).then(|| text.to_owned())
 }
 
 /// These options shape only a new metadata directory. Kafka's tool drops them silently.
