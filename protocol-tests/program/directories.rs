@@ -109,3 +109,15 @@ fn format_warns_at_each_level_that_an_older_java_controller_supports() {
         assert_eq!(has_warning, is_warned, "{option}: {ended:?}");
     }
 }
+
+#[test]
+fn format_warns_of_an_initial_port_that_the_listener_does_not_have() {
+    for is_wrong in [false, true] {
+        let node = Node::new();
+        let port = node.port - u16::from(is_wrong);
+        let voters = format!("1@localhost:{port}:{CLUSTER}");
+        let ended = node.format(CLUSTER, &["--initial-controllers", &voters]);
+        let words = format!("gives node 1 the port {port}");
+        assert_eq!(ended.assert(0, "").err.contains(&words), is_wrong);
+    }
+}

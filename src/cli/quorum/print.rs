@@ -6,11 +6,11 @@ use kraftd_core::raft::RoleName;
 use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::span;
 use kraftd_core::types::ids::base64url;
-use kraftd_diagnosis::Finding;
 use kraftd_diagnosis::facts::members::{Controller, Quorum};
 use kraftd_diagnosis::facts::quorum::Member;
 use kraftd_diagnosis::facts::voter::VoterFacts;
 use kraftd_diagnosis::remedies::Bootstrap;
+use kraftd_diagnosis::{Check, Finding};
 use serde_json::{Value, json};
 
 use crate::cli::terminal::Text;
@@ -122,6 +122,19 @@ fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
     Vec::from_iter(BTreeSet::from_iter(all.copied()))
 }
 
+/// The place of this command does not explain why the controllers miss each other.
+fn outside_hint(quorum: &Quorum<'_>, findings: &[Finding]) -> &'static str {
+    let is_missed = |found: &Finding| match found.check {
+        Check::UnreachableEndpoint => true,
+        Check::Unreachable => found.controller.is_some() && quorum.leader().is_none(),
+        _ => false,
+    };
+    match findings.iter().any(is_missed) {
+        true => "",
+        false => " That is normal behind a port-forward; otherwise check advertised.listeners.",
+    }
+}
+
 pub(super) fn text(
     mut out: Text,
     quorum: &Quorum<'_>,
@@ -176,9 +189,9 @@ pub(super) fn text(
             .push("Not checked: the voters' views. A broker has passed on this report.".to_owned());
     } else if quorum.is_outside {
         let addresses = quorum.members.iter().filter_map(|it| it.address.as_ref());
+        let hint = outside_hint(quorum, findings);
         lines.push(format!(
-            "The report is incomplete: no advertised address works from here ({}). That is normal \
-             behind a port-forward; otherwise check advertised.listeners.",
+            "The report is incomplete: no advertised address works from here ({}).{hint}",
             Vec::from_iter(addresses.map(ToString::to_string)).join(", ")
         ));
     }

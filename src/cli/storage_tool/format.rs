@@ -76,6 +76,7 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<Vec<St
     if !todo.contains(&config.metadata_log_dir) {
         warn_of_unapplied(args, config);
     } else if config.roles.contains(&Role::Controller) {
+        warnings.extend(other_port(&plan, config));
         warnings.extend(older_java(&plan));
     }
     if !todo.is_empty() {
@@ -86,6 +87,20 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<Vec<St
         format_one(&dir, args, config, &plan)?;
     }
     Ok(warnings)
+}
+
+/// No error, as in Kafka: a proxy or NAT can map one port to the other.
+fn other_port(plan: &Plan, config: &Config) -> Option<String> {
+    let id = config.node_id;
+    let recorded = plan.voters.as_ref()?.get(&id)?.port;
+    let own = config.advertised_listeners.first()?.port;
+    (recorded != own).then(|| {
+        format!(
+            "--initial-controllers gives node {id} the port {recorded}, but its controller \
+             listener has {own}. The other voters will connect to {recorded}. If that is wrong, \
+             format all of them again before their first start."
+        )
+    })
 }
 
 /// A level that an older release supports suggests that its controller can use the directory.

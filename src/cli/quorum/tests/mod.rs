@@ -206,6 +206,38 @@ fn behind_a_port_forward_only_the_reports_of_nodes_count() {
 }
 
 #[test]
+fn voters_that_miss_each_other_are_not_behind_a_port_forward() {
+    let through = |count: usize, silent_ms: i64| {
+        let mut survey = Survey::healthy();
+        for id in 0..count {
+            let mut view = survey.view(id).clone();
+            (view.hint, view.replication) = (Some(LeaderHint::default()), None);
+            for (other, voter) in view.voters.iter_mut().enumerate() {
+                voter.silent_ms = (other != id).then_some(silent_ms);
+            }
+            survey.0.push(Answer {
+                address: address_of(&(format!("given{id}"), 9093)),
+                way: Way::Given,
+                view: Ok(view),
+            });
+        }
+        for id in 0..3 {
+            survey.stop(id);
+            survey.0[id].way = Way::Advertised;
+        }
+        survey
+    };
+    let (all, wrong) = (through(3, 6_000), "unreachable-endpoint");
+    let checks = ["no-leader", wrong, wrong, wrong];
+    all.shows(&checks, "recorded address host1:9093");
+    all.shows(&checks, "host2:9093).\n");
+    let (one, checks) = (through(1, 6_000), ["no-leader", "unreachable", "unreachable"]);
+    one.shows(&checks, "do not reach voter 1 at host1:9093, voter 2 at");
+    one.shows(&checks, "host2:9093).\n");
+    through(3, 100).shows(&["no-leader"], "normal behind a port-forward");
+}
+
+#[test]
 fn lag_counts_after_five_seconds() {
     let mut survey = Survey::healthy();
     survey.replication().voters[1] = replica(key(1, 7), 60, 4_999);

@@ -1,9 +1,12 @@
 //! Why the quorum has no leader, or none that commits.
 
+use kraftd_core::types::format::list;
 use kraftd_core::types::split::Split;
 use kraftd_core::types::{Offset, majority};
 
-use super::voters::{DELAY_MS_MAX, finding, other_directory, recovering, wrong_process};
+use super::voters::{
+    DELAY_MS_MAX, finding, is_silent_for_all, other_directory, recovering, wrong_process,
+};
 use crate::checks::histories::{self, Side};
 use crate::facts::members::{Controller, Quorum};
 use crate::facts::voter::VoterFacts;
@@ -46,7 +49,7 @@ pub(super) fn missing_leader(quorum: &Quorum<'_>) -> Option<Finding> {
         return Some(finding(Check::Denied, what, advice));
     }
     if quorum.is_outside {
-        return Some(leader_from_outside(quorum, newest));
+        return cut_off(quorum, newest).or_else(|| Some(leader_from_outside(quorum, newest)));
     }
     Some(no_leader(quorum))
 }
@@ -97,6 +100,27 @@ pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
         false => "An election may be under way. If this lasts, the logs of the voters say why.",
     };
     finding(Check::NoLeader, what, advice)
+}
+
+/// The controllers miss too many voters for an election, wherever this command runs.
+fn cut_off(quorum: &Quorum<'_>, newest: &VoterFacts) -> Option<Finding> {
+    let members = quorum.members.iter();
+    let silent = members.filter(|member| is_silent_for_all(quorum, member.id));
+    let places = silent.filter_map(|member| {
+        let address = member.voter.and(member.address.as_ref())?;
+        Some(format!("voter {} at {address}", member.id))
+    });
+    let (places, voters) = (Vec::from_iter(places), quorum.voters.len());
+    if newest.leader().is_some() || places.is_empty() || voters >= places.len() + majority(voters) {
+        return None;
+    }
+    let what = format!(
+        "The controllers that respond have no leader, and do not reach {}.",
+        list(places)
+    );
+    let advice = "Start any missing voter on its own directory. If a voter runs, check that it \
+                  listens at that address, and then the network and the login.";
+    Some(finding(Check::NoLeader, what, advice))
 }
 
 /// The leader did not respond, so only the view of another node can tell whether there is one.

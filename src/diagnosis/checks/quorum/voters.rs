@@ -44,7 +44,7 @@ pub(super) fn of_member(
         .or_else(|| other_leader(quorum, member))
         .or_else(|| lag(quorum, member));
     let contact = match quorum.is_outside || (quorum.is_watched() && member.voter.is_none()) {
-        true => reported_silent(quorum, member),
+        true => wrong_address(quorum, member).or_else(|| reported_silent(quorum, member)),
         false => unreachable(quorum, member).or_else(|| wrong_registration(quorum, member)),
     };
     let found = [
@@ -79,6 +79,41 @@ fn runs(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
     member.view.is_some()
         || ((quorum.is_outside || member.error.is_none())
             && fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX))
+}
+
+/// Whether each other controller that responds reports a lasting silence of this member.
+pub(super) fn is_silent_for_all(quorum: &Quorum<'_>, id: NodeId) -> bool {
+    let others = quorum.views.iter().filter(|(_, view)| view.id != Some(id));
+    let entries = others.flat_map(|(_, view)| &view.voters);
+    let silences = entries
+        .filter(|entry| entry.key.id == id)
+        .map(|entry| entry.silent_ms.map(i64::unsigned_abs));
+    silences.min().flatten() >= Some(DELAY_MS_MAX)
+}
+
+/// A voter responds at a given address. A port-forward does not explain why the other controllers
+/// miss it at its recorded one.
+fn wrong_address(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+    let (id, voter) = (member.id, member.voter?);
+    if !quorum.is_outside || !is_silent_for_all(quorum, id) {
+        return None;
+    }
+    let (given, _) = quorum.views.iter().find(|(_, view)| view.id == Some(id))?;
+    let (recorded, error) = (member.address.as_ref()?, member.error.as_ref()?);
+    let what = format!(
+        "Voter {id} responds at {given}, but not at its recorded address {recorded}: {error}. The \
+         other controllers do not reach it either."
+    );
+    let correction = match (voter.key.directory.is_nil(), quorum.leader()) {
+        (true, _) => "correct controller.quorum.voters on all nodes",
+        (false, Some(_)) => "correct its advertised.listeners and restart it",
+        (false, None) => "see docs/guide/emergencies.md#all-addresses-changed",
+    };
+    let advice = format!(
+        "Make it listen at the recorded address, or repair the network, its host name or the \
+         login. If that address is wrong, {correction}."
+    );
+    Some(finding(Check::UnreachableEndpoint, what, &advice))
 }
 
 /// What the controllers report of a member that cannot be queried from outside.
@@ -373,7 +408,10 @@ fn other_metadata(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findin
 fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let runs = |id| {
         let mut members = quorum.members.iter();
-        members.any(|it| it.id == id && runs(quorum, it))
+        // A wrong address has a finding of its own.
+        members.any(|other| {
+            other.id == id && runs(quorum, other) && wrong_address(quorum, other).is_none()
+        })
     };
     let voters = member.voter.and(member.view)?.voters.iter();
     let mut voters = voters.filter(|it| it.key.id != member.id && runs(it.key.id));
