@@ -171,7 +171,12 @@ fn broker_keeps_its_identity_and_gets_the_new_log_and_file() {
     // An interrupted run has left half a log and half a file.
     let (half, staged) = ("__cluster_metadata-1", "server.properties.kraftd-new");
     fs::create_dir(site.node.path(half)).unwrap();
-    let origin = fs::read(site.path("new/node-1").join(PARTITION).join("kraftd-origin")).unwrap();
+    let origin = fs::read(
+        site.path("new/node-1")
+            .join(PARTITION)
+            .join("kraftd-origin"),
+    )
+    .unwrap();
     fs::write(site.node.path(half).join("kraftd-origin"), &origin[..9]).unwrap();
     fs::write(site.node.path(staged), "node").unwrap();
     for _ in 0..2 {

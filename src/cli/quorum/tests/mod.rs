@@ -231,7 +231,10 @@ fn voters_that_miss_each_other_are_not_behind_a_port_forward() {
     let checks = ["no-leader", wrong, wrong, wrong];
     all.shows(&checks, "recorded address host1:9093");
     all.shows(&checks, "host2:9093).\n");
-    let (one, checks) = (through(1, 6_000), ["no-leader", "unreachable", "unreachable"]);
+    let (one, checks) = (
+        through(1, 6_000),
+        ["no-leader", "unreachable", "unreachable"],
+    );
     one.shows(&checks, "do not reach voter 1 at host1:9093, voter 2 at");
     one.shows(&checks, "host2:9093).\n");
     through(3, 100).shows(&["no-leader"], "normal behind a port-forward");

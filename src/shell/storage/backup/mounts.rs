@@ -22,7 +22,10 @@ pub(super) fn check_replaceable(path: &Path) -> Result<()> {
     if !real.is_some_and(|real| lists(&String::from_utf8_lossy(&table), &real)) {
         return Ok(());
     }
-    let sentence = format!("{} is a mount point, and cannot be replaced", path.display());
+    let sentence = format!(
+        "{} is a mount point, and cannot be replaced",
+        path.display()
+    );
     let help = "mount the directory above it instead, or run this command where it is not mounted. \
                 Nothing was changed.";
     Err(StorageFault::new(FaultKind::Io, path, sentence).with_help(help))
