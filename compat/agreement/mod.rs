@@ -10,6 +10,7 @@ mod compared;
 mod cures;
 mod images;
 mod messages;
+mod remedies;
 mod requests;
 mod rolling;
 mod workload;

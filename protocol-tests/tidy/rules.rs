@@ -94,7 +94,7 @@ core/raft/own_view.rs shell/wire/raft/own_view.rs | the clock in the answer to a
 shell/net/oauth/ shell/net/tls/ runtime/security.rs | validity periods
 shell/server/login.rs shell/server/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens
-observer/metadata/past.rs cli/history.rs cli/status.rs cli/access.rs cli/remote.rs | ages of records
+observer/metadata/past.rs cli/history.rs cli/collect/mod.rs | ages of records
 cli/logging.rs cli/quorum/mod.rs cli/storage_tool/ | timestamps in the output
 ";
 

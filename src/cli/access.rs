@@ -6,19 +6,15 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::error::ErrorKind;
-use kraftd_core::image::Image;
-use kraftd_core::types::{Failure, Principal};
+use kraftd_core::types::{Failure, FailureKind, Principal};
 use kraftd_diagnosis::Severity;
-use kraftd_diagnosis::Timeline;
-use kraftd_diagnosis::access::{self, Evidence, Intent, Operation, Question, Resource};
-use kraftd_diagnosis::checks::agreement::with_authorizer;
-use kraftd_diagnosis::checks::source::of_obstacle;
-use kraftd_shell::net::wall_clock;
+use kraftd_diagnosis::access::{self, Intent, Operation, Question, Resource};
 
-use super::broker_session::BrokerSession;
-use super::remote::SourceArgs;
+use super::addresses::SourceArgs;
+use super::collect::{Collector, Wanted};
+use super::report;
 use super::terminal::Text;
-use super::{quorum, report};
+use crate::observer::metadata::observation::{Doubt, Observation};
 
 /// The lines after the first that are shown without `--all`, besides those of assumptions.
 const LINES_SHOWN: usize = 20;
@@ -114,48 +110,23 @@ impl ResourceArgs {
     }
 }
 
-/// The ACLs, from the log or else from a broker.
-#[derive(Default)]
-struct Known {
-    image: Image,
-    timeline: Timeline,
-    is_of_log: bool,
-    doubt: Option<&'static str>,
-    staleness: Option<String>,
-}
-
-impl Known {
-    fn read(source: &SourceArgs) -> Result<Self, Failure> {
-        let failure = match source.load(true) {
-            Ok(past) => {
-                return Ok(Self {
-                    staleness: source.staleness(&past),
-                    doubt: past.lacks_records.then_some("the source lacks records"),
-                    is_of_log: true,
-                    image: past.image,
-                    timeline: past.timeline,
-                });
-            }
-            Err(failure) if of_obstacle(&failure).is_none() => return Err(failure),
-            Err(failure) => failure,
-        };
-        match BrokerSession::read(&source.fetch.remote)? {
-            Some(view) if view.limits.knows_acls => {
-                report::note(
-                    "the ACLs come from a broker, which tells neither their ids nor their age",
-                );
-                Ok(Self {
-                    staleness: view.limits.why_old().map(|doubt| doubt.text),
-                    image: view.image,
-                    ..Self::default()
-                })
-            }
-            Some(_) => Err(failure.kind.with(format!(
-                "A broker lists the ACLs only with DESCRIBE on the cluster. {failure}"
-            ))),
-            None => Err(failure),
-        }
+fn observe(source: &SourceArgs) -> Result<Observation, Failure> {
+    let wanted = Wanted {
+        history: true,
+        ..Wanted::default()
+    };
+    let seen = Collector::new(source, wanted).observe_metadata()?;
+    if seen.doubts().contains(&Doubt::HiddenAcls) {
+        let silence = || FailureKind::Unreachable.with("No leader serves the metadata");
+        let failure = seen.cluster.source.obstacle.unwrap_or_else(silence);
+        return Err(failure.kind.with(format!(
+            "A broker lists the ACLs only with DESCRIBE on the cluster. {failure}"
+        )));
     }
+    if seen.position().is_none() {
+        report::note("the ACLs come from a broker, which tells neither their ids nor their age");
+    }
+    Ok(seen)
 }
 
 /// Prints the answer.
@@ -170,7 +141,7 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
     let mut also = intent.permissions().unwrap_or_else(|why| {
         clap::Error::raw(ErrorKind::ArgumentConflict, format!("{why}\n")).exit()
     });
-    let ((operation, resource), known) = (also.remove(0), Known::read(&args.source)?);
+    let (operation, resource) = also.remove(0);
     let question = Question {
         principal: args.principal.clone(),
         operation,
@@ -180,26 +151,7 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
         super_users: args.super_users.clone(),
         allows_without_acl: args.allow_if_no_acl,
     };
-    let mut answer = question.answer(Evidence {
-        acls: known.image.acls(),
-        added: &|id| known.timeline.acl_added(id),
-        now: wall_clock(),
-        doubt: known.doubt,
-    });
-    let remote = &args.source.fetch.remote;
-    if answer.allowed == Some(false) && remote.is_given() {
-        let facts = if known.is_of_log {
-            quorum::facts(remote)?
-        } else {
-            quorum::facts_of(remote, Vec::new())
-        };
-        answer.doubt_denial(operation, &with_authorizer(&facts, false));
-    }
-    answer.notes.extend(
-        known
-            .staleness
-            .map(|why| format!("Assumed: the ACLs are current. {why}")),
-    );
+    let answer = observe(&args.source)?.access(&question);
     let text = match args.json {
         true => format!("{}\n", answer.json()),
         false => text(args, &answer),
@@ -211,10 +163,7 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
 }
 
 fn text(args: &AccessArgs, answer: &access::Answer) -> String {
-    let (assumed, notes): (Vec<_>, Vec<_>) = answer
-        .notes
-        .iter()
-        .partition(|it| it.starts_with("Assumed"));
+    let notes = &answer.notes;
     let shown = if args.all {
         notes.len()
     } else {
@@ -222,7 +171,10 @@ fn text(args: &AccessArgs, answer: &access::Answer) -> String {
     };
     let more =
         (shown < notes.len()).then(|| format!("... and {} more (--all).", notes.len() - shown));
-    let lines = notes[..shown].iter().copied().chain(&more).chain(assumed);
+    let lines = notes[..shown]
+        .iter()
+        .chain(&more)
+        .chain(&answer.assumptions);
     let severity = match answer.allowed {
         Some(true) => Severity::Healthy,
         Some(false) => Severity::Critical,

@@ -14,9 +14,10 @@ use kraftd_shell::storage::backup::rebuild::Content;
 use kraftd_shell::storage::directory::random_id;
 use serde_json::json;
 
+use super::addresses::FetchArgs;
 use super::past::Past;
 use super::progress::phase;
-use super::remote::FetchArgs;
+use super::remote::Remote;
 use super::verified;
 use super::{path, report};
 use crate::observer::metadata::origin::Origin;
@@ -58,8 +59,9 @@ pub(super) fn run(args: &BackupArgs) -> Result<ExitCode, Failure> {
         }
     };
     check(source, file)?;
-    let origin = args.fetch.open(source.map(PathBuf::as_path), false);
-    let origin = origin.map_err(|failure| args.fetch.remote.without_log("A backup", failure))?;
+    let remote = Remote::new(&args.fetch);
+    let origin = remote.open(source.map(PathBuf::as_path), false);
+    let origin = origin.map_err(|failure| remote.without_log("A backup", failure))?;
     let (cluster_id, is_stream) = (args.fetch.cluster_id.as_deref(), path::is_stream(file));
     let (cluster_id, past) = match is_stream {
         true => stream(origin, cluster_id)?,

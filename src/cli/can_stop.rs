@@ -7,16 +7,19 @@ use clap::{ArgGroup, Args};
 use kraftd_core::types::format::list;
 use kraftd_core::types::{Failure, FailureKind};
 use kraftd_diagnosis::Severity;
+use kraftd_diagnosis::checks::quorum::lacks_leader;
+use kraftd_diagnosis::checks::source::of_obstacle;
 use kraftd_diagnosis::facts::broker::BrokerFacts;
+use kraftd_diagnosis::facts::source::SourceKind;
 use kraftd_diagnosis::stop::{Answer, Nodes, Question, Reply, waves};
 use kraftd_shell::server::brokers::closed_brokers;
 use serde_json::json;
 
-use super::broker_session::BrokerSession;
-use super::look::{Looked, look, never_known, now, sleep};
-use super::remote::SourceArgs;
+use super::addresses::SourceArgs;
+use super::collect::{Collector, Extent, Wanted, denial, findings_of_quorum, now, sleep};
+use super::report;
 use super::terminal::Text;
-use super::{report, watch};
+use crate::observer::metadata::observation::Observation;
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -38,7 +41,7 @@ const STUCK_WAIT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Arguments of `can-stop`.
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(group(ArgGroup::new("nodes").required(true).args(["node", "rack", "waves"])))]
 pub(super) struct CanStopArgs {
     #[command(flatten)]
@@ -84,97 +87,146 @@ fn parse_time(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(super) fn run(args: &CanStopArgs) -> Result<ExitCode, Failure> {
+    let wanted = Wanted {
+        history: false,
+        proof: true,
+        min_isr: args.min_isr,
+    };
+    let collector = Collector::new(&args.source, wanted);
     match args.waves {
-        true => print_waves(args),
-        false => print_answer(args.clone()),
+        true => print_waves(args, collector),
+        false => print_answer(args, collector),
     }
 }
 
-/// A look with the sick brokers and the progress that the leader does not report.
-fn look_and_watch(
-    source: &SourceArgs,
-    question: &Question<'_>,
-    session: &mut Option<BrokerSession>,
-) -> Looked {
-    let mut seen = look(source, session)?;
-    let Ok(first) = &seen else {
-        return Ok(seen);
-    };
-    if source.fetch.remote.brokers()?.is_none() {
+fn unknown(is_final: bool, lines: Vec<String>) -> Answer {
+    let mut answer = Answer::unknown(lines);
+    answer.is_final = is_final;
+    answer
+}
+
+/// A login that cannot even learn the cluster id is a mistake in the command, unless brokers help.
+fn observe(collector: &mut Collector<'_>) -> Result<Observation, Failure> {
+    let seen = collector.observe()?;
+    let source = &seen.cluster.source;
+    match &source.obstacle {
+        Some(why) if why.kind == FailureKind::Hidden && !source.has_metadata() => Err(why.clone()),
+        _ => Ok(seen),
+    }
+}
+
+/// The answer if the observation allows no forecast.
+fn without_forecast(seen: &Observation) -> Option<Answer> {
+    let (facts, source) = (&seen.cluster, &seen.cluster.source);
+    let denied = || denial(facts).map(|found| format!("{} {}", found.text, found.advice));
+    let of_quorum = lacks_leader(facts).then(|| {
+        let texts = findings_of_quorum(facts)
+            .into_iter()
+            .map(|found| found.text);
+        Vec::from_iter(texts.chain(["Only a leader serves the metadata.".to_owned()]))
+    });
+    match &source.kind {
+        SourceKind::Log | SourceKind::Files { .. } => Some(unknown(true, vec![denied()?])),
+        SourceKind::Brokers(view) => {
+            let lack = view.why_old()?;
+            let lines = of_quorum.filter(|_| !view.is_quorum_hidden());
+            let of_view = || vec![lack.text, lack.advice.to_owned()];
+            Some(unknown(lack.is_final, lines.unwrap_or_else(of_view)))
+        }
+        SourceKind::Nothing => {
+            let found = source.obstacle.as_ref().and_then(of_obstacle).into_iter();
+            let lines = found
+                .flat_map(|found| [found.text, found.advice])
+                .chain(denied());
+            let mut lines = of_quorum.unwrap_or_else(|| lines.collect());
+            lines.extend(source.broker_failure.iter().map(|why| format!("{why}.")));
+            let is_final = source.obstacle.as_ref().is_some_and(|why| {
+                matches!(why.kind, FailureKind::TooNew | FailureKind::Denied)
+                    || (why.kind == FailureKind::Rejected && facts.controllers().hides_cluster_id())
+            });
+            Some(unknown(is_final && source.broker_failure.is_none(), lines))
+        }
+    }
+}
+
+/// Adds the sick brokers and the progress that the leader does not report.
+fn watch(
+    collector: &mut Collector<'_>,
+    seen: Observation,
+    question: Question<'_>,
+) -> Result<Observation, Failure> {
+    if collector.remote.brokers()?.is_none() {
         return Ok(seen);
     }
-    let answer = question.answer(first.evidence())?;
-    let lacks = |is_known| !first.facts.all_active(&first.image, is_known);
-    let extent = watch::Extent {
-        sick_brokers: first.facts.source.broker_view().is_none(),
+    let answer = seen.can_stop(question)?;
+    let lacks = |is_known| !seen.cluster.all_active(seen.image(), is_known);
+    let extent = Extent {
+        new_stalls: answer.reply == Reply::Yes,
         log_ends: answer.waits_for_nodes() && lacks(BrokerFacts::is_replication_measured),
         disks: answer.reply == Reply::Yes && lacks(|broker| broker.disks.value().is_some()),
-        entrances: false,
+        ..Extent::default()
     };
-    let (remote, image) = (&source.fetch.remote, &first.image);
-    let watched = watch::watch(remote, &first.facts, image, extent)?;
-    if watched.took_long {
-        drop(seen);
-        seen = look(source, session)?;
-    }
-    if let Ok(it) = &mut seen {
-        watched.add_to(&mut it.facts, &it.image);
-    }
-    Ok(seen)
+    collector.watch(seen, &extent)
 }
 
-fn answer(args: &CanStopArgs, session: &mut Option<BrokerSession>) -> Result<Answer, Failure> {
+fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, Failure> {
     let question = Question {
         nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&args.node), Nodes::Rack),
         removes: args.remove,
         allows_unavoidable: args.allow_unavoidable,
-        min_isr: args.source.min_isr(args.min_isr),
+        min_isr: None,
         lists_all: args.all,
     };
-    let mut look = match look_and_watch(&args.source, &question, session)? {
-        Ok(look) => look,
-        Err(answer) => return Ok(*answer),
-    };
-    let answer = question.answer(look.evidence())?;
+    if args.wait.is_some() && collector.remote.awaits_broker() {
+        let lines = collector
+            .remote
+            .broker_failure()
+            .map(|why| format!("{why}."));
+        collector.remote.forget_broker_failure();
+        return Ok(Answer::unknown(Vec::from_iter(lines)));
+    }
+    let seen = observe(collector)?;
+    if let Some(answer) = without_forecast(&seen) {
+        return Ok(answer);
+    }
+    let mut seen = watch(collector, seen, question)?;
+    let answer = without_forecast(&seen).map_or_else(|| seen.can_stop(question), Ok)?;
     if answer.reply != Reply::Yes {
         return Ok(answer);
     }
-    if let Some(failure) = args.source.fetch.remote.broker_failure()
-        && look.facts.quorum.needs_outside_watch(&look.image)
+    if let Some(failure) = collector.remote.broker_failure()
+        && seen.cluster.quorum.needs_outside_watch(seen.image())
     {
-        return Ok(never_known(format!(
-            "A sick broker may go unnoticed. {failure}."
-        )));
+        let why = format!("A sick broker may go unnoticed. {failure}.");
+        return Ok(unknown(true, vec![why]));
     }
-    let closed = super::network::block_on(closed_brokers(&look.image))?;
+    let closed = super::network::block_on(closed_brokers(seen.image()))?;
     if closed.is_empty() {
         return Ok(answer);
     }
-    look.facts.quorum.unproven.extend(closed);
-    question.answer(look.evidence())
+    seen.cluster.quorum.unproven.extend(closed);
+    seen.can_stop(question)
 }
 
-fn print_answer(mut args: CanStopArgs) -> Result<ExitCode, Failure> {
+fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> Result<ExitCode, Failure> {
     let (start, mut printed) = (now(), Vec::new());
     let limit = args
         .wait
         .map_or(Duration::ZERO, |it| it.unwrap_or(Duration::MAX));
-    let (mut stuck_since, mut session) = (None, None);
+    let mut stuck_since = None;
     let answer = loop {
         let attempt = now();
-        let answer = answer(&args, &mut session)?;
+        let answer = answer(args, &mut collector)?;
         stuck_since = answer.is_stuck.then(|| stuck_since.unwrap_or(attempt));
         let is_in_vain = stuck_since.is_some_and(|since| since.elapsed() > STUCK_WAIT);
         // The broker of --bootstrap-server may be the one that the command has waited for.
         let has_waited = !printed.is_empty();
-        if answer.is_final && has_waited && args.source.fetch.remote.forget_broker_failure() {
+        if answer.is_final && has_waited && collector.remote.forget_broker_failure() {
             printed.clear();
             continue;
         }
         let left = limit.saturating_sub(start.elapsed());
-        // A broker that is deleting a topic seems to hide it for a moment.
-        let is_final = answer.is_final && (session.is_none() || answer.lines == printed);
-        if answer.reply == Reply::Yes || is_final || is_in_vain || left.is_zero() {
+        if answer.reply == Reply::Yes || answer.is_final || is_in_vain || left.is_zero() {
             break answer;
         }
         if answer.lines != printed {
@@ -199,19 +251,18 @@ fn print_answer(mut args: CanStopArgs) -> Result<ExitCode, Failure> {
     Ok(report::print_found(ExitCode::from(code), &text))
 }
 
-fn print_waves(args: &CanStopArgs) -> Result<ExitCode, Failure> {
-    let unknown = |sentence: &str| FailureKind::Unreachable.with(sentence);
-    let look = look(&args.source, &mut None)?.map_err(|it| unknown(&it.lines.join(" ")))?;
-    let hidden = look
-        .facts
-        .source
-        .broker_view()
-        .and_then(|view| view.doubt(&look.image));
-    if let Some(doubt) = &look.doubt.or_else(|| Some(hidden?.text)) {
-        return Err(unknown(doubt));
+fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> Result<ExitCode, Failure> {
+    let seen = observe(&mut collector)?;
+    let view = seen.cluster.source.broker_view();
+    let doubt = without_forecast(&seen)
+        .map(|answer| answer.lines.join(" "))
+        .or_else(|| seen.why_no_stop())
+        .or_else(|| Some(view?.why_any_hidden(seen.image())?.text));
+    if let Some(sentence) = doubt {
+        return Err(FailureKind::Unreachable.with(sentence));
     }
     let max = args.max.map_or(usize::MAX, usize::from);
-    let waves = waves(&look.image, &look.facts.quorum, max);
+    let waves = waves(seen.image(), &seen.cluster.quorum, max);
     let text = match args.json {
         true => format!("{}\n", json!({"waves": waves})),
         false => waves

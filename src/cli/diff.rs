@@ -7,9 +7,10 @@ use clap::Args;
 use kraftd_core::types::Failure;
 use kraftd_shell::storage::reader::Target;
 
+use super::addresses::FetchArgs;
 use super::past::{self, At, Past};
 use super::progress::phase;
-use super::remote::{FetchArgs, files};
+use super::remote::{Remote, files};
 use super::{path, report};
 use crate::observer::metadata::changes::Changes;
 use crate::observer::metadata::iso_time;
@@ -63,7 +64,7 @@ pub(super) struct DiffArgs {
 /// Prints the difference.
 pub(super) fn run(args: &DiffArgs) -> Result<ExitCode, Failure> {
     let wants_history = args.source.is_none() || args.to.is_some();
-    let cluster = args.fetch.fetch(wants_history)?;
+    let cluster = Remote::new(&args.fetch).fetch(wants_history)?;
     let paths = args.source.iter().chain(&args.other);
     // Argument validation guarantees one or two sources.
     let origins = paths.map(|it| files(it)).chain(cluster.map(Ok));

@@ -289,6 +289,7 @@ mod tests {
         let finding = |name: &str| Finding {
             severity: Severity::Wrong,
             check: "meta-properties",
+            offers_loss: false,
             path: name.into(),
             position: None,
             offset: None,

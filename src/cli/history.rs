@@ -9,9 +9,12 @@ use clap::builder::PossibleValuesParser;
 use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::{Failure, Timestamp, quote};
 
+use kraftd_diagnosis::facts::source::files_end;
+
+use super::addresses::SourceArgs;
 use super::past::{self, At};
 use super::progress::Progress;
-use super::remote::SourceArgs;
+use super::remote::Remote;
 use super::report;
 use crate::observer::metadata::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
 use crate::observer::metadata::feed::Event;
@@ -61,12 +64,11 @@ pub(super) struct HistoryArgs {
 
 /// Prints the history.
 pub(super) fn run(args: &HistoryArgs) -> Result<ExitCode, Failure> {
+    let remote = Remote::new(&args.source.fetch);
+    let origin = remote.open_source(args.source.path(), true);
     let report = Report {
         args,
-        origin: args
-            .source
-            .open(true)
-            .map_err(|failure| args.source.fetch.remote.without_log("The history", failure))?,
+        origin: origin.map_err(|failure| remote.without_log("The history", failure))?,
         filter: Filter {
             topic: args.topic.clone(),
             broker: args.broker,
@@ -206,8 +208,12 @@ impl Report<'_> {
             )?,
             false => writeln!(out, "# No listed change can be undone.")?,
         }
-        if let Some(sentence) = self.args.source.staleness(&history.end) {
-            writeln!(out, "# {sentence}")?;
+        if self.args.source.path().is_some() {
+            let end = files_end(
+                history.end.provenance.applied(),
+                kraftd_shell::net::wall_clock(),
+            );
+            writeln!(out, "# {end}; later changes are unknown.")?;
         }
         for step in steps {
             let (event, sentence) = (step.event, Sentence::of(&step.event.change));

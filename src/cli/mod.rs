@@ -6,8 +6,8 @@
 //! `access` and `can-stop`, 3 the answer is unknown or no controller responded.
 
 mod access;
+mod addresses;
 mod backup;
-mod broker_session;
 mod can_stop;
 pub mod check_config;
 mod collect;
@@ -16,13 +16,11 @@ mod container;
 mod diff;
 mod dump;
 mod elect;
-mod ignore;
-mod look;
-
 pub mod fsck;
 mod health;
 mod help;
 mod history;
+mod ignore;
 mod launcher;
 mod logging;
 mod manual;
@@ -49,7 +47,6 @@ mod terminal;
 mod usage;
 mod variables;
 mod verified;
-mod watch;
 
 use std::env;
 use std::path::PathBuf;
@@ -202,14 +199,17 @@ pub fn main() -> ExitCode {
         return launcher::run(&line, command);
     }
     let words = variables::complete(&command(), env::args_os().collect(), |it| env::var_os(it));
-    let parsed = match words {
-        Ok(words) => command().try_get_matches_from(words),
+    let (parsed, profile) = match words {
+        Ok(line) => (command().try_get_matches_from(line.words), line.profile),
         Err(mistake) => return refuse(&mistake),
     };
     let cli = match parsed.and_then(|it| Cli::from_arg_matches(&it)) {
         Ok(cli) => cli,
         Err(error) => return usage(&error, &command()),
     };
+    if let Some(name) = profile {
+        report::note(&format!("using the profile {name}"));
+    }
     match cli.command {
         None => start::run(&cli.start, &Platform::default(), command),
         Some(Command::Start(args)) => start::run(&args, &Platform::default(), command),

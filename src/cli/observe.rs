@@ -8,8 +8,9 @@ use kraftd_core::types::Failure;
 use kraftd_core::types::FailureKind;
 use kraftd_shell::server::brokers::BROKER_TIMEOUT;
 
+use super::addresses::FetchArgs;
 use super::ignore::IgnoreArgs;
-use super::remote::{self, FetchArgs, RemoteArgs};
+use super::remote::{self, Remote};
 use super::usage::{LogArgs, key_and_value};
 use super::{logging, path};
 use crate::observer::metadata::past::{At, parse_after};
@@ -88,9 +89,11 @@ pub(super) fn run(args: &ObserveArgs) -> ExitCode {
 
 fn observe(args: &ObserveArgs) -> Result<(), Failure> {
     let _levels = logging::start(&args.logs)?;
-    let of_brokers = args.fetch.remote.brokers()?.and_then(|it| it.min_isr);
-    let min_isr = args.min_isr.map(usize::from).or(of_brokers);
-    let min_isr = min_isr.map(|it| format!("min.insync.replicas={it}"));
+    let remote = &Remote::new(&args.fetch);
+    let is_awaited = remote.awaits_broker();
+    let min_isr = args
+        .min_isr
+        .map(|value| format!("min.insync.replicas={value}"));
     let overrides = Vec::from_iter(
         min_isr
             .into_iter()
@@ -98,10 +101,11 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
             .chain(args.overrides.iter().cloned()),
     );
     let client_with = |is_offline| {
-        args.fetch.remote.client_with(ClientOptions {
+        remote.client_with(ClientOptions {
             file: args.file.as_deref(),
             overrides: &overrides,
             is_offline,
+            may_wait: true,
             http: args.http.as_deref(),
             default_http: (args.http.as_deref() != Some("off")).then_some(HTTP_DEFAULT),
             ..ClientOptions::default()
@@ -122,16 +126,17 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
             temporary.path()
         }
     };
-    let remote = &args.fetch.remote;
-
     let observer = Observer {
         client,
         brokers: remote
             .names_brokers()
-            .then(|| entrance(remote, why_hidden))
+            .then(|| entrance(remote, is_awaited, why_hidden))
             .transpose()?,
         dir: dir.to_path_buf(),
-        cluster_id: args.fetch.cluster_id()?,
+        cluster_id: match is_awaited {
+            true => args.fetch.cluster_id.clone(),
+            false => remote.cluster_id()?,
+        },
         follow: args
             .follow
             .then(|| Follow::new(args.from, args.show_secrets)),
@@ -155,15 +160,23 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn entrance(remote: &RemoteArgs, why_hidden: Option<Failure>) -> Result<Entrance, Failure> {
-    let listed = remote.brokers()?.map(|brokers| brokers.addresses.clone());
-    let (mut client, addresses) = (remote.broker_client()?, listed.unwrap_or_default());
+fn entrance(
+    remote: &Remote,
+    is_awaited: bool,
+    why_hidden: Option<Failure>,
+) -> Result<Entrance, Failure> {
+    let brokers = if is_awaited { None } else { remote.brokers()? };
+    let mut client = remote.broker_client()?;
     if !client.has_timeout {
         client.settings.request_timeout = BROKER_TIMEOUT;
     }
     Ok(Entrance {
         client,
-        addresses,
+        addresses: brokers
+            .map(|known| known.addresses.clone())
+            .unwrap_or_default(),
+        min_isr: brokers.and_then(|known| known.min_isr),
+        is_awaited,
         why_hidden,
     })
 }

@@ -7,18 +7,20 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
-use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::image::FoundPartition;
+use kraftd_core::types::Failure;
 use kraftd_core::types::format::{bytes, count, number};
-use kraftd_core::types::{Failure, FailureKind};
-use kraftd_diagnosis::QuorumView;
+use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::plan::{Goal, Move, Plan, Request, Space};
 use kraftd_diagnosis::stop::absent;
 use regex::Regex;
 
-use super::broker_session::BrokerSession;
-use super::remote::SourceArgs;
+use super::addresses::SourceArgs;
+use super::collect::{Collector, Wanted};
+use super::remote::Remote;
 use super::terminal::Text;
-use super::{network, path, quorum, report};
+use super::{network, path, report};
+use crate::observer::metadata::observation::{Doubt, Observation};
 use crate::runtime::Client;
 
 /// The partitions in a file of `--batches`. One request may cause at most 10,000 records.
@@ -64,80 +66,57 @@ fn parse_pattern(text: &str) -> Result<Regex, regex::Error> {
     Regex::new(&format!("^(?:{text})$"))
 }
 
-/// What a plan starts from.
-struct Basis {
-    image: Image,
-    quorum: QuorumView,
-    min_isr: Option<usize>,
-    hides_reassignments: bool,
-    /// What the source cannot show.
-    warnings: Vec<String>,
-}
-
-fn basis(args: &PlanArgs) -> Result<Basis, Failure> {
-    let remote = &args.source.fetch.remote;
-    let failure = match args.source.load(false) {
-        Ok(past) if past.lacks_records => {
-            return Err("records are missing, so the replicas may be outdated".into());
-        }
-        Ok(past) => {
-            return Ok(Basis {
-                warnings: Vec::from_iter(args.source.staleness(&past)),
-                hides_reassignments: false,
-                image: past.image,
-                quorum: quorum::facts(remote)?.quorum,
-                min_isr: args.source.min_isr(args.min_isr),
-            });
-        }
-        Err(failure) if failure.kind == FailureKind::Invalid => return Err(failure),
-        Err(failure) => failure,
+/// What the source cannot show. Refuses a source on which no plan can stand.
+fn warnings(seen: &Observation) -> Result<Vec<String>, Failure> {
+    let source = &seen.cluster.source;
+    if seen.doubts().contains(&Doubt::LacksRecords) {
+        return Err("records are missing, so the replicas may be outdated".into());
+    }
+    let Some(view) = source.broker_view() else {
+        return Ok(Vec::from_iter(seen.staleness()));
     };
-    let view = BrokerSession::read(remote)
-        .transpose()
-        .map(|read| read.inspect_err(|why| report::note(&why.text)));
-    let Some(Ok(view)) = view else {
-        return Err(failure);
-    };
-    report::note(&failure.text);
+    source
+        .obstacle
+        .iter()
+        .for_each(|why| report::note(&why.text));
     // An error about a topic or a broker needs this explanation, too.
-    report::note(&view.limits.origin(&view.image));
-    let mut warnings = view.limits.gaps();
+    report::note(&view.origin(seen.image()));
+    let mut warnings = view.gaps();
     warnings.push(
         "The plan does not know hidden topics, cordoned directories, or brokers that are shutting \
          down. A drained broker keeps its replicas of hidden topics."
             .to_owned(),
     );
-    Ok(Basis {
-        hides_reassignments: view.limits.refusal.is_some(),
-        image: view.image,
-        quorum: quorum::facts_of(remote, Vec::from_iter(view.limits.leader())).quorum,
-        min_isr: args.min_isr.map(usize::from),
-        warnings,
-    })
+    Ok(warnings)
 }
 
 /// Also returns a warning if a broker does not tell.
-fn space(args: &PlanArgs, basis: &Basis) -> Result<(Space, Option<String>), Failure> {
-    let remote = &args.source.fetch.remote;
+fn space(remote: &Remote, seen: &Observation) -> Result<(Space, Option<String>), Failure> {
     let Some(brokers) = remote.brokers()? else {
         return Ok(Default::default());
     };
-    let level = basis.quorum.disk_warn_percent(&basis.image);
+    let level = seen.cluster.quorum.disk_warn_percent(seen.image());
     network::with_client(remote.broker_client()?, None, async |client: &Client| {
-        brokers.space(&client.settings, &basis.image, level).await
+        brokers.space(&client.settings, seen.image(), level).await
     })
 }
 
 pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
-    let basis = basis(args)?;
+    let wanted = Wanted {
+        min_isr: args.min_isr,
+        ..Wanted::default()
+    };
+    let mut collector = Collector::new(&args.source, wanted);
+    let seen = collector.observe_metadata()?;
+    let (image, quorum, warnings) = (seen.image(), &seen.cluster.quorum, warnings(&seen)?);
     let selects = |name: &str| args.topic.as_ref().is_none_or(|it| it.is_match(name));
-    if args.topic.is_some() && !basis.image.topics_unordered().any(|it| selects(it.name())) {
+    if args.topic.is_some() && !image.topics_unordered().any(|it| selects(it.name())) {
         return Err("no topic matches --topic; for a prefix, write 'NAME.*'".into());
     }
-    let (silent, _) = absent(&basis.image, &basis.quorum, &BTreeSet::new());
+    let (silent, _) = absent(image, quorum, &BTreeSet::new());
     let request = Request {
         silent: &Vec::from_iter(silent),
-        quorum: &basis.quorum,
+        quorum,
         goal: match args.replication_factor {
             Some(factor) => Goal::Factor(factor.into()),
             None if args.balance => Goal::Balance,
@@ -145,17 +124,17 @@ pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
         },
         selects: &selects,
         ignores_racks: args.disable_rack_aware,
-        min_isr: basis.min_isr,
+        min_isr: seen.min_isr(),
     };
-    let (space, unknown) = space(args, &basis)?;
-    let mut plan = Plan::within(&basis.image, request, &space)?;
+    let (space, unknown) = space(&collector.remote, &seen)?;
+    let mut plan = Plan::within(image, request, &space)?;
     plan.warnings.extend(unknown);
-    if basis.hides_reassignments {
+    if seen.subject().lacks(Need::Moves) {
         plan.moves
             .iter()
-            .try_for_each(|it| it.check_at_rest(&basis.image))?;
+            .try_for_each(|it| it.check_at_rest(image))?;
     }
-    plan.warnings.extend(basis.warnings);
+    plan.warnings.extend(warnings);
     publish(args, &plan, space.is_known())
 }
 

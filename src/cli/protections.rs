@@ -11,9 +11,10 @@ use kraftd_diagnosis::protections::Table;
 use kraftd_shell::config::Finding;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
-use super::remote::{self, FetchArgs};
+use super::addresses::FetchArgs;
+use super::remote::{self, Remote};
 use super::terminal::Text;
-use super::{configuration, network, path, quorum, report};
+use super::{collect, configuration, network, path, report};
 use crate::runtime;
 
 /// The keys of `--json`, for `kraftd help json`.
@@ -59,9 +60,9 @@ pub(super) fn run(args: &ProtectionsArgs) -> Result<ExitCode, Failure> {
 }
 
 fn of_cluster(fetch: &FetchArgs) -> Result<Table, Failure> {
-    let facts = quorum::facts(&fetch.remote)?;
+    let facts = Remote::new(fetch).controller_facts()?;
     if facts.quorum.voters.is_empty() {
-        let why = quorum::findings(&facts)
+        let why = collect::findings_of_quorum(&facts)
             .into_iter()
             .map(|found| format!(" {} {}", found.text, found.advice));
         let text = format!("the voters are unknown.{}", String::from_iter(why));
@@ -85,7 +86,7 @@ fn of_file(file: &Path, fetch: &FetchArgs) -> Result<Table, Failure> {
         )
         .into());
     }
-    let past = remote::load(&fetch.open(Some(dir), false)?, false)?.known()?;
+    let past = remote::load(&Remote::new(fetch).open(Some(dir), false)?, false)?.known()?;
     let cluster_id = past
         .cluster
         .as_deref()

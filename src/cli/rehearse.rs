@@ -6,9 +6,10 @@ use std::process::ExitCode;
 use clap::Args;
 use kraftd_core::types::{Failure, FailureKind};
 
+use super::addresses::SourceArgs;
 use super::check_config::{self, FINE};
 use super::progress::phase;
-use super::remote::SourceArgs;
+use super::remote::Remote;
 use super::{path, report};
 use crate::observer::metadata::rehearsal;
 use crate::runtime;
@@ -64,7 +65,7 @@ pub(super) fn run(args: &RehearseArgs) -> Result<ExitCode, Failure> {
         let code = check_config::check_config(file, &[], false, args.json, &mut checked);
         starts = code.is_ok_and(|it| it == FINE);
     }
-    let origin = args.source.open(true)?;
+    let origin = Remote::new(&args.source.fetch).open_source(args.source.path(), true)?;
     let read = |path: &_| {
         rehearsal::read(
             path,

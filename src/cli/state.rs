@@ -8,9 +8,10 @@ use clap::Args;
 use kraftd_core::types::Failure;
 use kraftd_core::types::shell::word;
 
+use super::addresses::FetchArgs;
 use super::past::{self, At};
 use super::progress::phase;
-use super::remote::FetchArgs;
+use super::remote::Remote;
 use super::{path, report};
 use crate::observer::metadata::{Unknown, View, json, text};
 
@@ -49,7 +50,7 @@ pub(super) struct StateArgs {
 
 /// Prints the state.
 pub(super) fn run(args: &StateArgs) -> Result<ExitCode, Failure> {
-    let origin = args.fetch.open(args.source.as_deref(), args.at.is_some())?;
+    let origin = Remote::new(&args.fetch).open(args.source.as_deref(), args.at.is_some())?;
     // With a cluster, the first argument is the selector.
     let first = args
         .source

@@ -4,18 +4,13 @@ use std::process::ExitCode;
 
 use clap::Args;
 use kraftd_core::types::{Failure, FailureKind};
-use kraftd_diagnosis::Defaults;
-use kraftd_diagnosis::diagnose;
-use kraftd_diagnosis::{Counts, Scope, Severity, Subject, Verdict};
-use kraftd_shell::net::wall_clock;
-use serde_json::json;
+use kraftd_diagnosis::{Scope, Severity, Subject, diagnose};
 
-use super::collect::{self, Collected};
+use super::addresses::SourceArgs;
+use super::collect::{Collector, Extent, Wanted};
 use super::ignore::IgnoreArgs;
-use super::remote::SourceArgs;
 use super::terminal::Text;
 use super::{report, status_text};
-use crate::observer::metadata::Leaf;
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -38,10 +33,11 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
   brokers, topics, partitions   counts of the whole cluster: total, fenced, and as in affected
   accepted               {check, severity, text} of the findings that --ignore has taken out
   mode                   a text if kraftd.protections.enable is known to be false, else null
+  checked, notCovered    what kraftd has looked at; a sentence on what it never looks at
   unchecked              the facts that are missing, in one text for each reason
   uncheckedChecks        the names of the checks that need those facts
   assumedMinIsr          used where the metadata has no min.insync.replicas
-  complete, provenance   whether all metadata was read, and up to where
+  complete, provenance   whether all metadata was read; up to where, or null without the log
   clusterId, version     of the cluster, and of kraftd
   nodeId, started, state, ready   of the node that serves the route; null here
 ";
@@ -57,7 +53,7 @@ pub(super) struct StatusArgs {
     /// Check only this broker and its partitions.
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     broker: Option<i32>,
-    /// List all partitions, topics and commands, not only the first.
+    /// List all partitions, topics and commands, and say why a check could not run.
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -80,25 +76,27 @@ impl StatusArgs {
 }
 
 pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
-    let all = collect::everything(&args.source)?;
-    let min_isr = args
-        .min_isr
-        .map(usize::from)
-        .or_else(|| all.facts.min_isr(&all.image));
-    let (mut counts, now) = (Counts::default(), wall_clock());
-    counts.update(&all.image, Defaults::new(&all.image, min_isr));
+    let wanted = Wanted {
+        history: true,
+        proof: false,
+        min_isr: args.min_isr,
+    };
+    let extent = Extent {
+        new_stalls: false,
+        log_ends: true,
+        disks: true,
+        settings: true,
+        entrances: true,
+        topic: args.topic.as_deref(),
+    };
+    let mut collector = Collector::new(&args.source, wanted);
+    let seen = collector.observe()?;
+    let mut seen = collector.watch(seen, &extent)?;
+    seen.count();
     let subject = Subject {
-        counts: &counts,
-        timeline: &all.timeline,
-        facts: &all.facts,
-        now,
-        as_of: args
-            .source
-            .path()
-            .and(all.provenance)
-            .map_or(now, |end| end.time),
         scope: args.scope(),
         lists_all: args.all,
+        ..seen.subject()
     };
     if let Some(sentence) = subject.why_invalid() {
         return Err(FailureKind::NotFound.with(sentence));
@@ -106,30 +104,22 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
     let acceptance = args.ignore.acceptance()?;
     let verdict = diagnose(&subject, &acceptance);
     acceptance
-        .notes(&verdict, now)
+        .notes(&verdict, seen.now)
         .iter()
         .for_each(|note| report::note(note));
-    Ok(print(args, &all, &subject, &verdict))
-}
-
-fn print(args: &StatusArgs, all: &Collected, subject: &Subject<'_>, verdict: &Verdict) -> ExitCode {
-    let subject = Some(subject).filter(|_| all.facts.source.has_metadata());
-    let connection = args.source.fetch.connection();
+    let connection = collector.remote.connection();
+    let subject = Some(&subject).filter(|_| seen.cluster.source.has_metadata());
     let text = if args.json {
-        let source = json!({
-            "clusterId": all.cluster_id,
-            "complete": all.provenance.is_some() && !all.facts.source.lacks_records,
-            "provenance": all.provenance.map(|end| Leaf::Provenance(end).json(false)),
-        });
+        let source = seen.source_keys();
         let counts = subject.map(|subject| subject.counts);
-        kraftd_diagnosis::json::document(verdict, counts, &connection, &source).line()
+        kraftd_diagnosis::json::document(&verdict, counts, &connection, &source).line()
     } else {
-        status_text::text(Text::for_stdout(), verdict, subject, &connection).into()
+        status_text::text(Text::for_stdout(), &verdict, subject, &connection).into()
     };
     let code = match verdict.severity() {
         Severity::Critical | Severity::Degraded => 2,
         Severity::Unknown => 3,
         Severity::Advice | Severity::Healthy => 0,
     };
-    report::print_found(ExitCode::from(code), &text)
+    Ok(report::print_found(ExitCode::from(code), &text))
 }

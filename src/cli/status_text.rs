@@ -5,9 +5,12 @@ use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::remedies::explain::Explanation;
 use kraftd_diagnosis::remedies::{Bootstrap, Connection, Shared};
 use kraftd_diagnosis::stop::survival;
-use kraftd_diagnosis::{Check, Finding, Scope, Severity, Subject, Verdict};
+use kraftd_diagnosis::{BORDER, Check, Finding, Scope, Severity, Subject, Verdict};
 
 use super::terminal::Text;
+
+const COLUMNS: usize = 79;
+const SEE_ALL: &str = "; --all says why.";
 
 /// The answers of a healthy cluster to frequent questions that no advice answers.
 fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
@@ -34,6 +37,7 @@ fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let survival = (!subject.lacks(Need::TopicSettings)).then(|| survival(subject));
     let texts = answers.map(|(_, text)| text).chain(survival.as_deref());
     let applies = verdict.severity() == Severity::Healthy
+        && subject.lists_all
         && subject.scope == Scope::Cluster
         && !verdict.accepted().iter().any(Finding::is_problem);
     applies
@@ -82,10 +86,11 @@ impl Report<'_> {
             self.details(finding, 2);
         }
         match verdict.severity() {
-            Severity::Healthy => {
-                self.out
-                    .titled(Severity::Healthy, "Healthy:", &lowercase(verdict.summary()))
-            }
+            Severity::Healthy => self.out.titled(
+                Severity::Healthy,
+                "Healthy:",
+                &lowercase(verdict.headline()),
+            ),
             Severity::Unknown if subject.is_some() => {
                 let overview = lowercase(verdict.overview());
                 self.out
@@ -102,23 +107,44 @@ impl Report<'_> {
             self.out.titled(Severity::Degraded, "Possible loss:", &text);
             self.details(finding, 2);
         }
-        for line in verdict
-            .mode_line()
-            .into_iter()
-            .chain(verdict.accepted_line())
-        {
-            self.out.prose(0, &line);
+        let notes = Vec::from_iter(
+            verdict
+                .mode_line()
+                .into_iter()
+                .chain(verdict.accepted_line()),
+        );
+        if !notes.is_empty() {
+            self.out.prose(0, &notes.join(" "));
         }
-        for what in verdict.gaps() {
-            self.out
-                .titled(Severity::Advice, "Not checked:", &format!("{what}."));
-        }
+        self.coverage();
         for found in verdict.findings().iter().filter(is_prominent) {
             self.out.prose(
                 0,
                 &format!("{} {} [{}]", found.text, found.advice, found.check),
             );
         }
+    }
+
+    /// An answer without a problem says what it is about. A healthy one is short.
+    fn coverage(&mut self) {
+        let (verdict, out) = (self.verdict, &mut self.out);
+        let lists_all = self.subject.is_some_and(|subject| subject.lists_all);
+        let is_of_topic = self
+            .subject
+            .is_some_and(|own| matches!(own.scope, Scope::Topic(_)));
+        let is_calm = verdict.severity() >= Severity::Unknown;
+        let checked = verdict.checked_line().filter(|_| is_calm || is_of_topic);
+        checked.iter().for_each(|line| out.prose(0, line));
+        if verdict.severity() == Severity::Healthy && !lists_all {
+            let line = verdict.unchecked_line(COLUMNS - SEE_ALL.len());
+            line.iter()
+                .for_each(|line| out.prose(0, &format!("{line}{SEE_ALL}")));
+        } else {
+            for what in verdict.gaps() {
+                out.titled(Severity::Advice, "Not checked:", &format!("{what}."));
+            }
+        }
+        checked.iter().for_each(|_| out.prose(0, BORDER));
     }
 
     fn explanations(&mut self) {
@@ -212,11 +238,9 @@ fn lowercase(sentence: &str) -> String {
 /// The text of a finding, with the age of the time that ends it.
 fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
     let text = lowercase(&finding.text);
-    match (text.strip_suffix(" UTC."), finding.since, subject) {
-        (Some(start), Some(since), Some(subject)) => {
-            let age = duration(age_ms(since.time, subject.now));
-            format!("{start} UTC, {age} ago.")
-        }
-        _ => text,
+    let now = subject.map(|subject| subject.now);
+    match now.and_then(|now| Some(age_ms(finding.closing_time(now)?, now))) {
+        Some(ms) => format!("{}, {} ago.", text.trim_end_matches('.'), duration(ms)),
+        None => text,
     }
 }

@@ -107,6 +107,13 @@ impl Words<'_> {
     }
 }
 
+#[derive(Debug)]
+pub(super) struct Completed {
+    pub(super) words: Vec<OsString>,
+    /// The profile that has given an address or a login.
+    pub(super) profile: Option<String>,
+}
+
 /// Adds the cluster to a command line that names no source, and the logins to one that connects.
 ///
 /// # Errors
@@ -115,10 +122,13 @@ pub(super) fn complete(
     all: &Command,
     words: Vec<OsString>,
     variable: impl Fn(&str) -> Option<OsString>,
-) -> Result<Vec<OsString>, String> {
+) -> Result<Completed, String> {
     let mut line = Words { all, words };
     if line.words.get(1).is_some_and(|command| command == PROFILE) {
-        return Ok(line.words);
+        return Ok(Completed {
+            words: line.words,
+            profile: None,
+        });
     }
     let flag = line.value(PROFILE);
     let of = |option: &str| {
@@ -139,8 +149,8 @@ pub(super) fn complete(
     }
     // The current profile may be that of another cluster, which must not get its passwords.
     name = name.or_else(|| profiles.current().filter(|_| lacks_address));
-    let profile = name.filter(|_| lacks_address || line.has_address());
-    let profile = profile.map(|name| profiles.read(&name)).transpose()?;
+    let name = name.filter(|_| lacks_address || line.has_address());
+    let profile = name.as_ref().map(|name| profiles.read(name)).transpose()?;
     if let Some(profile) = profile.as_ref().filter(|_| lacks_address) {
         line.add_addresses(profile);
     }
@@ -151,7 +161,10 @@ pub(super) fn complete(
     if let Some(profile) = profile {
         line.add_logins(profile);
     }
-    Ok(line.words)
+    Ok(Completed {
+        words: line.words,
+        profile: name,
+    })
 }
 
 /// Whether a file has this name, or the name is meant for one: it is relative to the working
@@ -205,7 +218,8 @@ mod tests {
                 .into_iter()
                 .chain(line.split(' '))
                 .map(Into::into);
-            let words = complete(&super::super::command(), words.collect(), variable).unwrap();
+            let completed = complete(&super::super::command(), words.collect(), variable);
+            let words = completed.unwrap().words;
             let expected = if expected.is_empty() { line } else { &expected };
             assert_eq!(words[1..].join(" ".as_ref()), expected);
         }

@@ -7,15 +7,15 @@ use kraftd_core::types::format::{count, examples, form, list};
 use kraftd_core::types::reason::Reason;
 
 use super::acceptance::Acceptance;
+use super::checks::node;
+use super::checks::run::{Input, run_rules};
 use super::checks::table::{Check, Trait};
-use super::checks::{
-    agreement, causes, cluster, conflicts, listeners, moves, node, outages, quorum, second_process,
-    source, topics, trouble,
-};
-use super::facts::needs::{Gap, Need, Place};
+use super::coverage::Coverage;
+use super::facts::missing::Place;
+use super::facts::needs::{Gap, Need};
 use super::facts::source::SourceKind;
 use super::facts::subject::Subject;
-use super::facts::survey::{Scope, Survey};
+use super::facts::survey::Scope;
 use super::finding::{Finding, Severity};
 use super::protections::mode::JavaMode;
 use super::remedies::explain::explain_topic;
@@ -28,14 +28,17 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         gaps.iter()
             .filter(move |gap| check.needs().contains(&gap.need))
     };
-    let mut findings = run_rules(subject, &survey, acceptance);
-    findings.retain(|found| !gaps_of(found.check).any(|gap| gap.need.misleads_if_missing()));
-    // A topic that hides its settings seems to have the default cleanup.policy.
-    findings.retain(|found| {
-        found.check != Check::NotCompacted || gaps_of(found.check).next().is_none()
+    let mut findings = run_rules(Input {
+        subject,
+        survey: &survey,
+        acceptance,
     });
+    findings.retain(|found| !gaps_of(found.check).any(|gap| gap.need.misleads_if_missing()));
+    // A topic that hides its settings seems to have the defaults.
+    let reads_defaults = |check| [Check::NotCompacted, Check::MinIsrInFiles].contains(&check);
+    findings.retain(|found| !reads_defaults(found.check) || gaps_of(found.check).next().is_none());
     // The changes that an observer sees at the brokers lack their causes.
-    let has_log = subject.facts.source.broker_view().is_none();
+    let has_log = !subject.lacks(Need::Log);
     findings.retain(|found| has_log || !found.check.needs().contains(&Need::History));
     findings.sort_by_key(rank);
     let accepted = findings
@@ -49,6 +52,8 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         severity: Severity::Healthy,
         title: Severity::Healthy.title(),
         summary: String::new(),
+        headline: String::new(),
+        coverage: Coverage::of(subject, &gaps),
         overview: overview(subject),
         accepted,
         findings,
@@ -64,31 +69,6 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     };
     summarize(subject, &mut verdict);
     verdict
-}
-
-fn run_rules(subject: &Subject<'_>, survey: &Survey, acceptance: &Acceptance) -> Vec<Finding> {
-    let mut found = quorum::findings(subject.facts, subject.now);
-    found.extend(source::findings(subject));
-    found.extend(agreement::findings(subject));
-    if !subject.facts.source.has_metadata() {
-        return found;
-    }
-    found.extend(trouble::findings(subject, survey));
-    found.extend(topics::findings(subject, survey, acceptance));
-    let others = moves::findings(subject, survey).into_iter();
-    let others = others
-        .chain(cluster::findings(subject))
-        .chain(outages::findings(subject));
-    found.extend(others.filter(|other| match subject.scope {
-        Scope::Cluster => true,
-        Scope::Topic(name) => other.topics.iter().any(|topic| **topic == *name),
-        Scope::Broker(id) => other.brokers.contains(&id),
-    }));
-    found.extend(conflicts::findings(subject));
-    listeners::add_findings(subject, acceptance, &mut found);
-    causes::connect(subject, &mut found);
-    second_process::add_findings(subject, &mut found);
-    found
 }
 
 /// Of equally bad problems, those of the quorum stay first, because they make the others stale.
@@ -122,19 +102,21 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
             Some(effect) => format!("{} {}", first.text, effect.text),
             None => first.text.clone(),
         };
+        verdict.headline.clone_from(&verdict.summary);
         return;
     }
     verdict.summary = match subject.scope {
         _ if verdict.accepted.iter().any(Finding::is_problem) => {
             format!("Only accepted problems remain. {}", verdict.overview)
         }
-        Scope::Topic(name) => format!("Topic {name} has no problem."),
-        Scope::Broker(id) => format!("Broker {id} has no problem."),
+        Scope::Topic(name) => format!("No check has found a problem in topic {name}."),
+        Scope::Broker(id) => format!("No check has found a problem at broker {id}."),
         Scope::Cluster => verdict.overview.clone(),
     };
     if verdict.losses().next().is_some() {
         verdict.summary += " Messages may have been lost earlier.";
     }
+    verdict.headline.clone_from(&verdict.summary);
     let follows_files = subject
         .facts
         .node

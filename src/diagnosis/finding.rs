@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::format::clock;
+
 use super::checks::table::Check;
 use super::facts::condition::Condition;
 use super::facts::listed::{Listed, PartitionName};
@@ -95,9 +98,26 @@ impl Finding {
         Self::new(check, Severity::Advice, text, advice)
     }
 
+    /// Advice, or else a problem that causes no outage of the cluster.
+    pub(super) fn of(check: Check, text: String, advice: &str) -> Self {
+        let severity = if check.is_advice() {
+            Severity::Advice
+        } else {
+            Severity::Degraded
+        };
+        Self::new(check, severity, text, advice)
+    }
+
     /// Those of its remedies.
     pub fn commands(&self, at: Bootstrap<'_>) -> impl Iterator<Item = String> {
         remedies::commands(&self.remedies, at)
+    }
+
+    /// The start of the problem, if the text ends with it. A view can add the age there.
+    pub fn closing_time(&self, now: Timestamp) -> Option<Timestamp> {
+        let time = self.since?.time;
+        let ending = format!("{}.", clock(time, now));
+        self.text.ends_with(&ending).then_some(time)
     }
 
     /// Whether it counts for the verdict.

@@ -6,6 +6,7 @@ use kraftd_core::types::Json;
 use kraftd_core::types::time::iso_time;
 use serde_json::{Value, json};
 
+use super::coverage::BORDER;
 use super::facts::condition::Condition;
 use super::facts::counts::Counts;
 use super::facts::listed::{Listed, names};
@@ -79,6 +80,8 @@ pub fn document<'a>(
         "sharedRemedies": shared(verdict, at),
         "accepted": Value::from_iter(verdict.accepted.iter().map(accepted)),
         "mode": verdict.mode.as_ref().map(ToString::to_string),
+        "checked": verdict.coverage.checked,
+        "notCovered": BORDER,
         "unchecked": verdict.gaps,
         "uncheckedChecks": Value::from_iter(verdict.unchecked.iter().map(|check| check.name())),
     });

@@ -22,6 +22,7 @@
 pub mod acceptance;
 pub mod access;
 pub mod checks;
+mod coverage;
 mod diagnosis;
 pub mod elect;
 pub mod facts;
@@ -39,8 +40,9 @@ mod verdict;
 pub use kraftd_core::controller::configs::min_isr::Defaults;
 
 pub use self::checks::table::Check;
+pub use self::coverage::BORDER;
 pub use self::diagnosis::diagnose;
-pub use self::facts::cluster::ClusterFacts;
+pub use self::facts::cluster::{ClusterFacts, Suspects};
 pub use self::facts::condition::{ByCondition, Condition};
 pub use self::facts::counts::{Counts, Load};
 pub use self::facts::fact::Fact;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kraftd_core::types::format::{count, list};
 
 use super::checks::table::Check;
+use super::coverage::Coverage;
 use super::facts::condition::Condition;
 use super::facts::listed::Listed;
 use super::finding::{Finding, Severity};
@@ -17,6 +18,8 @@ pub struct Verdict {
     pub(super) severity: Severity,
     pub(super) title: &'static str,
     pub(super) summary: String,
+    pub(super) headline: String,
+    pub(super) coverage: Coverage,
     pub(super) overview: String,
     pub(super) findings: Vec<Finding>,
     pub(super) accepted: Vec<Finding>,
@@ -41,6 +44,29 @@ impl Verdict {
     /// The first problem and its worst effect; for a healthy cluster, the overview.
     pub fn summary(&self) -> &str {
         &self.summary
+    }
+
+    /// The summary, for a view that names the gaps itself.
+    pub fn headline(&self) -> &str {
+        &self.headline
+    }
+
+    /// `None` without metadata.
+    pub fn checked_line(&self) -> Option<String> {
+        let words = &self.coverage.checked;
+        (!words.is_empty()).then(|| format!("Checked: {}.", list(words)))
+    }
+
+    /// The first missing facts that fit into so many characters, without a full stop.
+    pub fn unchecked_line(&self, chars_max: usize) -> Option<String> {
+        let titles = Vec::from_iter(self.coverage.missing.iter().map(|need| need.title()));
+        let lines = (1..=titles.len()).map(|shown| match titles.len() - shown {
+            0 => format!("Not checked: {}", list(&titles)),
+            rest => format!("Not checked: {} and {rest} more", list(&titles[..shown])),
+        });
+        let mut lines = lines.filter(|_| !self.gaps.is_empty());
+        let first = lines.next()?;
+        Some(lines.rfind(|line| line.len() <= chars_max).unwrap_or(first))
     }
 
     /// What works.

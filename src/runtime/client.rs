@@ -81,6 +81,8 @@ pub struct ClientOptions<'a> {
     pub servers: Option<&'a str>,
     /// It connects to no controller, so it needs no address and no login.
     pub is_offline: bool,
+    /// It waits for a broker that names the controllers.
+    pub may_wait: bool,
     /// The value of `--http`.
     pub http: Option<&'a str>,
     /// The default of the HTTP listener; without one, HTTP is off.
@@ -386,6 +388,24 @@ impl Client {
         }
         self.started
             .call_once(|| self.secured.keep_current(&self.config));
+        Ok(())
+    }
+
+    /// Replaces the controllers by `servers`, which has the notation of `--bootstrap-controller`.
+    pub(super) fn connect_to(&mut self, servers: &str) -> Result<(), String> {
+        let options = ClientOptions {
+            servers: Some(servers),
+            ..ClientOptions::default()
+        };
+        self.servers = ClientConfig::read(&options)?
+            .config
+            .quorum
+            .bootstrap_servers;
+        self.settings.entrances.clone_from(&self.servers);
+        self.config
+            .quorum
+            .bootstrap_servers
+            .clone_from(&self.servers);
         Ok(())
     }
 

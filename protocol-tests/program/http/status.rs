@@ -34,7 +34,7 @@ fn command_and_route_agree_across_a_snapshot_and_a_restart() {
     let healthy = "Healthy: controller 1 leads. 1 voter, 1 broker, 2 partitions online.";
     assert!(status(0, &cluster).starts_with(healthy));
     let of_topic = status(0, &format!("{cluster} --topic t"));
-    let first = "Healthy: topic t has no problem. Some checks could not run.\nNot checked: ";
+    let first = "Healthy: no check has found a problem in topic t.\nChecked: ";
     assert!(of_topic.starts_with(first), "{of_topic}");
     assert!(status(3, &dir).contains("Unknown: the files end at "));
     assert!(status(1, &format!("{dir} --topic x")).contains("no topic 'x'"));

@@ -24,8 +24,9 @@ use kraftd_shell::storage::reader::{DamageKind, Item, MetadataFile, Source};
 use self::print::{Printer, Shown};
 use self::read::{Read, read};
 use self::select::{Offsets, Selection, Type};
+use super::addresses::FetchArgs;
 use super::progress::Progress;
-use super::remote::FetchArgs;
+use super::remote::Remote;
 use super::{path, report};
 use crate::observer::metadata::origin::Origin;
 
@@ -67,7 +68,7 @@ const FOUND: u8 = 2;
 
 /// Runs the command.
 pub(super) fn run(args: &DumpArgs) -> Result<ExitCode, Failure> {
-    let cluster = args.fetch.fetch(true)?;
+    let cluster = Remote::new(&args.fetch).fetch(true)?;
     let mut args = args.clone();
     args.paths
         .extend(cluster.iter().map(|it| it.path().to_path_buf()));

@@ -15,11 +15,12 @@ use kraftd_shell::config::HostPort;
 use kraftd_shell::server::peer::{Changes, Connection};
 
 use self::saved::Saved;
+use super::addresses::FetchArgs;
 use super::network::with_client;
 use super::past::Past;
-use super::remote::{self, FetchArgs};
+use super::remote::{self, Remote};
 use super::terminal::Text;
-use super::{path, progress, quorum, report};
+use super::{path, progress, report};
 use crate::observer::clients::replica_logs::{self, Listener};
 use crate::runtime::{Client, ClientOptions};
 
@@ -98,14 +99,15 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
     let file = args.file.display().to_string();
     let path = std::path::absolute(&args.file).map_err(|error| format!("{file}: {error}"))?;
     let _lock = args.execute.then(|| saved::lock(&path)).transpose()?;
-    let mut past = load(&args.fetch, true)?;
-    let facts = quorum::facts(&args.fetch.remote)?;
+    let remote = Remote::new(&args.fetch);
+    let mut past = load(&remote, true)?;
+    let facts = remote.controller_facts()?;
     let cluster_id = past
         .cluster
         .clone()
         .ok_or("the id of the cluster is unknown")?;
     let mut cluster = Cluster {
-        fetch: &args.fetch,
+        remote: &remote,
         leader: facts.controllers().leader_address().cloned(),
         saved: Saved::new(path, cluster_id.clone()),
     };
@@ -119,11 +121,11 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
     if args.execute && !earlier.is_empty() {
         let now = cluster.read()?;
         elect::restore(&mut cluster, &now, earlier, &mut restored).map_err(unfinished)?;
-        past = load(&args.fetch, true)?;
+        past = load(&remote, true)?;
     } else {
         restored.pending = earlier;
     }
-    let mut cases = compare(args, &past, &cluster_id, &facts)?;
+    let mut cases = compare(args, &remote, &past, &cluster_id, &facts)?;
     if args.execute {
         elect::execute(&mut cluster, &past.image, &mut cases, &mut restored).map_err(unfinished)?;
     }
@@ -151,9 +153,9 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
 }
 
 /// From the active controller, because the metadata of a broker can be outdated.
-fn load(fetch: &FetchArgs, wants_history: bool) -> Result<Past, Failure> {
+fn load(remote: &Remote, wants_history: bool) -> Result<Past, Failure> {
     progress::restart();
-    let past = remote::load(&fetch.open(None, wants_history)?, wants_history)?;
+    let past = remote::load(&remote.open(None, wants_history)?, wants_history)?;
     match past.lacks_records {
         true => Err("records of the metadata are missing or unknown to this release".into()),
         false => past.known(),
@@ -162,11 +164,12 @@ fn load(fetch: &FetchArgs, wants_history: bool) -> Result<Past, Failure> {
 
 fn compare(
     args: &ElectArgs,
+    remote: &Remote,
     past: &Past,
     cluster_id: &str,
     facts: &ClusterFacts,
 ) -> Result<Vec<Case>, Failure> {
-    let (image, remote, topic) = (&past.image, &args.fetch.remote, args.topic.as_deref());
+    let (image, topic) = (&past.image, args.topic.as_deref());
     let mut counts = Counts::default();
     counts.update(image, Defaults::new(image, None));
     let subject = Subject {
@@ -226,7 +229,7 @@ fn compare(
 }
 
 struct Cluster<'a> {
-    fetch: &'a FetchArgs,
+    remote: &'a Remote,
     leader: Option<HostPort>,
     saved: Saved,
 }
@@ -239,7 +242,7 @@ impl Cluster<'_> {
         let Some(to) = &self.leader else {
             return Err(FailureKind::Unreachable.with("no active controller; see `kraftd quorum`"));
         };
-        let client = self.fetch.remote.client_with(ClientOptions::default())?;
+        let client = self.remote.client_with(ClientOptions::default())?;
         let work = async |it: &Client| send(&mut Connection::open(&it.settings, to).await?).await;
         let why = match with_client(client, Some(WRITE_TIMEOUT), work)? {
             Ok(Ok(errors)) => {
@@ -261,7 +264,7 @@ impl Cluster<'_> {
 
 impl Admin for Cluster<'_> {
     fn read(&mut self) -> Result<Image, Failure> {
-        Ok(load(self.fetch, false)?.image)
+        Ok(load(self.remote, false)?.image)
     }
 
     fn save(&mut self, lists: &[Reorder]) -> Result<(), Failure> {

@@ -11,23 +11,19 @@ use kraftd_core::types::Failure;
 use kraftd_core::types::FailureKind;
 use kraftd_core::types::reason::Reason;
 use kraftd_diagnosis::Check;
-use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::Finding;
-use kraftd_diagnosis::checks;
-use kraftd_diagnosis::checks::quorum::{contradictions, doubt_voters};
+use kraftd_diagnosis::checks::quorum::contradictions;
 use kraftd_diagnosis::facts::members::Quorum;
 use kraftd_diagnosis::facts::voter::Way;
 use kraftd_diagnosis::facts::voter::{Answer, Target};
 use kraftd_diagnosis::remedies::Bootstrap;
 
-use super::broker_session::BrokerSession;
+use super::addresses::{FetchArgs, RemoteArgs};
+use super::collect::BrokerSession;
 use super::network::Network;
-use super::network::with_client;
-use super::remote::RemoteArgs;
+use super::remote::{Remote, survey};
 use super::report;
 use super::terminal::Text;
-use crate::observer::clients::quorum::survey;
-use crate::runtime::{Client, ClientOptions};
 
 /// The pause between two reports of `--watch`.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
@@ -61,9 +57,13 @@ fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
 
 pub(super) fn run(args: &QuorumArgs) -> Result<ExitCode, Failure> {
     let network = Network::new()?;
-    let direct = args.remote.client(&[]).and_then(|mut client| {
+    let remote = Remote::new(&FetchArgs {
+        remote: args.remote.clone(),
+        cluster_id: None,
+    });
+    let direct = remote.client(&[]).and_then(|mut client| {
         network.start(&mut client, args.timeout)?;
-        Ok((network.block_on(query(&client, &[])), client))
+        Ok((network.block_on(survey(&client, &[])), client))
     });
     let lacks_report = match &direct {
         Ok((answers, _)) => Quorum::new(answers)
@@ -72,7 +72,7 @@ pub(super) fn run(args: &QuorumArgs) -> Result<ExitCode, Failure> {
         Err(failure) => failure.kind == FailureKind::Hidden,
     };
     if lacks_report
-        && let Some(mut session) = BrokerSession::open(&args.remote)?
+        && let Some(mut session) = BrokerSession::open(&remote)?
         && let Some(first) = session.report()
     {
         let none = Answer {
@@ -84,58 +84,27 @@ pub(super) fn run(args: &QuorumArgs) -> Result<ExitCode, Failure> {
         };
         let next =
             async |_: &[Target]| vec![session.view.report().await.unwrap_or_else(|| none.clone())];
-        return Ok(session.network.block_on(show(args, vec![first], next)));
+        return Ok(session
+            .network
+            .block_on(show(args, &remote, vec![first], next)));
     }
     let (first, client) = direct?;
     Ok(
-        network.block_on(show(args, first, async |known: &[Target]| {
-            query(&client, known).await
+        network.block_on(show(args, &remote, first, async |known: &[Target]| {
+            survey(&client, known).await
         })),
     )
-}
-
-/// Queries all controllers once; empty if no cluster is named.
-pub(super) fn facts(remote: &RemoteArgs) -> Result<ClusterFacts, Failure> {
-    if !remote.is_given() {
-        return Ok(ClusterFacts::default());
-    }
-    let client = remote.client_with(ClientOptions::default())?;
-    let answers = with_client(client, None, async |client| query(client, &[]).await)?;
-    Ok(facts_of(remote, answers))
-}
-
-/// Also has the settings that the brokers have told this command.
-pub(super) fn facts_of(remote: &RemoteArgs, answers: Vec<Answer>) -> ClusterFacts {
-    let mut facts = ClusterFacts::new(answers, None);
-    doubt_voters(&mut facts);
-    if let Ok(Some(brokers)) = remote.brokers() {
-        facts.merge(brokers.facts());
-    }
-    facts
-}
-
-pub(super) fn findings(facts: &ClusterFacts) -> Vec<Finding> {
-    checks::quorum::findings(facts, kraftd_shell::net::wall_clock())
-}
-
-async fn query(client: &Client, known: &[Target]) -> Vec<Answer> {
-    let mut answers = survey::survey(&client.settings, &client.servers, known).await;
-    for answer in &mut answers {
-        if let Err(Reason::Failed(call)) = &mut answer.view {
-            call.error = client.reword(&call.error);
-        }
-    }
-    answers
 }
 
 /// `next` gets the further answers for `--watch`.
 async fn show(
     args: &QuorumArgs,
+    remote: &Remote,
     mut answers: Vec<Answer>,
     mut next: impl AsyncFnMut(&[Target]) -> Vec<Answer>,
 ) -> ExitCode {
     let clears = args.watch && !args.json && io::stdout().is_terminal();
-    let connection = args.remote.connection();
+    let connection = remote.connection();
     let at = Bootstrap::In(None, &connection);
     let mut known = Vec::new();
     loop {

@@ -63,6 +63,26 @@ message! {
         transactions_gap: String, 0+;
         /// Their partitions with a hanging transaction.
         transactions: Vec<Stall>, 0+;
+        /// The gaps above with their types, and the facts that release 0.5.0 does not know.
+        parts: Vec<Part>, 0+, tag 0;
+    }
+
+    /// One kind of fact.
+    pub struct Part {
+        /// The kind.
+        name: String, 0+;
+        /// The type of the reason why the fact is missing or partial; 0 if it is whole.
+        gap: i8, 0+;
+        /// The words that this type leaves open.
+        detail: String, 0+;
+        /// The value, for a fact without a field of its own.
+        rows: Vec<Row>, 0+;
+    }
+
+    /// One item of a fact.
+    pub struct Row {
+        /// Its fields.
+        words: Vec<String>, 0+;
     }
 
     /// A partition that has a leader, but does not work for some clients.

@@ -2,9 +2,6 @@
 
 use super::Timestamp;
 
-/// The words in the error of a handshake with an expired certificate.
-pub const EXPIRED: &str = "expired on";
-
 /// The worst last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Validity {

@@ -6,7 +6,7 @@ pub struct Directory {
     pub path: String,
     /// It has failed, and has no sizes.
     pub is_offline: bool,
-    /// Of the volume.
+    /// Of the volume; 0 if the broker does not tell.
     pub total: i64,
     pub free: i64,
     /// Each topic with the index and the size of its replicas, if those were requested.
@@ -16,6 +16,10 @@ pub struct Directory {
 }
 
 impl Directory {
+    pub const fn hides_its_size(&self) -> bool {
+        !self.is_offline && self.total == 0
+    }
+
     /// A broker does not name its volumes, and writes go on while it reads their sizes.
     pub const fn shares_volume(&self, other: &Self) -> bool {
         self.total == other.total && self.free.abs_diff(other.free) <= self.total as u64 >> 16

@@ -2,6 +2,39 @@
 
 use std::collections::BTreeMap;
 
+use super::ErrorCode;
+use super::reason::Reason;
+
+/// What to read of the settings at one broker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Question {
+    /// Without any, the question is about the broker itself.
+    pub topics: Vec<String>,
+    /// `None` for all.
+    pub keys: Option<&'static [&'static str]>,
+    /// Otherwise each key has one layer, with the value in force.
+    pub with_synonyms: bool,
+}
+
+impl Question {
+    pub const BROKER: Self = Self {
+        topics: Vec::new(),
+        keys: None,
+        with_synonyms: true,
+    };
+}
+
+/// The answer to a [`Question`].
+#[derive(Clone, Debug, Default)]
+pub struct Description {
+    /// The broker's metadata had reached this offset before the answer.
+    pub offset: i64,
+    pub broker: Layers,
+    pub topics: BTreeMap<String, Result<Layers, ErrorCode>>,
+}
+
+pub type Described = Result<Description, Reason>;
+
 /// The values of each key, the one in effect first.
 pub type Layers = BTreeMap<String, Vec<Layer>>;
 
@@ -16,8 +49,10 @@ pub struct Layer {
 /// Where a value is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// A dynamic value of one topic or broker.
-    Own,
+    /// A value of one topic.
+    Topic,
+    /// A dynamic value of one broker.
+    Broker,
     /// A dynamic value of all brokers.
     Cluster,
     File,

@@ -15,6 +15,7 @@ mod json;
 pub mod layers;
 pub mod log_end;
 pub(crate) mod one_line;
+pub mod pause;
 mod plural;
 pub(crate) mod principal;
 pub mod proof;

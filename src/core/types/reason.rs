@@ -2,9 +2,6 @@
 
 use std::fmt;
 
-/// Ends the error for a listener with another protocol than that of the client.
-pub const CHANGE_PROTOCOL: &str = ": set security.protocol in the client's file";
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
     #[default]
@@ -21,7 +18,7 @@ pub enum Reason {
     Unsupported,
     /// The fact did not fit into the leader's report.
     Cut,
-    /// A clause. Another node reports each of its reasons in this form.
+    /// A clause. Releases up to 0.5.0 report each of their reasons in this form.
     Other(String),
 }
 
@@ -31,6 +28,7 @@ pub enum Right {
     DescribeConfigs,
     DescribeTopics,
     DescribeGroups,
+    DescribeTopicConfigs,
 }
 
 /// A failed connection or request of this process.
@@ -41,6 +39,8 @@ pub struct FailedCall {
     pub error: String,
     /// `host:port`
     pub address: String,
+    /// The peer's certificate has expired.
+    pub is_expired: bool,
 }
 
 /// The steps of a call, in their order.
@@ -53,6 +53,20 @@ pub enum CallStep {
     /// Another node than the expected one answers.
     Identity,
     Request,
+}
+
+impl Reason {
+    /// Whether the node has refused the login or a request. Only a person can change that.
+    pub const fn is_refusal(&self) -> bool {
+        matches!(
+            self,
+            Self::Denied(_)
+                | Self::Failed(FailedCall {
+                    step: CallStep::Tls | CallStep::Login,
+                    ..
+                })
+        )
+    }
 }
 
 impl fmt::Display for Reason {
@@ -68,6 +82,9 @@ impl fmt::Display for Reason {
                 "the login lacks DESCRIBE_CONFIGS on the cluster"
             }
             Self::Denied(Right::DescribeTopics) => "the login lacks DESCRIBE on some topics",
+            Self::Denied(Right::DescribeTopicConfigs) => {
+                "the login lacks DESCRIBE_CONFIGS on some topics"
+            }
             Self::NoListener(name) => return write!(f, "no matching {name} listener"),
             Self::Denied(Right::DescribeGroups) => {
                 "the login lacks DESCRIBE on the groups with the prefix kraftd-probe-"

@@ -58,6 +58,8 @@ pub struct Answer {
     pub reason: String,
     /// The further lines.
     pub notes: Vec<String>,
+    /// Further lines, which no view leaves out.
+    pub assumptions: Vec<String>,
     /// A client may need a permission that the question leaves out.
     is_partial: bool,
     /// The entries in these lines, the deciding one first.
@@ -118,7 +120,7 @@ impl Answer {
             "allowed": self.allowed,
             "partial": self.is_partial,
             "reason": self.reason,
-            "notes": self.notes,
+            "notes": Vec::from_iter(self.notes.iter().chain(&self.assumptions)),
             "acls": self.acls,
             "principals": self.principals,
         })
@@ -304,13 +306,13 @@ impl Question<'_> {
         if self.super_users.is_none() && !is_granted {
             let note = "Assumed: there are no super users; they are in the brokers' files \
                         (--super-users).";
-            answer.notes.push(note.to_owned());
+            answer.assumptions.push(note.to_owned());
         }
         let needs_default = entries.is_empty() && self.allows_without_acl.is_none() && !is_granted;
         if needs_default {
             let note = "Assumed: allow.everyone.if.no.acl.found is false on the brokers \
                         (--allow-if-no-acl).";
-            answer.notes.push(note.to_owned());
+            answer.assumptions.push(note.to_owned());
         }
         let no_acls = "the cluster has no ACLs, so it may have no authorizer and allow everything";
         let is_bare = needs_default && evidence.acls.by_id().is_empty();

@@ -53,18 +53,17 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let found = found.into_iter().flatten().chain(flapping(subject));
     let found = found
         .chain(super::comparisons::findings(subject))
-        .chain(restarting(subject))
-        .chain(deleted_internal_topics(subject))
-        .chain(super::settings::findings(subject))
-        .chain(super::rules::findings(subject));
-    found.chain(super::upgrades::findings(subject)).collect()
+        .chain(restarting(subject));
+    found.chain(deleted_internal_topics(subject)).collect()
 }
 
 fn missing_racks(subject: &Subject<'_>) -> Option<Finding> {
     let all = subject.image().brokers();
-    let without = all.values().filter(|it| it.rack.is_none());
-    let brokers: Vec<i32> = without.map(|it| it.id.0).collect();
-    if brokers.is_empty() || brokers.len() == all.len() {
+    // Before Kafka 4.0, the brokers tell nothing of a fenced one but its id.
+    let known = all.values().filter(|broker| !broker.endpoints.is_empty());
+    let without = known.clone().filter(|broker| broker.rack.is_none());
+    let brokers = Vec::from_iter(without.map(|broker| broker.id.0));
+    if brokers.is_empty() || brokers.len() == known.count() {
         return None;
     }
     let text = format!("{} no rack, unlike the others.", brokers_have(&brokers));

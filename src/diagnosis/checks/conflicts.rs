@@ -3,23 +3,18 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::image::{Broker, Endpoint};
-use kraftd_core::types::format::count;
-use kraftd_core::types::report::Stage;
 use kraftd_core::types::{Illness, NodeId, SecurityProtocol, quote};
 
 use super::table::Check;
-use crate::facts::meter::OFFSETS_TOPIC;
-use crate::facts::settings::{HEARTBEAT, OFFSETS_REPLICAS, SESSION, replication_listener};
+use crate::facts::settings::{HEARTBEAT, SESSION, replication_listener};
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let replication = listeners(subject).or_else(|| no_replication(subject));
-    let found = [timers(subject), replication, offsets_topic(subject)]
-        .into_iter()
-        .flatten();
-    found.filter(|finding| finding.brokers.is_empty() || subject.concerns(&finding.brokers))
+    let found = [timers(subject), replication].into_iter().flatten();
+    found.filter(|finding| subject.concerns(&finding.brokers))
 }
 
 fn problem(check: Check, brokers: Vec<i32>, text: String, advice: &str) -> Finding {
@@ -31,7 +26,7 @@ fn problem(check: Check, brokers: Vec<i32>, text: String, advice: &str) -> Findi
 }
 
 /// Also of fenced brokers.
-fn numbers<'a>(
+pub(super) fn numbers<'a>(
     subject: &Subject<'a>,
     key: &'a str,
 ) -> impl Iterator<Item = (i32, usize)> + use<'a> {
@@ -140,28 +135,4 @@ fn no_replication(subject: &Subject<'_>) -> Option<Finding> {
     );
     let text = "Replication stalls at every broker.".to_owned();
     Some(problem(Check::ReplicationBroken, brokers, text, &advice))
-}
-
-/// Brokers create the topic for the first consumer group. Until one asks, the setting is only a
-/// risk.
-fn offsets_topic(subject: &Subject<'_>) -> Option<Finding> {
-    let (image, total) = (subject.image(), subject.image().brokers().len());
-    let least = numbers(subject, OFFSETS_REPLICAS)
-        .map(|(_, replicas)| replicas)
-        .min();
-    let replicas =
-        least.filter(|least| *least > total && image.topic_by_name(OFFSETS_TOPIC).is_none())?;
-    let text = format!(
-        "No consumer group can work: the brokers have {OFFSETS_REPLICAS}={replicas}, but the \
-         cluster has {}.",
-        count(total, "broker")
-    );
-    let advice = "Add brokers, or lower the value in the brokers' files and restart them.";
-    let is_wanted = subject.facts.refusals().any(|refusal| {
-        refusal.attempt.stage == Stage::Request && refusal.attempt.reason.contains(OFFSETS_TOPIC)
-    });
-    Some(match is_wanted {
-        true => problem(Check::SettingConflict, Vec::new(), text, advice),
-        false => Finding::advice(Check::GroupsImpossible, text, advice),
-    })
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
-use kraftd_core::types::reason::{CHANGE_PROTOCOL, CallStep, Reason};
+use kraftd_core::types::reason::{CallStep, Reason};
 
 use super::table::Check;
 use crate::acceptance::Acceptance;
@@ -96,10 +96,7 @@ fn sentence(brokers: &[i32], reason: &Reason) -> String {
                 "their advertised addresses, such as"
             ),
             call.address,
-            // The client's file fits the bootstrap address.
-            call.error
-                .trim_end_matches(CHANGE_PROTOCOL)
-                .trim_end_matches('.')
+            call.error.trim_end_matches('.')
         ),
         _ => format!(
             "{} {reason}, so clients cannot use the leaders there.",

@@ -13,7 +13,7 @@ use kraftd_core::types::{Diagnosis, Illness, NodeId};
 use super::table::Check;
 use crate::facts::condition::Condition;
 use crate::facts::listed::Listed;
-use crate::facts::subject::Subject;
+use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::survey::{Cause, Lists, Scope};
 use crate::finding::{Effect, Finding, Severity};
 use crate::remedies::{Action, Remedy};
@@ -25,11 +25,29 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let listed = listed.filter(|id| !all.contains_key(id));
     let found = all.values().map(|it| diagnosed(subject, it));
     let found = found.chain(listed.map(|id| awaits_trial(subject, id)));
-    Vec::from_iter(found.filter(|it| match subject.scope {
+    let found = found.filter(|it| match subject.scope {
         Scope::Cluster => true,
         Scope::Broker(id) if it.brokers == [id] => true,
         _ => !it.effects.is_empty(),
-    }))
+    });
+    found.chain(open_suspicion(subject, &all)).collect()
+}
+
+/// A running node goes on until the stall has ended or has a diagnosis. A command cannot.
+fn open_suspicion(subject: &Subject<'_>, sick: &BTreeMap<i32, Diagnosis>) -> Option<Finding> {
+    let suspects = subject.facts.sampling.value().filter(|own| own.has_ended)?;
+    let ids = suspects.brokers.iter().copied();
+    let brokers = Vec::from_iter(ids.filter(|id| is_active(subject, NodeId(*id))));
+    let text = format!(
+        "{} stopped copying while in sync, so writes with acks=all may wait.",
+        brokers_have(&brokers)
+    );
+    let advice =
+        "The watch has ended before the cause showed. Look again, and stop no other broker.";
+    (sick.is_empty() && !brokers.is_empty() && subject.concerns(&brokers)).then(|| Finding {
+        brokers,
+        ..Finding::new(Check::BrokerSick, Severity::Unknown, text, advice)
+    })
 }
 
 /// Whether the findings of this file replace that of `cause`, which would say to wait or to start.

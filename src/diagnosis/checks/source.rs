@@ -35,6 +35,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         SourceKind::Brokers(view) => {
             found.extend(isolation(subject, view));
             found.extend(silence(view));
+            found.extend(lost_records(view));
             // No hidden topic changes the state of a topic that the user has named.
             let doubt = match subject.scope {
                 Scope::Cluster => view.doubt(subject.image()),
@@ -43,7 +44,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
             };
             found.extend(
                 doubt
-                    .filter(|_| !view.is_isolated() && !view.is_unanswered)
+                    .filter(|_| !view.is_isolated() && !view.is_unanswered && !view.is_ahead)
                     .map(|doubt| unknown(Check::PartialView, doubt.text, doubt.advice)),
             );
             if source
@@ -112,6 +113,19 @@ fn first_commit(subject: &Subject<'_>) -> Option<Finding> {
                   check the logs and the connections of those that lag.";
     (has_waited && report.high_watermark < 0)
         .then(|| Finding::new(Check::CommitsStalled, Severity::Critical, text, advice))
+}
+
+/// A broker ignores the leader of a quorum that has started anew, and keeps its old metadata.
+fn lost_records(view: &BrokerView) -> Option<Finding> {
+    let text = format!(
+        "The broker at {} has metadata that the quorum lacks: the controllers have lost their log.",
+        view.address
+    );
+    let advice = "A broker that takes this quorum's metadata drops its topics. Stop the \
+                  controllers, restart no broker, and follow \
+                  docs/guide/emergencies.md#lost-majority: each broker has a copy of the log.";
+    view.is_ahead
+        .then(|| Finding::new(Check::MetadataLost, Severity::Critical, text, advice))
 }
 
 fn silence(view: &BrokerView) -> Option<Finding> {

@@ -1,4 +1,4 @@
-//! Advice on topics: one finding for each weakness.
+//! The settings and the replicas of topics: one finding for each weakness.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -13,7 +13,9 @@ use kraftd_core::types::format::{count, examples, form};
 use super::table::Check;
 use crate::acceptance::Acceptance;
 use crate::facts::condition::Condition;
-use crate::facts::layout::{CLEANUP, INTERNAL, THROTTLED, Weakness};
+use crate::facts::layout::{
+    CLEANUP, INTERNAL, SEGMENT_BYTES, THROTTLED, TOPIC_SIZE_LIMITS, Weakness, is_too_small,
+};
 use crate::facts::subject::Subject;
 use crate::facts::survey::{Scope, Survey};
 use crate::finding::Finding;
@@ -22,6 +24,8 @@ use crate::remedies::Action;
 pub(crate) const STATE_MIN_ISR: &str = "Set a default for the cluster, or give kraftd the brokers' \
     value: a command or an observer with --min-isr or --bootstrap-server, a controller with \
     min.insync.replicas in its file.";
+
+const SEGMENT_BYTES_MIN: &str = "1048576";
 
 const ADD_REPLICAS: &str = "Add replicas, at most one for each broker: `kraftd plan --topic NAME \
     --replication-factor N` plans the reassignment.";
@@ -75,6 +79,17 @@ const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
             "Keep the last value of each key. Compaction deletes the older values, so set that \
              policy for _schemas only if a schema registry owns the topic.",
         ),
+        Weakness::SmallLimit => (
+            Check::SizeLimit,
+            "a max.message.bytes or segment.bytes that rejects almost every write",
+            "The unit is bytes. Unless the topic shall be read-only, raise or remove the limit.",
+        ),
+        Weakness::RefusedValue => (
+            Check::UpgradeRefused,
+            "a segment.bytes below 1 MiB, at which a broker of Kafka 4.4 exits",
+            "Raise the value before you upgrade a broker. If an upgraded broker has exited, raise \
+             the value, and start the broker again.",
+        ),
         Weakness::Throttled => (
             Check::TopicThrottle,
             "throttled replicas, although nothing is being moved",
@@ -94,6 +109,15 @@ fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Acti
         // Any application can use the name `_schemas`.
         Weakness::NotCompacted if !INTERNAL.contains(&topic) => return None,
         Weakness::NotCompacted => Action::SetConfig(resource, CLEANUP.into(), "compact".into()),
+        Weakness::RefusedValue => {
+            Action::SetConfig(resource, SEGMENT_BYTES.into(), SEGMENT_BYTES_MIN.into())
+        }
+        Weakness::SmallLimit => {
+            let own = subject.image().topic_config(topic)?;
+            let keys = TOPIC_SIZE_LIMITS.into_iter();
+            let keys = keys.filter(|key| own.get(key).is_some_and(is_too_small));
+            Action::DeleteConfigs(resource, keys.map(str::to_owned).collect())
+        }
         Weakness::Throttled => {
             let own = subject.image().topic_config(topic)?;
             let keys = THROTTLED.into_iter().filter(|key| own.get(key).is_some());
@@ -175,7 +199,7 @@ fn of_weakness(
     Some(Finding {
         remedies: actions.map(Into::into).collect(),
         topics,
-        ..Finding::advice(check, text, &advice)
+        ..Finding::of(check, text, &advice)
     })
 }
 

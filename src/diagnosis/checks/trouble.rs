@@ -19,6 +19,7 @@ use super::{comparisons, cut_off, moves};
 use crate::facts::condition::Condition;
 use crate::facts::layout::THROTTLED;
 use crate::facts::listed::Listed;
+use crate::facts::needs::Need;
 use crate::facts::progress;
 use crate::facts::subject::Subject;
 use crate::facts::survey::{Cause, Lists, Scope, Survey};
@@ -517,7 +518,10 @@ fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
     let missing = brokers
         .filter(|(id, it)| !it.fenced && !has_fetched(id) && !quorum.has_note(**id, NoteKind::Sick))
         .map(|(id, _)| id.0);
-    let brokers = Vec::from_iter(missing.filter(|id| subject.timeline.precedes_leader(*id)));
+    // Only the log shows that a broker has become active under this leader.
+    let lacks_log = subject.lacks(Need::Log);
+    let brokers =
+        Vec::from_iter(missing.filter(|id| lacks_log || subject.timeline.precedes_leader(*id)));
     let text = format!(
         "{} not fetched metadata from the present leader yet, such as broker {}.",
         count(brokers.len(), "broker") + if brokers.len() == 1 { " has" } else { " have" },

@@ -1,8 +1,9 @@
-//! Advice on the levels of features.
+//! Advice on the levels of features, and on what a higher level changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::image::FeatureRange;
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::image::{ConfigResource, FeatureRange};
 use kraftd_core::types::NodeId;
 use kraftd_core::types::features::{
     ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
@@ -29,8 +30,47 @@ fn with_own_limit(advice: &str, level: i16) -> String {
     }
 }
 
+pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    min_isr_in_files(subject).into_iter().chain(levels(subject))
+}
+
+/// When eligible leader replicas are turned on, the controller stores its own minimum as the
+/// cluster's default, and removes the values of single brokers.
+fn min_isr_in_files(subject: &Subject<'_>) -> Option<Finding> {
+    let image = subject.image();
+    let is_open = image.features().level(ELR_VERSION) == 0
+        && subject.counts.default_min_isr.assumed().is_some()
+        && image.topic_count() > 0;
+    let value = subject
+        .facts
+        .min_isr(image)
+        .filter(|value| is_open && *value > 1)?;
+    let text = format!(
+        "The brokers have {MIN_ISR}={value}, but the cluster has no default. Turning on \
+         {ELR_VERSION} replaces that value by the controller's, which is 1 unless its file has \
+         another."
+    );
+    let mut all = subject.facts.broker_settings(image);
+    let are_equal = all.all(|(_, own)| own.get(MIN_ISR) == Some(&value.to_string()));
+    let advice = match are_equal {
+        true => "Before that step of a Kafka upgrade, store the value as the default:",
+        false => {
+            "Before that step of a Kafka upgrade, choose one value, and store it as the default."
+        }
+    };
+    let action = Action::SetConfig(
+        ConfigResource::all_brokers(),
+        MIN_ISR.into(),
+        value.to_string(),
+    );
+    Some(Finding {
+        remedies: Vec::from_iter(are_equal.then(|| action.into())),
+        ..Finding::advice(Check::MinIsrInFiles, text, advice)
+    })
+}
+
 /// As in the controller, every registered node counts, also one that does not run.
-pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
+fn levels(subject: &Subject<'_>) -> Vec<Finding> {
     let image = subject.image();
     let highest = |features: &BTreeMap<String, FeatureRange>| {
         features.get(METADATA_VERSION).map_or(0, |(_, max)| *max)

@@ -1,23 +1,32 @@
 //! What only a broker itself can tell. This process has measured it, or the leader has.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use kraftd_core::records::readings::{Disk, Progress, Settings, Slowness, Stall};
-use kraftd_core::types::certificate::{EXPIRED, Handshake, Validity};
-use kraftd_core::types::reason::{CallStep, Reason};
+use kraftd_core::types::certificate::Validity;
 
 use super::fact::Fact;
-use super::settings::AUTHORIZER;
 
 /// After a watch of this length, the rules for slow and stuck followers have their evidence.
 pub const WATCH_MS: u64 = 14_000;
 
-/// A shorter watch can have only one level of each disk.
-const RATE_MS: u64 = 2_000;
-
 /// By id.
 pub type Brokers = BTreeMap<i32, BrokerFacts>;
+
+/// A key for which a broker applies another value than the log has.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Difference {
+    /// Empty for a setting of the broker.
+    pub topic: String,
+    pub key: String,
+    /// Empty for none, like `logged`.
+    pub in_force: String,
+    pub logged: String,
+    /// What the topic has without a value of its own.
+    pub default: String,
+    /// The broker's metadata had reached this offset when the difference first showed.
+    pub offset: i64,
+}
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BrokerFacts {
@@ -35,6 +44,8 @@ pub struct BrokerFacts {
     pub transactions: Fact<Vec<Stall>>,
     pub replication: Fact<Replication>,
     pub settings: Fact<Settings>,
+    /// The keys for which it applies another value than the metadata log has.
+    pub in_force: Fact<Vec<Difference>>,
     /// A denied query shows an authorizer, too.
     pub has_authorizer: Option<bool>,
     /// Set if the broker answers although it is fenced: the line of its file that names the
@@ -55,97 +66,14 @@ pub struct Replication {
 }
 
 impl BrokerFacts {
-    pub fn with_settings(settings: Fact<Settings>) -> Self {
-        let is_denied = matches!(settings, Fact::Missing(Reason::Denied(_)));
-        let class = settings.value().and_then(|known| known.get(AUTHORIZER));
-        Self {
-            has_authorizer: is_denied
-                .then_some(true)
-                .or_else(|| class.map(|name| !name.is_empty())),
-            settings,
-            ..Self::default()
-        }
-    }
-
-    /// Adds the result of a new connection. An expired certificate has a check of its own.
-    pub fn add_handshake(&mut self, result: Result<Handshake, Reason>, is_at_entrance: bool) {
-        let validity = match result {
-            Err(Reason::Failed(call))
-                if call.step == CallStep::Tls && call.error.contains(EXPIRED) =>
-            {
-                Ok(Validity::Ended)
-            }
-            result => result.map(|seen| seen.validity),
-        };
-        if is_at_entrance {
-            self.entrance = validity.clone().map(drop).into();
-        }
-        self.certificate = validity.into();
-    }
-
     /// Whether a further watch would not show more of the replication.
     pub const fn is_replication_measured(&self) -> bool {
         self.watched_ms >= WATCH_MS && self.replication.gap().is_none()
     }
 
-    /// Adds the leader's report to the facts of this process. This process has the newer levels of
-    /// the disks, and the leader mostly has the longer history.
-    pub(super) fn add_reported(&mut self, reported: Self) {
-        if let (Fact::Known(own), Some(theirs)) = (&mut self.disks, reported.disks.value())
-            && self.watched_ms < reported.watched_ms
-        {
-            own.iter_mut()
-                .for_each(|disk| add_history(disk, theirs, self.watched_ms > RATE_MS));
-        }
-        match reported.is_replication_measured() {
-            true => self.replication = reported.replication,
-            false => self.replication.improve(reported.replication),
-        }
-        self.settings.improve(reported.settings);
-        if reported.certificate.value() > self.certificate.value() {
-            self.certificate = Fact::default();
-        }
-        self.certificate.improve(reported.certificate);
-        for (own, theirs) in [
-            (&mut self.coordinators, reported.coordinators),
-            (&mut self.transactions, reported.transactions),
-        ] {
-            // A stall needs a long watch, so an empty list does not refute the other one.
-            match theirs
-                .value()
-                .map_or(0, Vec::len)
-                .cmp(&own.value().map_or(0, Vec::len))
-            {
-                Ordering::Greater => *own = theirs,
-                Ordering::Equal => own.improve(theirs),
-                Ordering::Less => {}
-            }
-        }
-        self.entrance.improve(reported.entrance);
-        self.directories = self.directories.or(reported.directories);
-        self.disks.improve(reported.disks);
-        self.has_authorizer = self.has_authorizer.or(reported.has_authorizer);
-        self.cut_off = self.cut_off.take().or(reported.cut_off);
-        if self.filled.is_empty() {
-            self.filled = reported.filled;
-        }
+    /// Adds the leader's report to the facts of this process.
+    pub(super) fn add_reported(&mut self, mut reported: Self) {
+        super::meter::merge(self, &mut reported);
         self.watched_ms = self.watched_ms.max(reported.watched_ms);
-    }
-}
-
-fn add_history(disk: &mut Disk, reported: &[Disk], has_rate: bool) {
-    let Some(known) = reported.iter().find(|known| known.paths == disk.paths) else {
-        return;
-    };
-    disk.lasting_rate = known.lasting_rate;
-    // The mean of a minute is better, unless the growth has just begun or ended.
-    if !has_rate
-        || known.rate == 0 && !known.topics.is_empty()
-        || (known.rate / 2..known.rate.saturating_mul(3) / 2).contains(&disk.rate)
-    {
-        disk.rate = known.rate;
-    }
-    if disk.topics.is_empty() {
-        disk.topics.clone_from(&known.topics);
     }
 }

@@ -1,6 +1,6 @@
 //! All that is known of a cluster beside its metadata. Commands and nodes fill the same type.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::image::Image;
@@ -11,19 +11,26 @@ use kraftd_core::types::report::Refusal;
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::fact::Fact;
 use super::members::Quorum;
-use super::node::{OwnNode, quorum_view};
+use super::node::OwnNode;
 use super::quorum::QuorumView;
-use super::report;
 use super::settings::ControllerSettings;
 use super::source::Source;
 use super::voter::Answer;
+
+/// The followers that are in sync and stand still, but have no diagnosis.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Suspects {
+    pub brokers: BTreeSet<i32>,
+    /// No further sample follows, so the suspicion stays open.
+    pub has_ended: bool,
+}
 
 #[derive(Clone, Debug, Default)]
 pub struct ClusterFacts {
     pub source: Source,
     pub quorum: QuorumView,
-    /// Whether this process has looked for sick brokers itself. Its diagnoses are in `quorum`.
-    pub sampling: Fact<()>,
+    /// Known if this process has looked for sick brokers itself. Its diagnoses are in `quorum`.
+    pub sampling: Fact<Suspects>,
     /// A broker without an entry was not asked.
     pub brokers: Brokers,
     /// What each controller has answered.
@@ -35,31 +42,6 @@ pub struct ClusterFacts {
 }
 
 impl ClusterFacts {
-    /// What the controllers know, with the leader's report on the brokers.
-    pub fn new(answers: Vec<Answer>, node: Option<OwnNode>) -> Self {
-        let all = Quorum::new(&answers);
-        // A node also has diagnoses of its own.
-        let quorum = node
-            .as_ref()
-            .map_or_else(|| all.report(), |node| quorum_view(&node.status));
-        let readings = all
-            .leader()
-            .and_then(|view| Some(&view.own.as_ref()?.readings[..]));
-        let replicas = quorum.voter_ids().chain(quorum.log_ends.keys().copied());
-        let settings = all
-            .members
-            .iter()
-            .filter_map(|member| Some((member.id.0, member.view?.settings.clone()?)));
-        Self {
-            brokers: report::decode(readings.unwrap_or_default(), replicas.map(|id| id.0)),
-            controller_settings: settings.collect(),
-            quorum,
-            answers,
-            node,
-            ..Self::default()
-        }
-    }
-
     /// The answers of the controllers, combined.
     pub fn controllers(&self) -> Quorum<'_> {
         Quorum::new(&self.answers)
@@ -93,8 +75,16 @@ impl ClusterFacts {
         })
     }
 
-    /// The highest `min.insync.replicas` of the active brokers, if all have told theirs.
+    /// The highest `min.insync.replicas` of the active brokers, if all have told theirs. The view
+    /// from the brokers has read the values itself.
     pub fn min_isr(&self, image: &Image) -> Option<usize> {
+        if let Some(highest) = self
+            .source
+            .broker_view()
+            .and_then(|view| view.min_isr.value())
+        {
+            return Some(*highest);
+        }
         let values = self
             .broker_settings(image)
             .map(|(_, known)| known.get(MIN_ISR)?.parse().ok());

@@ -1,5 +1,7 @@
 //! A fact that can be missing. An empty list could not tell "nothing is wrong" from "not asked".
 
+use std::cmp::Ordering;
+
 use kraftd_core::types::reason::Reason;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -38,12 +40,25 @@ impl<T> Fact<T> {
         }
     }
 
+    pub fn map<U>(&self, change: impl FnOnce(&T) -> U) -> Fact<U> {
+        match self {
+            Self::Known(value) => Fact::Known(change(value)),
+            Self::Partial(value, reason) => Fact::Partial(change(value), reason.clone()),
+            Self::Missing(reason) => Fact::Missing(reason.clone()),
+        }
+    }
+
     /// Why the value or a part of it is missing.
     pub const fn gap(&self) -> Option<&Reason> {
         match self {
             Self::Partial(_, reason) | Self::Missing(reason) => Some(reason),
             Self::Known(_) => None,
         }
+    }
+
+    /// Takes `other` out of its place if that fact says more.
+    pub(super) fn take_if_better(&mut self, other: &mut Self) {
+        self.improve(std::mem::take(other));
     }
 
     /// Takes `other` if that fact says more.
@@ -56,6 +71,18 @@ impl<T> Fact<T> {
         };
         if worth(&other) > worth(self) {
             *self = other;
+        }
+    }
+}
+
+impl<T> Fact<Vec<T>> {
+    /// For items that need a long watch: an empty list does not refute the other one.
+    pub(super) fn take_if_longer(&mut self, other: &mut Self) {
+        let length = |fact: &Self| fact.value().map_or(0, Vec::len);
+        match length(other).cmp(&length(self)) {
+            Ordering::Greater => *self = std::mem::take(other),
+            Ordering::Equal => self.take_if_better(other),
+            Ordering::Less => {}
         }
     }
 }

@@ -8,6 +8,7 @@ use kraftd_core::controller::configs::min_isr::MinIsr;
 use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::controller::partitions::stop::{allows_unclean, is_true};
 use kraftd_core::image::{Image, Partition, TopicRef};
+use kraftd_core::keys::{self, TOPIC};
 use smallvec::SmallVec;
 
 /// All consumer groups or transactions depend on these.
@@ -40,6 +41,24 @@ pub(crate) enum Weakness {
     RackLoss,
     Throttled,
     NotCompacted,
+    SmallLimit,
+    RefusedValue,
+}
+
+/// The keys of a topic that limit the size of a batch.
+pub(crate) const TOPIC_SIZE_LIMITS: [&str; 2] = ["max.message.bytes", SEGMENT_BYTES];
+pub(crate) const SEGMENT_BYTES: &str = "segment.bytes";
+
+/// A batch has a header of 61 bytes, and the record of a consumer group takes several hundred. Such
+/// a limit is a number of kilobytes or megabytes without its zeros.
+pub(crate) fn is_too_small(bytes: &str) -> bool {
+    bytes.trim().parse::<i64>().is_ok_and(|bytes| bytes <= 512)
+}
+
+/// Whether Kafka 3.9 accepts a value that the reference release refuses.
+pub(crate) fn is_refused(kind: i8, key: &str, value: &str) -> bool {
+    let rows = keys::find_former(kind, key).and_then(|old| Some((old, keys::find_in(kind, key)?)));
+    rows.is_some_and(|(old, new)| old.read(value).is_ok() && new.read(value).is_err())
 }
 
 /// The weaknesses of a topic, or of a part of it.
@@ -104,6 +123,13 @@ impl Layout {
         add(Weakness::UncleanElection, is_unclean);
         let is_set = |key| own(key).is_some_and(|it| !it.trim().is_empty());
         add(Weakness::Throttled, THROTTLED.into_iter().any(is_set));
+        let mut limits = TOPIC_SIZE_LIMITS.into_iter().filter_map(own);
+        add(Weakness::SmallLimit, limits.any(is_too_small));
+        let mut all = topic.config().into_iter().flat_map(|all| all.iter());
+        add(
+            Weakness::RefusedValue,
+            all.any(|(key, value)| is_refused(TOPIC, key, value)),
+        );
         let policy = match topic.name() {
             // A producer can create this topic before the registry does.
             "_schemas" => own(CLEANUP).or(Some("delete")),

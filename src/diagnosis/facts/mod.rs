@@ -1,5 +1,6 @@
 //! What is known of a cluster: its metadata and history, its quorum, and measurements at brokers.
 
+mod answers;
 pub mod broker;
 pub mod broker_view;
 pub mod by_shape;
@@ -8,12 +9,14 @@ pub(super) mod condition;
 pub(super) mod counts;
 pub mod digest;
 pub(super) mod endings;
+mod entry;
 pub(super) mod fact;
 pub(super) mod isr_order;
 pub(super) mod layout;
 pub mod listed;
 pub mod members;
 pub mod meter;
+pub(super) mod missing;
 pub mod needs;
 pub mod node;
 pub(super) mod producer_ids;

@@ -1,63 +1,82 @@
 //! The kinds of facts that checks need, and which of them are missing.
 
-use std::collections::BTreeMap;
-
 use kraftd_core::controller::safeguards::Action;
-use kraftd_core::types::SecurityProtocol;
 use kraftd_core::types::format::count;
-use kraftd_core::types::reason::{Reason, Right};
+use kraftd_core::types::reason::Reason;
 
-use super::broker::BrokerFacts;
 use super::broker_view::BrokerView;
-use super::meter::{BROKERS_MIN, OFFSETS_TOPIC};
+use super::meter::{coordinators, disks, entrance, file, in_force, replication, transactions};
+use super::missing::{Missing, Place, because, everywhere, log};
 use super::source::SourceKind;
 use super::subject::Subject;
-use super::survey::Scope;
 use super::voter::VoterFacts;
 
 macro_rules! needs {
-    ($($need:ident $title:literal)*) => {
+    ($(is_of_quorum = $is_of_quorum:literal {
+        $($need:ident $title:literal $missing:expr;)*
+    })*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Need { $($need,)* }
+        pub enum Need { $($($need,)*)* }
 
         impl Need {
-            pub const ALL: &[Self] = &[$(Self::$need,)*];
+            pub const ALL: &[Self] = &[$($(Self::$need,)*)*];
 
             /// Follows "Not checked:".
             pub const fn title(self) -> &'static str {
-                match self { $(Self::$need => $title,)* }
+                match self { $($(Self::$need => $title,)*)* }
+            }
+
+            /// Such facts need a leader, and all others need metadata.
+            const fn is_of_quorum(self) -> bool {
+                match self { $($(Self::$need => $is_of_quorum,)*)* }
+            }
+
+            const fn gaps(self) -> fn(&Subject<'_>) -> Missing {
+                match self { $($(Self::$need => $missing,)*)* }
             }
         }
     };
 }
 
+// Each row has the function that says where and why its facts are missing.
 needs! {
-    Metadata "partitions"
-    Log "the metadata log"
-    History "past events"
-    Moves "reassignments"
-    TopicSettings "the settings of topics"
-    Leader "the quorum"
-    Voters "the voters' views"
-    OwnViews "links and refused clients"
-    Storage "the controllers' storage"
-    VoterSettings "the controllers' files"
-    Disks "disks"
-    LogEnds "the progress of replicas"
-    Delays "slow brokers"
-    Samples "sick brokers"
-    Settings "the brokers' files"
-    Entrance "the clients' listener"
-    Certificates "the brokers' certificates"
-    Coordinators "group coordinators"
-    Transactions "open transactions"
+    is_of_quorum = false {
+        Metadata "partitions" |_| Vec::new();
+        Log "the metadata log" log;
+        History "past events" history;
+        AllTopics "hidden topics" all_topics;
+        Moves "reassignments" moves;
+        TopicSettings "the settings of topics" topic_settings;
+    }
+    is_of_quorum = true {
+        Leader "the quorum" |_| Vec::new();
+        Voters "the voters' views" |subject| subject.at_voters(|_| None);
+        OwnViews "links and refused clients" own_views;
+        Storage "the controllers' storage" |subject| subject.at_voters(VoterFacts::storage_gap);
+        VoterSettings "the controllers' files" voter_settings;
+    }
+    is_of_quorum = false {
+        Disks "disks" disks::missing;
+        LogEnds "the progress of replicas" replication::missing_log_ends;
+        Delays "slow brokers" replication::missing_delays;
+        Samples "sick brokers" samples;
+        Settings "the brokers' files" file::missing;
+        InForce "the settings in force" in_force::missing;
+        Entrance "the clients' listener" entrance::missing;
+        Certificates "the brokers' certificates" entrance::missing_certificates;
+        Coordinators "group coordinators" coordinators::missing;
+        Transactions "open transactions" transactions::missing;
+    }
 }
 
 impl Need {
     /// In an image, a missing fact of this kind looks like a default. So a rule that needs the
     /// fact can find something that is not true.
     pub const fn misleads_if_missing(self) -> bool {
-        matches!(self, Self::Metadata | Self::Log | Self::Moves)
+        matches!(
+            self,
+            Self::Metadata | Self::Log | Self::AllTopics | Self::Moves
+        )
     }
 }
 
@@ -69,44 +88,57 @@ pub struct Gap {
     pub place: Place,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
-    Cluster,
-    Brokers(Vec<i32>),
-    Controllers(Vec<i32>),
-}
-
-type Missing = Vec<(Reason, Place)>;
-
-fn everywhere(reason: Option<Reason>) -> Missing {
-    Vec::from_iter(reason.map(|reason| (reason, Place::Cluster)))
-}
-
-fn because(is_missing: bool, clause: &str) -> Missing {
-    everywhere(is_missing.then(|| Reason::Other(clause.to_owned())))
-}
-
-/// Failures at different addresses count as one if their errors are equal.
-fn grouped(nodes: impl Iterator<Item = (i32, Reason)>, place: fn(Vec<i32>) -> Place) -> Missing {
-    let mut groups = BTreeMap::<String, (Reason, Vec<i32>)>::new();
-    for (id, reason) in nodes {
-        let (_, ids) = groups
-            .entry(reason.to_string())
-            .or_insert((reason, Vec::new()));
-        ids.push(id);
+/// The changes that an observer sees at the brokers lack their causes.
+fn history(subject: &Subject<'_>) -> Missing {
+    match log(subject) {
+        none if none.is_empty() => because(
+            subject.timeline.start().is_none(),
+            "no older records were read",
+        ),
+        missing => missing,
     }
-    Vec::from_iter(groups.into_values().map(|(reason, ids)| match reason {
-        Reason::NotAsked | Reason::TurnedOff => (reason, Place::Cluster),
-        _ => (reason, place(ids)),
-    }))
 }
 
-/// A failed attempt is a result.
-fn entrance_gap(broker: &BrokerFacts) -> Option<&Reason> {
-    broker
-        .entrance
-        .gap()
-        .filter(|reason| **reason == Reason::NotAsked)
+fn all_topics(subject: &Subject<'_>) -> Missing {
+    let view = subject.facts.source.broker_view();
+    let may_hide = view.is_some_and(|view| view.why_any_hidden(subject.image()).is_some());
+    because(may_hide, "nothing proves that this login sees all topics")
+}
+
+fn moves(subject: &Subject<'_>) -> Missing {
+    let view = subject.facts.source.broker_view();
+    everywhere(view.and_then(BrokerView::why_refused).map(Reason::Other))
+}
+
+fn topic_settings(subject: &Subject<'_>) -> Missing {
+    let view = subject.facts.source.broker_view();
+    let hidden = view.map_or(0, |view| view.topics_without_settings);
+    let topics = count(hidden, "topic");
+    because(
+        hidden > 0,
+        &format!("the login lacks DESCRIBE_CONFIGS on {topics}"),
+    )
+}
+
+fn own_views(subject: &Subject<'_>) -> Missing {
+    subject.at_voters(|view| view.own.is_none().then_some(Reason::Unsupported))
+}
+
+fn voter_settings(subject: &Subject<'_>) -> Missing {
+    subject.at_voters(VoterFacts::settings_gap)
+}
+
+fn samples(subject: &Subject<'_>) -> Missing {
+    let (quorum, image) = (subject.quorum(), subject.image());
+    if !subject.has_followers() {
+        return Vec::new();
+    }
+    if subject.policy().sick_action() == Action::Off {
+        return everywhere(Some(Reason::TurnedOff));
+    }
+    let is_own_task = quorum.leader.is_none() || quorum.needs_outside_watch(image);
+    let gap = subject.facts.sampling.gap().filter(|_| is_own_task);
+    everywhere(gap.map(|reason| subject.explained(reason)))
 }
 
 impl Subject<'_> {
@@ -126,162 +158,12 @@ impl Subject<'_> {
     }
 
     fn missing(&self, need: Need) -> Missing {
-        let source = &self.facts.source;
-        let view = source.broker_view();
-        match need {
-            Need::Leader | Need::Voters | Need::OwnViews | Need::VoterSettings | Need::Storage
-                if self.quorum().leader.is_none() =>
-            {
-                because(true, "no report from a leader")
+        match need.is_of_quorum() {
+            true if self.quorum().leader.is_none() => because(true, "no report from a leader"),
+            false if matches!(self.facts.source.kind, SourceKind::Nothing) => {
+                because(true, "no metadata")
             }
-            Need::Leader => Vec::new(),
-            Need::Voters => self.at_voters(|_| None),
-            Need::OwnViews => {
-                self.at_voters(|view| view.own.is_none().then_some(Reason::Unsupported))
-            }
-            Need::Storage => self.at_voters(VoterFacts::storage_gap),
-            Need::VoterSettings => self.at_voters(VoterFacts::settings_gap),
-            _ if matches!(source.kind, SourceKind::Nothing) => because(true, "no metadata"),
-            Need::Metadata => Vec::new(),
-            Need::Log | Need::History if view.is_some() => self.only_brokers(),
-            Need::Log => Vec::new(),
-            Need::History => because(
-                self.timeline.start().is_none(),
-                "no older records were read",
-            ),
-            Need::Moves => everywhere(view.and_then(BrokerView::why_refused).map(Reason::Other)),
-            Need::TopicSettings => {
-                let hidden = view.map_or(0, |view| view.topics_without_settings);
-                let clause = format!(
-                    "the login lacks DESCRIBE_CONFIGS on {}",
-                    count(hidden, "topic")
-                );
-                because(hidden > 0, &clause)
-            }
-            _ => self.missing_at_brokers(need),
+            true | false => need.gaps()(self),
         }
-    }
-
-    fn missing_at_brokers(&self, need: Need) -> Missing {
-        let (view, image) = (self.facts.source.broker_view(), self.image());
-        let with_tls = [SecurityProtocol::Ssl.id(), SecurityProtocol::SaslSsl.id()];
-        let mut endpoints = image
-            .brokers()
-            .values()
-            .flat_map(|broker| &broker.endpoints);
-        let has_tls = endpoints.any(|own| with_tls.contains(&own.security_protocol));
-        match need {
-            Need::Certificates if has_tls => self.at_brokers(|broker| broker.certificate.gap()),
-            Need::Coordinators if image.topic_by_name(OFFSETS_TOPIC).is_some() => {
-                self.at_brokers(|broker| broker.coordinators.gap())
-            }
-            Need::Settings => self.at_brokers(|broker| broker.settings.gap()),
-            // Any answer from a broker with one listener has come through that of the clients.
-            Need::Entrance
-                if image
-                    .brokers()
-                    .values()
-                    .all(|broker| broker.endpoints.len() < 2) =>
-            {
-                self.at_brokers(|broker| {
-                    entrance_gap(broker)
-                        .and_then(|_| broker.disks.gap())
-                        .filter(|why| !matches!(why, Reason::Denied(_)))
-                })
-            }
-            Need::Entrance => self.at_brokers(entrance_gap),
-            _ if image.partition_count() == 0 => Vec::new(),
-            Need::Transactions => {
-                let mut missing = self.at_brokers(|broker| broker.transactions.gap());
-                for (reason, _) in missing
-                    .iter_mut()
-                    .filter(|(reason, _)| *reason == Reason::NotAsked)
-                {
-                    *reason = Reason::Other(
-                        "only `kraftd observe` or a controller watches for long enough".to_owned(),
-                    );
-                }
-                missing
-            }
-            Need::Disks => self.at_brokers(|broker| broker.disks.gap()),
-            // An only broker has no follower.
-            _ if image.brokers().len() < 2 => Vec::new(),
-            Need::Delays if image.brokers().len() < BROKERS_MIN => {
-                because(true, &format!("a comparison needs {BROKERS_MIN} brokers"))
-            }
-            Need::LogEnds | Need::Delays => self.at_brokers(|broker| broker.replication.gap()),
-            Need::Samples if view.is_some() => self.only_brokers(),
-            Need::Samples if self.policy().sick_action() == Action::Off => {
-                everywhere(Some(Reason::TurnedOff))
-            }
-            Need::Samples => {
-                let is_own_task =
-                    self.quorum().leader.is_none() || self.quorum().needs_outside_watch(image);
-                let gap = self.facts.sampling.gap().filter(|_| is_own_task);
-                everywhere(gap.map(|reason| self.explained(reason)))
-            }
-            _ => Vec::new(),
-        }
-    }
-
-    fn only_brokers(&self) -> Missing {
-        let obstacle = self.facts.source.obstacle.as_ref();
-        let why = obstacle
-            .map(|why| format!(". {}", why.text.trim_end_matches('.')))
-            .unwrap_or_default();
-        because(
-            true,
-            &format!("this view has only what the brokers tell{why}"),
-        )
-    }
-
-    /// A node does not ask the brokers if a key forbids that.
-    fn explained(&self, reason: &Reason) -> Reason {
-        let policy = self.policy();
-        let is_off = self.facts.node.as_ref().is_some_and(|node| {
-            policy.sick_action() == Action::Off
-                || (!policy.sends_queries() && !node.status.only_observes)
-        });
-        match reason {
-            Reason::NotAsked if is_off => Reason::TurnedOff,
-            _ => reason.clone(),
-        }
-    }
-
-    fn at_brokers(&self, gap: fn(&BrokerFacts) -> Option<&Reason>) -> Missing {
-        let active = self.image().brokers().values().filter(|broker| {
-            broker.is_active() && !matches!(self.scope, Scope::Broker(id) if id != broker.id.0)
-        });
-        let missing = active.filter_map(|broker| {
-            let reason = self
-                .facts
-                .brokers
-                .get(&broker.id.0)
-                .map_or(Some(&Reason::NotAsked), gap)?;
-            Some((broker.id.0, self.explained(reason)))
-        });
-        grouped(missing, Place::Brokers)
-    }
-
-    fn at_voters(&self, gap: fn(&VoterFacts) -> Option<Reason>) -> Missing {
-        let quorum = self.facts.controllers();
-        if self.facts.source.broker_view().is_some() && quorum.leader_address().is_none() {
-            return self.only_brokers();
-        }
-        let missing = self.quorum().voter_ids().filter_map(|id| {
-            let member = quorum.members.iter().find(|member| member.id == id);
-            let reason = match member.and_then(|member| member.view) {
-                Some(view) if view.implementation().is_none() => {
-                    Reason::Denied(Right::DescribeCluster)
-                }
-                Some(view) => gap(view)?,
-                None => {
-                    let error = member.and_then(|member| member.answer?.view.as_ref().err());
-                    error.cloned().unwrap_or(Reason::Unanswered)
-                }
-            };
-            Some((id.0, reason))
-        });
-        grouped(missing, Place::Controllers)
     }
 }

@@ -151,6 +151,7 @@ fn known_failure(status: &Status, voter: &Replica, address: &HostPort) -> Option
 fn failure(connection: &Connection, address: &HostPort) -> Option<Reason> {
     Some(Reason::Failed(FailedCall {
         step: CallStep::Connect,
+        is_expired: false,
         error: connection
             .error
             .as_ref()?

@@ -1,20 +1,18 @@
 //! The facts about brokers as a controller sends them to commands, followers and observers.
 
 use bytes::Bytes;
-use kraftd_core::records::readings::{Coverage, CutOff, Disk, Gap, Readings};
-use kraftd_core::types::certificate::Validity;
+use kraftd_core::records::readings::{Coverage, Disk, Gap, Readings};
+use kraftd_core::types::NodeId;
 use kraftd_core::types::reason::Reason;
-use kraftd_core::types::{NodeId, Timestamp};
 
-use super::broker::{BrokerFacts, Brokers, Replication};
-use super::fact::Fact;
-use super::meter::Urgency as _;
+use super::broker::{BrokerFacts, Brokers};
+use super::entry::{Incoming, OLD_GAPS_MAX, Outgoing, clause};
+use super::meter::{self, Urgency as _};
 
 /// Half of what a node's own view may have.
 const BYTES_MAX: usize = 64 * 1024;
-/// Release 0.4.0 silently cuts its lists to these lengths.
+/// Release 0.4.0 silently cuts its list of volumes to this length.
 const OLD_DISKS_MAX: usize = 20;
-const OLD_GAPS_MAX: usize = 10;
 
 /// `open` is the reporting controller, if it has no authorizer. Empty without any broker.
 pub fn encode(brokers: &Brokers, warn_percent: i64, open: Option<NodeId>) -> Bytes {
@@ -44,77 +42,20 @@ fn limited(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
         disks: kept.iter().copied().cloned().collect(),
         ..Readings::default()
     };
-    let cut = BrokerFacts {
-        replication: Fact::Missing(Reason::Cut),
-        settings: Fact::Missing(Reason::Cut),
-        coordinators: Fact::Missing(Reason::Cut),
-        transactions: Fact::Missing(Reason::Cut),
-        ..BrokerFacts::default()
-    };
-    for (position, (&id, whole)) in brokers.iter().enumerate() {
-        let broker = if position < limit { whole } else { &cut };
-        let has_dropped = dropped.iter().any(|disk| disk.broker == id);
-        let coverage = Coverage {
-            disks_gap: clause(
-                has_dropped
-                    .then_some(&Reason::Cut)
-                    .or_else(|| whole.disks.gap()),
-            ),
-            offsets_gap: clause(broker.replication.gap()),
-            directories: whole
-                .directories
-                .and_then(|total| total.try_into().ok())
-                .unwrap_or(0),
-            certificate_gap: clause(whole.certificate.gap()),
-            certificate_end_ms: match whole.certificate.value() {
-                Some(Validity::Ends { at }) => at.0,
-                Some(Validity::Ended) => -1,
-                Some(Validity::Lasts) | None => 0,
-            },
-            coordinators_gap: clause(broker.coordinators.gap()),
-            coordinators: broker.coordinators.value().cloned().unwrap_or_default(),
-            transactions_gap: clause(broker.transactions.gap()),
-            transactions: broker.transactions.value().cloned().unwrap_or_default(),
-            settings_gap: clause(broker.settings.gap()),
-            settings: broker.settings.value().cloned().unwrap_or_default(),
-            ..Coverage::default()
+    for (position, (&id, broker)) in brokers.iter().enumerate() {
+        all.watched_ms = all.watched_ms.max(broker.watched_ms.cast_signed());
+        let mut entry = Outgoing {
+            all: &mut all,
+            coverage: Coverage::default(),
+            id,
+            is_cut: position >= limit,
+            lacks_disks: dropped.iter().any(|disk| disk.broker == id),
         };
-        add(&mut all, id, broker);
+        meter::encode(broker, &mut entry);
+        let coverage = entry.coverage;
         cover(&mut all, id, coverage);
     }
     all
-}
-
-fn clause(gap: Option<&Reason>) -> String {
-    gap.map(Reason::to_string).unwrap_or_default()
-}
-
-fn add(all: &mut Readings, id: i32, broker: &BrokerFacts) {
-    all.watched_ms = all.watched_ms.max(broker.watched_ms.cast_signed());
-    if let Some(replication) = broker.replication.value() {
-        all.slow.extend(replication.slowness.clone());
-        all.progress.extend_from_slice(&replication.progress);
-    }
-    all.filled.extend(broker.filled.first().cloned());
-    all.authorizing
-        .extend((broker.has_authorizer == Some(true)).then_some(id));
-    all.cut_off
-        .extend(broker.cut_off.clone().map(|line| CutOff {
-            broker: id,
-            line,
-            ..CutOff::default()
-        }));
-    for (gaps, reason) in [
-        (&mut all.without_disks, broker.disks.gap()),
-        (&mut all.without_offsets, broker.replication.gap()),
-    ] {
-        let reason = reason.filter(|why| **why != Reason::NotAsked && gaps.len() < OLD_GAPS_MAX);
-        gaps.extend(reason.map(|why| Gap {
-            broker: id,
-            reason: why.to_string(),
-            ..Gap::default()
-        }));
-    }
 }
 
 /// Most brokers are alike, and share one entry.
@@ -130,7 +71,7 @@ fn cover(all: &mut Readings, id: i32, mut coverage: Coverage) {
 }
 
 /// `replicas` are the nodes that fetch from the reporter: a report of 0.4.0 lists no brokers.
-pub(super) fn decode(bytes: &[u8], replicas: impl Iterator<Item = i32>) -> Brokers {
+pub(crate) fn decode(bytes: &[u8], replicas: impl Iterator<Item = i32>) -> Brokers {
     let mut all = Readings::of_bytes(bytes);
     if all.coverage.is_empty() && all.watched_ms > 0 {
         let disks = all.disks.iter().chain(&all.filled).map(|disk| disk.broker);
@@ -164,69 +105,46 @@ fn old_coverage(all: &Readings, id: i32) -> Coverage {
     }
 }
 
-fn reason(clause: &str) -> Option<Reason> {
-    match clause {
-        "" => None,
-        _ if clause == Reason::NotAsked.to_string() => Some(Reason::NotAsked),
-        _ => Some(Reason::Other(clause.to_owned())),
-    }
-}
-
 fn of_broker(all: &Readings, coverage: &Coverage, id: i32) -> BrokerFacts {
-    let own =
-        |disks: &[Disk]| Vec::from_iter(disks.iter().filter(|disk| disk.broker == id).cloned());
-    let progress = all.progress.iter().filter(|known| known.broker == id);
-    let replication = Replication {
-        slowness: all.slow.iter().find(|slow| slow.broker == id).cloned(),
-        progress: progress.cloned().collect(),
-    };
-    let cut_off = all.cut_off.iter().find(|known| known.broker == id);
-    let settings = reason(&coverage.settings_gap)
-        .map_or_else(|| Fact::Known(coverage.settings.clone()), Fact::Missing);
-    let known = BrokerFacts::with_settings(settings);
-    BrokerFacts {
-        disks: match (own(&all.disks), reason(&coverage.disks_gap)) {
-            (disks, gap) if disks.is_empty() => Fact::Missing(gap.unwrap_or(Reason::Unanswered)),
-            (disks, gap) => Fact::new(disks, gap),
-        },
-        replication: Fact::new(replication, reason(&coverage.offsets_gap)),
-        has_authorizer: all
-            .authorizing
-            .contains(&id)
-            .then_some(true)
-            .or(known.has_authorizer),
-        cut_off: cut_off.map(|known| known.line.clone()),
-        directories: coverage
-            .directories
-            .try_into()
-            .ok()
-            .filter(|total| *total > 0),
-        certificate: match (
-            reason(&coverage.certificate_gap),
-            coverage.certificate_end_ms,
-        ) {
-            (Some(why), _) => Fact::Missing(why),
-            (_, ..0) => Fact::Known(Validity::Ended),
-            (_, 0) => Fact::Known(Validity::Lasts),
-            (_, ms) => Fact::Known(Validity::Ends { at: Timestamp(ms) }),
-        },
-        coordinators: Fact::new(
-            coverage.coordinators.clone(),
-            reason(&coverage.coordinators_gap),
-        ),
-        transactions: Fact::new(
-            coverage.transactions.clone(),
-            reason(&coverage.transactions_gap),
-        ),
-        filled: own(&all.filled),
+    let mut facts = BrokerFacts {
         watched_ms: all.watched_ms.max(0).unsigned_abs(),
-        ..known
-    }
+        ..BrokerFacts::default()
+    };
+    meter::decode(&Incoming { all, coverage, id }, &mut facts);
+    facts
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::facts::broker::Replication;
+    use crate::facts::entry::all_reasons;
+    use crate::facts::fact::Fact;
+
+    #[test]
+    fn each_reason_keeps_its_type_and_has_the_clause_of_release_0_5_0() {
+        for reason in all_reasons("words") {
+            let facts = BrokerFacts {
+                disks: Fact::Missing(reason.clone()),
+                certificate: Fact::Missing(reason.clone()),
+                settings: Fact::Missing(reason.clone()),
+                watched_ms: 5,
+                ..BrokerFacts::default()
+            };
+            let bytes = encode(&[(1, facts)].into(), 90, None);
+            let read = &decode(&bytes, 0..0)[&1];
+            let gaps = [
+                read.disks.gap(),
+                read.certificate.gap(),
+                read.settings.gap(),
+            ];
+            assert_eq!(gaps, [Some(&reason); 3]);
+            let mut old = Readings::of_bytes(&bytes);
+            old.coverage[0].parts.clear();
+            let read = &decode(&old.to_bytes(), 0..0)[&1];
+            assert_eq!(clause(read.disks.gap()), reason.to_string());
+        }
+    }
 
     fn full_brokers(count: i32, volumes: i64) -> Brokers {
         Brokers::from_iter((0..count).map(|broker| {

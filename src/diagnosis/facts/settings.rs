@@ -13,6 +13,11 @@ pub const TRANSACTION_LIMIT: &str = "transaction.max.timeout.ms";
 pub const HEARTBEAT: &str = "broker.heartbeat.interval.ms";
 pub const SESSION: &str = "broker.session.timeout.ms";
 pub const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
+pub const OFFSETS_PARTITIONS: &str = "offsets.topic.num.partitions";
+pub const TRANSACTIONS_REPLICAS: &str = "transaction.state.log.replication.factor";
+pub const SHARES_REPLICAS: &str = "share.coordinator.state.topic.replication.factor";
+/// The keys of a broker that limit the size of a batch.
+pub const SIZE_LIMITS: [&str; 2] = ["message.max.bytes", "log.segment.bytes"];
 /// The first of these keys that has a value names the listener between the brokers.
 const REPLICATION: [&str; 2] = [
     "inter.broker.listener.name",
@@ -86,8 +91,10 @@ fn cut(value: &str) -> String {
 
 /// Keeps the part of a broker's description that checks read.
 pub fn of_broker(described: &Layers) -> Settings {
-    let own = [MIN_ISR, HEARTBEAT, OFFSETS_REPLICAS, TRANSACTION_LIMIT]
+    let own = [MIN_ISR, HEARTBEAT, TRANSACTION_LIMIT, OFFSETS_PARTITIONS]
         .into_iter()
+        .chain([OFFSETS_REPLICAS, TRANSACTIONS_REPLICAS, SHARES_REPLICAS])
+        .chain(SIZE_LIMITS)
         .chain(REPLICATION);
     let values = compared_keys().chain(own).filter_map(|key| {
         let first = described.get(key)?.first();
@@ -124,7 +131,7 @@ pub fn controllers(described: &Layers) -> Option<&Layer> {
 fn overridden(layers: &[Layer]) -> Option<Overridden> {
     let winner = layers
         .first()
-        .filter(|first| matches!(first.place, Place::Own | Place::Cluster))?;
+        .filter(|first| matches!(first.place, Place::Broker | Place::Cluster))?;
     let line = layers.iter().find(|layer| layer.place == Place::File)?;
     // The line for the whole broker still counts beside a value for one listener.
     let is_of_listener = |layer: &Layer| layer.key.starts_with("listener.name.");

@@ -2,7 +2,7 @@
 
 use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::stray::Stray;
-use kraftd_core::types::{Failure, Timestamp};
+use kraftd_core::types::{Failure, Offset, Timestamp};
 
 use super::broker_view::BrokerView;
 use crate::health::Applied;
@@ -13,6 +13,8 @@ pub struct Source {
     /// Why the log of the running cluster could not be read.
     pub obstacle: Option<Failure>,
     pub lacks_records: bool,
+    /// The last offset of the metadata log that the image has.
+    pub offset: Option<Offset>,
     /// A feature level that this release does not know, as a clause.
     pub unknown_level: Option<String>,
     /// Why no broker at the addresses that the user has named could be queried.

@@ -8,7 +8,11 @@ use super::question::{Evidence, Reply};
 use super::text::Objection;
 
 /// The forecast must have seen all replicas of the nodes, and the settings of their topics.
-pub(super) fn objection(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option<Objection> {
+pub(super) fn objection(
+    evidence: Evidence<'_>,
+    nodes: &BTreeSet<i32>,
+    has_min_isr: bool,
+) -> Option<Objection> {
     let view = evidence.facts.source.broker_view()?;
     let brokers = Vec::from_iter(
         nodes
@@ -16,7 +20,12 @@ pub(super) fn objection(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option
             .filter(|id| evidence.image.broker(NodeId(**id)).is_some()),
     );
     let hidden = brokers.iter().find_map(|id| view.why_hidden(**id));
-    let doubt = hidden.or_else(|| view.why_settings_unknown().filter(|_| !brokers.is_empty()))?;
+    let min_isr = || {
+        view.why_min_isr_unknown(evidence.image)
+            .filter(|_| !has_min_isr)
+    };
+    let settings = view.why_settings_unknown().or_else(min_isr);
+    let doubt = hidden.or_else(|| settings.filter(|_| !brokers.is_empty()))?;
     Some(Objection {
         reply: Reply::Unknown,
         is_final: doubt.is_final,
@@ -46,7 +55,6 @@ pub(super) fn unanswered(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<i
 }
 
 pub(super) fn warning(evidence: Evidence<'_>) -> Option<String> {
-    let line = "Not checked: sick brokers and the links between voters. This answer has only what \
-                the brokers tell.";
+    let line = "Not checked: the links between voters. This answer has only what the brokers tell.";
     evidence.facts.source.broker_view().map(|_| line.to_owned())
 }

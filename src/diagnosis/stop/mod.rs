@@ -112,14 +112,15 @@ impl Question<'_> {
         let of_partitions = text::partitions(evidence, &forecast, self);
         let claimed = text::claimed_id(evidence, &nodes).into_iter();
         let mut objections = Vec::from_iter(claimed.chain(left).chain(voters).chain(of_partitions));
-        let hidden = limits::objection(evidence, &nodes).filter(|_| objections.is_empty());
+        let hidden = limits::objection(evidence, &nodes, self.min_isr.is_some());
+        let hidden = hidden.filter(|_| objections.is_empty());
         let is_limited = hidden.is_some();
         if objections.is_empty() {
             objections.extend(hidden.or_else(|| text::assumed_min_isr(&forecast)));
-            if !unseen.is_empty() {
-                let worst = without(&(&silent | &unseen), 0);
-                objections.extend(text::unseen(&worst, &unseen));
-                wait_for.extend(worst.wait_for.intersection(&unseen));
+            for (ids, words) in doubted(evidence, unseen, &nodes) {
+                let worst = without(&(&silent | &ids), 0);
+                objections.extend(text::doubted(&worst, &ids, words));
+                wait_for.extend(worst.wait_for.intersection(&ids));
             }
         }
         let is_stuck = |id: &i32| evidence.facts.is_stuck(image, *id, false);
@@ -216,6 +217,18 @@ pub fn absent(
         }
     }
     (silent, unseen)
+}
+
+/// The other brokers on which a stop cannot count for now, each group with its words.
+fn doubted(
+    evidence: Evidence<'_>,
+    unseen: BTreeSet<i32>,
+    nodes: &BTreeSet<i32>,
+) -> impl Iterator<Item = (BTreeSet<i32>, [&'static str; 2])> + use<> {
+    let suspects = evidence.facts.sampling.value();
+    let stalled = suspects.map(|own| &own.brokers - nodes).unwrap_or_default();
+    let groups = [(unseen, text::UNSEEN), (stalled, text::STALLED)];
+    groups.into_iter().filter(|(ids, _)| !ids.is_empty())
 }
 
 /// The fenced brokers that fetch, and have not shut down.

@@ -243,18 +243,29 @@ pub(super) fn assumed_min_isr(forecast: &Forecast) -> Option<Objection> {
     })
 }
 
-/// `worst` is the forecast if the brokers in `unseen` have died.
-pub(super) fn unseen(worst: &Forecast, unseen: &BTreeSet<i32>) -> Option<Objection> {
-    let needed = Vec::from_iter(&worst.wait_for & unseen);
+/// What a doubted broker has done, and what to do.
+pub(super) const UNSEEN: [&str; 2] = [
+    "given no sign of life since the question",
+    "Try again in some seconds: a broker that has died is fenced then.",
+];
+pub(super) const STALLED: [&str; 2] = [
+    "stopped copying while in sync",
+    "Try again in some seconds, and see `kraftd status`.",
+];
+
+/// `worst` is the forecast if the brokers `ids` have died.
+pub(super) fn doubted(
+    worst: &Forecast,
+    ids: &BTreeSet<i32>,
+    [what, advice]: [&str; 2],
+) -> Option<Objection> {
+    let needed = Vec::from_iter(&worst.wait_for & ids);
     (!needed.is_empty()).then(|| Objection {
         reply: Reply::Unknown,
         is_final: false,
         lines: vec![
-            format!(
-                "{} given no sign of life since the question.",
-                brokers_have(&needed)
-            ),
-            "Try again in some seconds: a broker that has died is fenced then.".to_owned(),
+            format!("{} {what}.", brokers_have(&needed)),
+            advice.to_owned(),
         ],
     })
 }
@@ -379,14 +390,14 @@ fn partitions_survive(subject: &Subject<'_>) -> &'static str {
     if has(Weakness::SingleReplica) || has(Weakness::NoRestart) {
         "Some partitions stop accepting writes if one broker fails."
     } else if defaults.is_guessed() {
-        "Whether all partitions accept writes if one broker fails depends on --min-isr."
+        "Whether enough replicas remain if one broker fails depends on --min-isr."
     } else if counts.of(Condition::Reassigning) > 0 {
-        "Whether all partitions accept writes if one broker fails depends on the reassignments."
+        "Whether enough replicas remain if one broker fails depends on the reassignments."
     } else if racks.len() < 2 || racks.contains(&None) {
-        "All partitions still accept writes if any one broker fails."
+        "Enough replicas remain if any one broker fails."
     } else if has(Weakness::RackLoss) {
-        "All partitions still accept writes if any one broker fails, but not if a rack does."
+        "Enough replicas remain if any one broker fails, but not if a rack does."
     } else {
-        "All partitions still accept writes if any one broker or rack fails."
+        "Enough replicas remain if any one broker or rack fails."
     }
 }

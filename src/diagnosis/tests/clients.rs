@@ -3,50 +3,75 @@
 use std::collections::BTreeSet;
 
 use kraftd_core::types::certificate::{Handshake, Validity};
-use kraftd_core::types::layers::{Layer, Place};
+use kraftd_core::types::layers::{Description, Layer, Place};
 use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
-use kraftd_core::types::{ErrorCode, Instant};
+use kraftd_core::types::{ErrorCode, SecurityProtocol};
 
 use super::*;
 use crate::facts::meter::Meter;
-use crate::facts::meter::job::{Ends, Outcome, Pace, Stability, Task};
-use crate::facts::settings::TRANSACTION_LIMIT;
+use crate::facts::meter::job::{Ends, Outcome, Plan, Stability, Task};
+use crate::facts::settings::{OFFSETS_PARTITIONS, TRANSACTION_LIMIT};
 
 /// The answers of the broker in a given second.
 struct Model {
     /// The high watermark is 1,000.
     stable: fn(u64) -> i64,
-    group: fn(u64) -> ErrorCode,
+    start: fn(u64) -> i64,
+    /// For a partition; `None` if the broker does not lead it any more.
+    group: fn(u64, i32) -> Option<ErrorCode>,
+    offsets_partitions: &'static str,
+    /// Until this second, the partitions are below their minimum ISR.
+    outage_ends: u64,
     certificate_ends: Option<u64>,
 }
 
 const CALM: Model = Model {
     stable: |_| 1_000,
-    group: |_| ErrorCode::GroupIdNotFound,
+    start: |_| 0,
+    group: |_, _| Some(ErrorCode::GroupIdNotFound),
+    offsets_partitions: "3",
+    outage_ends: 0,
     certificate_ends: None,
 };
 
 impl Model {
     fn answer(&self, task: &Task, second: u64) -> Outcome {
         match task {
-            Task::Settings => {
-                let layer = Layer {
-                    key: TRANSACTION_LIMIT.into(),
-                    value: "60000".into(),
-                    place: Place::File,
-                };
-                Outcome::Settings(Ok([(layer.key.clone(), vec![layer])].into()))
+            Task::Describe(_) => {
+                let lines = [
+                    (TRANSACTION_LIMIT, "60000"),
+                    (OFFSETS_PARTITIONS, self.offsets_partitions),
+                ];
+                let layers = lines.map(|(key, value)| {
+                    let (key, value, place) = (key.to_owned(), value.to_owned(), Place::File);
+                    (key.clone(), vec![Layer { key, value, place }])
+                });
+                Outcome::Described(Ok(Description {
+                    broker: layers.into(),
+                    ..Description::default()
+                }))
             }
-            Task::Groups(probes) => Outcome::Groups(Ok(vec![(self.group)(second); probes.len()])),
+            Task::Groups(probes) => {
+                let codes = probes
+                    .iter()
+                    .map(|probe| (self.group)(second, probe.partition.index));
+                Outcome::Groups(Ok(codes.collect()))
+            }
             Task::Stability(probes) => {
-                let [watermarks, stable] = [1_000, (self.stable)(second)].map(|offset| Ends {
+                let offsets = [1_000, (self.stable)(second), (self.start)(second)];
+                let [watermarks, stable, starts] = offsets.map(|offset| Ends {
                     offsets: probes
                         .iter()
+                        .filter(|probe| probe.partition.topic.as_ref() == "t")
                         .map(|probe| ((probe.key(), 1), offset))
                         .collect(),
                     ..Ends::default()
                 });
-                Outcome::Stability(Box::new(Stability { watermarks, stable }))
+                Outcome::Stability(Box::new(Stability {
+                    watermarks,
+                    stable,
+                    starts,
+                }))
             }
             Task::Connect => Outcome::Connected(match self.certificate_ends {
                 None => Ok(Handshake::WITHOUT_TLS),
@@ -56,7 +81,8 @@ impl Model {
                 }),
                 Some(_) => Err(Reason::Failed(FailedCall {
                     step: CallStep::Tls,
-                    error: "expired on 1970-01-01".into(),
+                    error: String::new(),
+                    is_expired: true,
                     address: String::new(),
                 })),
             }),
@@ -64,20 +90,48 @@ impl Model {
         }
     }
 
-    /// The second in which the cluster becomes critical, and the check.
+    /// The second of the first problem of clients, and its check.
     fn first_outage(&self) -> Option<(u64, Check)> {
-        let mut cluster = Cluster::new("-");
+        let mut cluster = Cluster::new("--");
+        let end_points = vec![Endpoint {
+            name: "A".into(),
+            host: "b2".into(),
+            security_protocol: SecurityProtocol::Ssl.id(),
+            ..Default::default()
+        }];
+        cluster.add(RegisterBrokerRecord {
+            broker_id: 2,
+            end_points,
+            fenced: false,
+            ..Default::default()
+        });
         cluster.topic("__consumer_offsets", &[&[1][..]; 3]);
-        let mut meter = Meter::new(Pace::Steady, BTreeSet::new()).over_tls(true);
-        (0..200).find_map(|second| {
+        cluster.topic("t", &[&[1, 2]]);
+        cluster.set(configs::BROKER, "", MIN_ISR, "2");
+        let plan = Plan {
+            has_tls: true,
+            ..Plan::default()
+        };
+        let mut meter = Meter::new(plan, BTreeSet::new());
+        (0..240).find_map(|second| {
             let now = Instant(second * 1_000);
-            for job in meter.due(&cluster.image, 90, now) {
-                let outcome = self.answer(&job.task, second);
-                meter.learn(job, outcome, now);
+            if second == 0 || second == self.outage_ends {
+                cluster.isr(
+                    "t",
+                    if second < self.outage_ends {
+                        &[1]
+                    } else {
+                        &[1, 2]
+                    },
+                );
             }
-            cluster.facts.brokers = meter.facts(&cluster.image, now);
-            let verdict = diagnose(&cluster.subject(Scope::Cluster), &Default::default());
-            (verdict.severity == Severity::Critical).then(|| (second, verdict.findings[0].check))
+            for job in meter.due(cluster.present(now)) {
+                let outcome = self.answer(&job.task, second);
+                meter.learn(job, outcome, cluster.present(now));
+            }
+            cluster.facts.brokers = meter.facts(cluster.present(now));
+            let first = cluster.verdict(Scope::Cluster).problems().next()?.check;
+            (second >= self.outage_ends).then_some((second, first))
         })
     }
 }
@@ -104,20 +158,52 @@ fn transaction_hangs_only_if_the_stable_offset_stays_for_longer_than_any_may_las
 }
 
 #[test]
-fn coordinator_has_failed_only_if_its_refusal_lasts() {
-    let group = |second| match second {
-        ..8 => ErrorCode::NotCoordinator,
-        _ => ErrorCode::CoordinatorLoadInProgress,
+fn transaction_still_hangs_once_retention_moves_the_stable_offset() {
+    let moving = |second: u64| (second / 10).cast_signed();
+    let model = Model {
+        stable: moving,
+        start: moving,
+        ..CALM
     };
-    assert_eq!(Model { group, ..CALM }.first_outage(), None);
-    assert_eq!(
-        Model {
-            group: |_| ErrorCode::NotCoordinator,
-            ..CALM
-        }
-        .first_outage(),
-        Some((10, Check::CoordinatorFailed))
-    );
+    assert_eq!(model.first_outage(), Some((102, Check::TransactionHanging)));
+}
+
+#[test]
+fn time_below_the_minimum_isr_is_no_part_of_a_hang() {
+    let model = Model {
+        stable: |_| 5,
+        outage_ends: 95,
+        ..CALM
+    };
+    let (second, check) = model.first_outage().unwrap();
+    assert_eq!((second > 95 + 90, check), (true, Check::TransactionHanging));
+}
+
+#[test]
+fn coordinator_has_failed_only_if_its_refusal_lasts() {
+    let first = |group| Model { group, ..CALM }.first_outage();
+    let loading = |second, _| match second {
+        ..8 => Some(ErrorCode::NotCoordinator),
+        _ => Some(ErrorCode::CoordinatorLoadInProgress),
+    };
+    assert_eq!(first(loading), None);
+    assert_eq!(first(|_, _| None), None);
+    let refusing = |_, _| Some(ErrorCode::NotCoordinator);
+    assert_eq!(first(refusing), Some((10, Check::CoordinatorFailed)));
+}
+
+#[test]
+fn refusal_in_an_added_partition_is_no_failure_of_the_coordinator() {
+    let model = Model {
+        group: |_, index| (index == 2).then_some(ErrorCode::NotCoordinator),
+        ..CALM
+    };
+    assert_eq!(model.first_outage(), Some((10, Check::CoordinatorFailed)));
+    let grown = Model {
+        offsets_partitions: "2",
+        ..model
+    };
+    assert_eq!(grown.first_outage(), Some((10, Check::SettingConflict)));
 }
 
 #[test]

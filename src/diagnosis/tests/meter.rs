@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::types::SplitMix;
 use kraftd_core::types::directory::Directory;
 use kraftd_core::types::reason::{Reason, Right};
-use kraftd_core::types::{Instant, SplitMix};
 
 use super::*;
 use crate::facts::meter::Meter;
-use crate::facts::meter::job::{Ends, Job, Outcome, Pace, TICK_MS, Task};
+use crate::facts::meter::job::{Ends, Job, Outcome, Plan, TICK_MS, Task};
 
 const GB: i64 = 1_000_000_000;
 
@@ -69,7 +69,7 @@ impl Watch {
         cluster.wait(60);
         Self {
             cluster,
-            meter: Meter::new(Pace::Steady, BTreeSet::new()),
+            meter: Meter::new(Plan::default(), BTreeSet::new()),
             now: Instant(0),
             chance: SplitMix::new(1),
             size_queries: 0,
@@ -86,8 +86,8 @@ impl Watch {
                 return Outcome::Disks((model.disks)(moment(job.broker)));
             }
             Task::Connect | Task::Groups(_) | Task::Stability(_) => panic!("see clients.rs"),
-            Task::Settings => {
-                return Outcome::Settings(
+            Task::Describe(_) => {
+                return Outcome::Described(
                     model
                         .is_listening
                         .then(Default::default)
@@ -128,14 +128,15 @@ impl Watch {
         for second in 1..=seconds {
             for _ in 0..1_000 / TICK_MS {
                 self.now = self.now.plus_ms(TICK_MS);
-                for job in self.meter.due(&self.cluster.image, 90, self.now) {
+                for job in self.meter.due(self.cluster.present(self.now)) {
                     let outcome = self.answer(model, &job);
-                    self.meter.learn(job, outcome, self.now);
+                    self.meter
+                        .learn(job, outcome, self.cluster.present(self.now));
                 }
             }
             self.cluster.wait(1);
             if second % 5 == 0 || second == seconds {
-                self.cluster.facts.brokers = self.meter.facts(&self.cluster.image, self.now);
+                self.cluster.facts.brokers = self.meter.facts(self.cluster.present(self.now));
                 seen.extend(self.problems());
             }
         }
@@ -455,7 +456,8 @@ fn missing_facts_cost_only_their_broker_and_few_denials() {
     ] {
         assert!(gaps.contains(line), "{gaps}");
     }
-    assert_eq!(watch.denials, 3);
+    // One round at the start, and one after the pause.
+    assert_eq!(watch.denials, 2 * 3);
 }
 
 #[test]

@@ -4,67 +4,60 @@
 use kraftd_core::types::ErrorCode;
 
 use super::*;
-use crate::facts::broker_view::BrokerView;
+use crate::facts::broker::BrokerFacts;
+use crate::facts::needs::Need;
 use crate::facts::source::SourceKind;
 
-type Removal = fn(&mut ClusterFacts, &mut Timeline);
+fn at_brokers(facts: &mut ClusterFacts, remove: fn(&mut BrokerFacts)) {
+    facts.brokers.values_mut().for_each(remove);
+}
 
-const REMOVALS: &[Removal] = &[
-    |_, timeline| *timeline = Timeline::default(),
-    |facts, _| facts.source.kind = SourceKind::Nothing,
-    |facts, _| facts.source.kind = SourceKind::Brokers(BrokerView::default()),
-    |facts, _| {
-        facts.source.kind = SourceKind::Brokers(BrokerView {
-            refusal: Some(ErrorCode::ClusterAuthorizationFailed),
-            topics_without_settings: 1,
-            ..BrokerView::default()
-        })
-    },
-    |facts, _| facts.quorum = QuorumView::default(),
-    |facts, _| (facts.answers, facts.controller_settings) = Default::default(),
-    |facts, _| facts.brokers.clear(),
-    |facts, _| {
-        facts
-            .brokers
-            .values_mut()
-            .for_each(|broker| broker.disks = Fact::default())
-    },
-    |facts, _| {
-        facts
-            .brokers
-            .values_mut()
-            .for_each(|broker| broker.replication = Fact::default())
-    },
-    |facts, _| {
-        facts
-            .brokers
-            .values_mut()
-            .for_each(|broker| broker.settings = Fact::default())
-    },
-];
+/// Takes the facts of one need away. A new need does not compile without its branch.
+fn remove(need: Need, facts: &mut ClusterFacts, timeline: &mut Timeline) {
+    let mut view = facts.source.broker_view().cloned().unwrap_or_default();
+    match need {
+        Need::Metadata => facts.source.kind = SourceKind::Nothing,
+        Need::History => *timeline = Timeline::default(),
+        Need::Log | Need::AllTopics | Need::Moves | Need::TopicSettings => {
+            view.hidden_topics.retain(|_, _| need != Need::AllTopics);
+            view.refusal = (need == Need::Moves).then_some(ErrorCode::ClusterAuthorizationFailed);
+            view.topics_without_settings = usize::from(need == Need::TopicSettings);
+            facts.source.kind = SourceKind::Brokers(view);
+        }
+        Need::Leader => facts.quorum = QuorumView::default(),
+        Need::Voters | Need::OwnViews | Need::Storage | Need::VoterSettings => {
+            (facts.answers, facts.controller_settings) = Default::default();
+        }
+        Need::Samples => facts.sampling = Fact::default(),
+        Need::Disks => at_brokers(facts, |own| own.disks = Fact::default()),
+        Need::LogEnds | Need::Delays => at_brokers(facts, |own| own.replication = Fact::default()),
+        Need::Settings => at_brokers(facts, |own| {
+            (own.settings, own.has_authorizer, own.cut_off) = Default::default();
+        }),
+        Need::InForce => at_brokers(facts, |own| own.in_force = Fact::default()),
+        Need::Entrance => at_brokers(facts, |own| (own.entrance, own.disks) = Default::default()),
+        Need::Certificates => at_brokers(facts, |own| own.certificate = Fact::default()),
+        Need::Coordinators => at_brokers(facts, |own| own.coordinators = Fact::default()),
+        Need::Transactions => at_brokers(facts, |own| own.transactions = Fact::default()),
+    }
+}
 
 impl Cluster {
     pub(super) fn assert_vanished_findings_are_unchecked(&self, scope: Scope<'_>, whole: &Verdict) {
-        for (number, remove) in REMOVALS
-            .iter()
-            .enumerate()
-            .filter(|_| !whole.findings.is_empty())
-        {
+        for &need in Need::ALL.iter().filter(|_| !whole.findings.is_empty()) {
             let (mut facts, mut timeline) = (self.facts.clone(), self.timeline.clone());
-            remove(&mut facts, &mut timeline);
-            let partial = diagnose(
-                &Subject {
-                    facts: &facts,
-                    timeline: &timeline,
-                    ..self.subject(scope)
-                },
-                &Default::default(),
-            );
+            remove(need, &mut facts, &mut timeline);
+            let subject = Subject {
+                facts: &facts,
+                timeline: &timeline,
+                ..self.subject(scope)
+            };
+            let partial = diagnose(&subject, &Default::default());
             for check in whole.findings.iter().map(|found| found.check) {
                 let remains = partial.findings.iter().any(|found| found.check == check);
                 assert!(
                     remains || partial.unchecked.contains(&check),
-                    "{check} vanishes with removal {number}"
+                    "{check} vanishes without {need:?}"
                 );
             }
         }

@@ -5,6 +5,8 @@ mod causes;
 mod clients;
 mod comparisons;
 mod elect;
+mod in_force;
+mod limits;
 mod logins;
 mod meter;
 mod missing;
@@ -23,8 +25,9 @@ use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::image::{Image, configs};
 use kraftd_core::records::*;
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
-use kraftd_core::types::{NodeId, Offset, Timestamp, Uuid};
+use kraftd_core::types::{Instant, NodeId, Offset, Timestamp, Uuid};
 
+use super::facts::meter::Present;
 use super::facts::quorum::Member;
 use super::*;
 
@@ -187,6 +190,15 @@ impl Cluster {
             value: Some(value.into()),
             ..Default::default()
         });
+    }
+
+    fn present(&self, now: Instant) -> Present<'_> {
+        Present {
+            image: &self.image,
+            offset: self.facts.source.offset,
+            warn_percent: 90,
+            now,
+        }
     }
 
     fn subject<'a>(&'a self, scope: Scope<'a>) -> Subject<'a> {

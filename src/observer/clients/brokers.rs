@@ -1,13 +1,14 @@
 //! What only the brokers know: the settings in their files, and their disks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kraftd_core::image::Image;
 use kraftd_core::types::certificate::Handshake;
 use kraftd_core::types::directory::Directory;
 use kraftd_core::types::format::{examples, form};
-use kraftd_core::types::layers::Layers;
+use kraftd_core::types::layers::{Layers, Question};
 use kraftd_core::types::reason::Reason;
 use kraftd_core::types::{Failure, FailureKind, NodeId, Uuid};
 use kraftd_diagnosis::facts::broker::{self, BrokerFacts};
@@ -15,7 +16,7 @@ use kraftd_diagnosis::facts::settings;
 use kraftd_diagnosis::plan::Space;
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::brokers::log_ends::{Recipient, read_settings, try_connection};
+use kraftd_shell::server::brokers::{Pool, Target};
 use kraftd_shell::server::peer::{Connection, PeerError, explain_broker};
 use tokio::task::JoinSet;
 
@@ -35,7 +36,7 @@ pub(crate) struct Brokers {
     pub(crate) has_zookeeper: bool,
     pub(crate) settings: BTreeMap<NodeId, Result<Layers, Reason>>,
     /// As for `--bootstrap-controller`; empty if the brokers do not tell.
-    pub(crate) controllers: String,
+    controllers: String,
     /// The highest value; `None` unless all active brokers have told theirs.
     pub(crate) min_isr: Option<usize>,
     pub(crate) notes: Vec<String>,
@@ -46,11 +47,12 @@ pub(crate) async fn query(
     settings: &PeerSettings,
     servers: &[HostPort],
 ) -> Result<Brokers, Failure> {
-    let mut reasons = Vec::new();
+    let (mut reasons, mut is_refused) = (Vec::new(), false);
     for address in servers {
         match query_at(settings, address).await {
             Ok(found) => return found.map_err(|why| format!("{address} {why}").into()),
             Err(error) => {
+                is_refused |= error.is_rejection;
                 let why = explain_broker(settings, address, error).await;
                 reasons.push(format!("{address}: {why}"));
             }
@@ -60,7 +62,11 @@ pub(crate) async fn query(
         "Cannot query a broker of --bootstrap-server at {}",
         reasons.join("; at ")
     );
-    Err(FailureKind::Unreachable.with(text))
+    let kind = match is_refused {
+        true => FailureKind::Denied,
+        false => FailureKind::Unreachable,
+    };
+    Err(kind.with(text))
 }
 
 async fn query_at(
@@ -83,7 +89,16 @@ async fn query_at(
         Ok(cluster) => cluster,
         Err(code) => return Ok(Err(format!("does not list the brokers: {code}"))),
     };
-    let all = read_all(settings, &cluster.id, &cluster.controllers).await;
+    let pool = Arc::new(Pool::once(settings.clone(), cluster.id.clone(), None));
+    let all = at_each(listed(&cluster.controllers), |to| {
+        let pool = Arc::clone(&pool);
+        async move {
+            pool.describe(&to, &Question::BROKER)
+                .await
+                .map(|own| own.broker)
+        }
+    })
+    .await;
     let silent = all
         .iter()
         .find_map(|(id, result)| Some((*id, result.as_ref().err()?.clone())));
@@ -113,61 +128,43 @@ async fn query_at(
     }))
 }
 
-async fn read_all(
-    settings: &PeerSettings,
-    cluster_id: &str,
-    brokers: &BTreeMap<NodeId, HostPort>,
-) -> BTreeMap<NodeId, Result<Layers, Reason>> {
+fn listed(addresses: &BTreeMap<NodeId, HostPort>) -> Vec<Target> {
+    let all = addresses.iter();
+    all.map(|(id, address)| Target::listed(*id, address.clone()))
+        .collect()
+}
+
+/// Runs a query at several brokers at a time.
+pub(super) async fn at_each<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    targets: Vec<Target>,
+    query: impl Fn(Target) -> F,
+) -> BTreeMap<NodeId, T> {
     let mut answers = BTreeMap::new();
-    for some in Vec::from_iter(brokers.clone()).chunks(PARALLEL) {
-        let queries = some.iter().cloned().map(|(broker, address)| {
-            let (settings, cluster_id) = (settings.clone(), cluster_id.to_owned());
-            let to = Recipient {
-                cluster_id,
-                broker,
-                address,
-            };
-            async move { (broker, Box::pin(read_settings(&settings, &to)).await) }
+    for some in targets.chunks(PARALLEL) {
+        let queries = some.iter().map(|to| {
+            let (id, work) = (to.id, Box::pin(query(to.clone())));
+            async move { (id, work.await) }
         });
         answers.extend(JoinSet::from_iter(queries).join_all().await);
     }
     answers
 }
 
-async fn directories_of(
-    settings: PeerSettings,
-    id: NodeId,
-    address: HostPort,
-) -> (NodeId, Result<Vec<Directory>, String>) {
-    let found = async {
-        Connection::open(&settings, &address)
-            .await?
-            .allowing_slow_responses()
-            .list_directories(true)
-            .await
-    };
-    let found = found.await.map_err(|error| error.text);
-    (
-        id,
-        found
-            .and_then(|all| all.ok_or_else(|| "the user lacks DESCRIBE on the cluster".to_owned())),
-    )
-}
-
 /// If the first query has worked, only a certificate needs another connection.
 async fn try_twice(
-    settings: &PeerSettings,
-    to: &Recipient,
+    pool: &Pool,
+    to: &Target,
+    has_tls: bool,
     has_failed: bool,
 ) -> Result<Handshake, Reason> {
-    if !has_failed && !settings.protocol().has_tls() {
+    if !has_failed && !has_tls {
         return Ok(Handshake::WITHOUT_TLS);
     }
-    if !has_failed && let Ok(seen) = Box::pin(try_connection(settings, to)).await {
+    if !has_failed && let Ok(seen) = pool.connect(to).await {
         return Ok(seen);
     }
     tokio::time::sleep(RETRY_PAUSE).await;
-    Box::pin(try_connection(settings, to)).await
+    pool.connect(to).await
 }
 
 /// The value in effect.
@@ -176,6 +173,18 @@ fn value<'a>(settings: &'a Layers, key: &str) -> Option<&'a str> {
 }
 
 impl Brokers {
+    /// As for `--bootstrap-controller`.
+    pub(crate) fn controllers(&self) -> Result<&str, Failure> {
+        match (&*self.controllers, self.has_zookeeper) {
+            ("", true) => Err(FailureKind::Hidden.with("The cluster uses ZooKeeper, not KRaft")),
+            ("", false) => Err(FailureKind::Hidden.with(
+                "The brokers do not tell where the controllers are: add --bootstrap-controller, or \
+                 use a user with DESCRIBE_CONFIGS on the cluster",
+            )),
+            (servers, _) => Ok(servers),
+        }
+    }
+
     pub(crate) fn facts(&self) -> broker::Brokers {
         let all = self.settings.iter().map(|(id, result)| {
             let settings = result
@@ -187,48 +196,23 @@ impl Brokers {
         all.collect()
     }
 
-    /// Whether clients can use each active broker at `listener`, the one of the bootstrap address.
-    /// A broker that has failed before gets a second attempt.
+    /// Whether clients can use each active broker at the listener of `pool`, the one of the
+    /// bootstrap address. A broker that has failed before gets a second attempt.
     pub(crate) async fn entrances(
         &self,
-        settings: &PeerSettings,
+        pool: &Arc<Pool>,
         image: &Image,
-        listener: &str,
+        has_tls: bool,
     ) -> broker::Brokers {
         let active = image.brokers().values().filter(|broker| broker.is_active());
-        let attempts = active.filter_map(|known| {
-            let (broker, settings, cluster_id) =
-                (known.id, settings.clone(), self.cluster_id.clone());
-            let endpoint = known
-                .endpoints
-                .iter()
-                .find(|endpoint| endpoint.name == listener);
-            let retry = match endpoint {
-                None => Err(Reason::NoListener(listener.to_owned())),
-                Some(endpoint) => {
-                    let address = HostPort {
-                        host: endpoint.host.clone(),
-                        port: endpoint.port,
-                    };
-                    let has_failed = matches!(self.settings.get(&broker)?, Err(Reason::Failed(_)));
-                    Ok((
-                        has_failed,
-                        Recipient {
-                            cluster_id,
-                            broker,
-                            address,
-                        },
-                    ))
-                }
-            };
+        let attempts = active.filter_map(|broker| {
+            let (pool, to) = (Arc::clone(pool), pool.target(broker));
+            let has_failed = !to.has_address()
+                || matches!(self.settings.get(&broker.id)?, Err(Reason::Failed(_)));
             Some(async move {
-                let result = match retry {
-                    Ok((has_failed, to)) => try_twice(&settings, &to, has_failed).await,
-                    Err(reason) => Err(reason),
-                };
                 let mut facts = BrokerFacts::default();
-                facts.add_handshake(result, true);
-                (broker.0, facts)
+                facts.add_handshake(try_twice(&pool, &to, has_tls, has_failed).await, true);
+                (to.id.0, facts)
             })
         });
         JoinSet::from_iter(attempts)
@@ -246,15 +230,19 @@ impl Brokers {
         warn_percent: i64,
     ) -> (Space, Option<String>) {
         let (mut space, mut failures) = (Space::default(), BTreeMap::new());
-        for some in Vec::from_iter(self.addresses.clone()).chunks(PARALLEL) {
-            let queries = some
-                .iter()
-                .cloned()
-                .map(|(id, address)| directories_of(settings.clone(), id, address));
-            for (id, result) in JoinSet::from_iter(queries).join_all().await {
+        let pool = Arc::new(Pool::once(settings.clone(), self.cluster_id.clone(), None));
+        for some in listed(&self.addresses).chunks(PARALLEL) {
+            let query = |to| {
+                let pool = Arc::clone(&pool);
+                async move { pool.directories(&to, true).await }
+            };
+            for (id, result) in at_each(some.to_vec(), query).await {
                 match result {
-                    Ok(directories) => space.add(image, id.0, &directories, warn_percent),
-                    Err(why) => failures.extend([(id, why)]),
+                    Ok(all) if all.iter().any(Directory::hides_its_size) => {
+                        failures.insert(id, "the broker hides it".to_owned());
+                    }
+                    Ok(all) => space.add(image, id.0, &all, warn_percent),
+                    Err(why) => failures.extend([(id, why.to_string())]),
                 }
             }
         }

@@ -16,7 +16,7 @@ use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
 use super::workers::Workers;
-use crate::observer::metadata::{Leaf, Provenance, iso_time};
+use crate::observer::metadata::{Provenance, iso_time};
 
 fn probe(body: &Value) -> Response {
     match body["reason"] {
@@ -58,24 +58,19 @@ pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Resul
     let subject = Subject {
         scope,
         lists_all: query.read("all", str::parse)?.unwrap_or(false),
-        ..facts.subject()
+        ..facts.seen.subject()
     };
     if let Some(sentence) = subject.why_invalid() {
         return Err(Error::not_found(sentence));
     }
-    let (status, provenance) = (&facts.status, facts.metadata.provenance);
-    let source = json!({
-        "clusterId": status.cluster_id,
-        "nodeId": status.node_id.0,
-        "started": iso_time(status.started),
-        "state": status.role.as_str(),
-        "ready": facts.why_not_ready().is_none(),
-        "complete": status.incomplete.is_none() && status.brokers.is_none(),
-        "provenance": status.brokers.is_none().then(|| Leaf::Provenance(provenance).json(false)),
-    });
+    let (status, mut source) = (&facts.status, facts.seen.source_keys());
+    source["nodeId"] = status.node_id.0.into();
+    source["started"] = iso_time(status.started).into();
+    source["state"] = status.role.as_str().into();
+    source["ready"] = facts.seen.why_not_ready().is_none().into();
     let (verdict, counts) = (
         diagnose(&subject, &facts.acceptance),
-        Arc::clone(&facts.metadata.counts),
+        Arc::clone(&facts.seen.metadata.counts),
     );
     document::respond(downloads, move |out| {
         kraftd_diagnosis::json::document(&verdict, Some(&counts), Connection::UNKNOWN, &source)

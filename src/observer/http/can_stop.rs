@@ -51,7 +51,7 @@ pub(super) fn answer(facts: &Facts, query: &Query) -> Result<Answer, Error> {
         min_isr: min_isr.map(usize::from),
         lists_all: is_set("all")?,
     };
-    Ok(facts.can_stop(question)?)
+    Ok(facts.seen.can_stop(question)?)
 }
 
 /// Waits for the leader's reports after `start`, and returns the last one. Before a voter stops,

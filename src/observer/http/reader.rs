@@ -7,9 +7,10 @@ use arc_swap::ArcSwap;
 use kraftd_core::controller;
 use kraftd_core::controller::configs::min_isr::Defaults;
 use kraftd_core::image::{Image, gap};
-use kraftd_core::types::Offset;
+use kraftd_core::node::Status;
+use kraftd_core::types::{Offset, Timestamp};
+use kraftd_diagnosis::Counts;
 use kraftd_diagnosis::facts::series::Series;
-use kraftd_diagnosis::{Counts, Timeline};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -17,6 +18,8 @@ use super::response::Error;
 use super::workers::Workers;
 use crate::observer::metadata::changes::Changes;
 use crate::observer::metadata::live::Live;
+pub(super) use crate::observer::metadata::observation::Metadata;
+use crate::observer::metadata::observation::Observation;
 use crate::observer::metadata::origin::Origin;
 use crate::observer::metadata::past::{At, Target};
 use crate::observer::metadata::series::SeriesFollower;
@@ -43,16 +46,6 @@ pub struct Sources {
     pub live: Arc<Live>,
     /// Its defaults and the rules of its authorizer.
     pub settings: Arc<controller::Settings>,
-}
-
-/// The committed metadata at one offset.
-#[derive(Clone)]
-pub(super) struct Metadata {
-    pub(super) image: Image,
-    pub(super) provenance: Provenance,
-    pub(super) counts: Arc<Counts>,
-    /// Empty for an earlier state, and until the log is read.
-    pub(super) timeline: Arc<Timeline>,
 }
 
 impl Metadata {
@@ -93,7 +86,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Reader {
     pub(super) fn new(sources: Sources) -> Self {
-        let follower = SeriesFollower::new(sources.live.published(), sources.settings.min_isr());
+        let min_isr = sources.live.min_isr(sources.settings.min_isr());
+        let follower = SeriesFollower::new(sources.live.published(), min_isr);
         Self {
             series_follower: Mutex::new(follower),
             series: ArcSwap::default(),
@@ -114,6 +108,28 @@ impl Reader {
         Metadata {
             timeline: follower.up_to(published.end),
             ..self.counted(published.image.clone(), Provenance::of(&published), counts)
+        }
+    }
+
+    /// Adds all else that this node knows now.
+    pub(super) fn observe(
+        &self,
+        metadata: Metadata,
+        status: &Arc<Status>,
+        now: Timestamp,
+    ) -> Observation {
+        let cluster = self.live.facts(status);
+        Observation {
+            // The view from the brokers says itself whether all of them have told their values.
+            stated_min_isr: match cluster.source.broker_view() {
+                Some(_) => self.settings.min_isr(),
+                None => metadata.counts.default_min_isr.stated(),
+            },
+            metadata,
+            cluster,
+            cluster_id: Some(status.cluster_id.clone()),
+            status: Some(Arc::clone(status)),
+            now,
         }
     }
 

@@ -222,16 +222,16 @@ impl Service {
     }
 
     /// A function that adds the state of the node, at the time of its call, to metadata.
-    fn facts(&self, reader: &Reader) -> impl FnOnce(Metadata) -> Facts + use<> {
+    fn facts(&self, reader: &Arc<Reader>) -> impl FnOnce(Metadata) -> Facts + use<> {
         let own = self.access.settings.tls().map(|tls| (LISTENER, tls));
         let listeners = self.access.security.tls().chain(own);
         let ends = listeners.filter_map(|(name, tls)| Some((name.to_owned(), tls.expiry()?)));
-        let (certificates, live) = (Vec::from_iter(ends), Arc::clone(&reader.live));
+        let (certificates, reader) = (Vec::from_iter(ends), Arc::clone(reader));
         let acceptance = Arc::clone(&self.access.settings.acceptance);
         move |metadata| {
-            let (status, now) = live.status_now();
-            let mut cluster = live.facts(&status);
-            if let Some(node) = &mut cluster.node {
+            let (status, now) = reader.live.status_now();
+            let mut seen = reader.observe(metadata, &status, now);
+            if let Some(node) = &mut seen.cluster.node {
                 // The status lacks the certificate of HTTP.
                 let overdue = certificates
                     .iter()
@@ -241,11 +241,9 @@ impl Service {
                     .collect();
             }
             Facts {
-                now,
+                seen,
                 acceptance,
-                cluster,
                 status,
-                metadata,
                 certificates,
             }
         }
@@ -259,10 +257,10 @@ impl Service {
             let downloads = self.downloads.clone();
             self.images.run(move || {
                 let (mut facts, is_proven) = (facts(reader.now()), proven.is_some());
-                facts.cluster.quorum = proven.unwrap_or(facts.cluster.quorum);
+                facts.seen.cluster.quorum = proven.unwrap_or(facts.seen.cluster.quorum);
                 let answer = can_stop::answer(&facts, &query)?;
                 match answer.reply == Reply::Yes && !is_proven {
-                    true => Ok(Continue(answer.stops_voter(&facts.cluster.quorum))),
+                    true => Ok(Continue(answer.stops_voter(&facts.seen.cluster.quorum))),
                     false => can_stop::respond(answer, &downloads).map(Break),
                 }
             })

@@ -13,9 +13,10 @@ pub struct Substitute {
     pub(super) runtime: Handle,
 }
 
-/// Dropping it returns to the node's own view.
+/// Dropping it returns to the node's own view, unless another view has replaced this one.
 pub struct Shown {
     service: Arc<Service>,
+    reader: Arc<Reader>,
     maintenance: AbortHandle,
 }
 
@@ -25,6 +26,7 @@ impl Substitute {
         self.service.substitute.store(Some(Arc::clone(&reader)));
         Shown {
             service: Arc::clone(&self.service),
+            reader: Arc::clone(&reader),
             maintenance: self.runtime.spawn(reader.maintain()).abort_handle(),
         }
     }
@@ -33,8 +35,8 @@ impl Substitute {
 impl Drop for Shown {
     fn drop(&mut self) {
         self.maintenance.abort();
-        if let Some(reader) = self.service.substitute.swap(None) {
-            reader.live.recent().close();
-        }
+        let own = Some(Arc::clone(&self.reader));
+        self.service.substitute.compare_and_swap(&own, None);
+        self.reader.live.recent().close();
     }
 }

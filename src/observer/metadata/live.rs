@@ -1,6 +1,6 @@
 //! What a running node shares with readers on other threads. Reading never blocks the core.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,14 +14,13 @@ use kraftd_core::keys::PROTECTIONS;
 use kraftd_core::node::{Published, Status};
 use kraftd_core::types::protection::{Force, Protection, Standing};
 use kraftd_core::types::report::NodeReport;
-use kraftd_core::types::{Diagnosis, NodeId, Offset, Timestamp};
-use kraftd_diagnosis::ClusterFacts;
-use kraftd_diagnosis::Fact;
+use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, Timestamp};
 use kraftd_diagnosis::checks::quorum::doubt_voters;
 use kraftd_diagnosis::facts::broker::Brokers;
 use kraftd_diagnosis::facts::node::{Heard, OwnNode, answers};
 use kraftd_diagnosis::facts::source::Source;
 use kraftd_diagnosis::health::Applied;
+use kraftd_diagnosis::{ClusterFacts, Fact, Suspects};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -40,6 +39,14 @@ struct Measured {
     report: Bytes,
 }
 
+/// The result of an observer's own search for sick brokers.
+#[derive(Debug)]
+pub struct Sampled {
+    pub diagnoses: Vec<Diagnosis>,
+    /// The followers that are in sync, and stand still.
+    pub stalled: BTreeSet<i32>,
+}
+
 /// The image, the status and the recent changes of a running node.
 #[derive(Debug)]
 pub struct Live {
@@ -50,7 +57,7 @@ pub struct Live {
     recent: Recent,
     dir: PathBuf,
     rehearsed: ArcSwapOption<Counts>,
-    diagnoses: ArcSwap<Fact<Vec<Diagnosis>>>,
+    sampled: ArcSwap<Fact<Sampled>>,
     min_isr: ArcSwapOption<usize>,
     measured: ArcSwapOption<Measured>,
     report: ArcSwap<NodeReport>,
@@ -77,7 +84,7 @@ impl Live {
             recent: Recent::default(),
             dir,
             rehearsed: ArcSwapOption::empty(),
-            diagnoses: ArcSwap::default(),
+            sampled: ArcSwap::default(),
             min_isr: ArcSwapOption::empty(),
             measured: ArcSwapOption::empty(),
             report: ArcSwap::default(),
@@ -131,9 +138,14 @@ impl Live {
         self.rehearsed.store(counts.map(Arc::new));
     }
 
-    /// Those of an observer's own watch.
-    pub fn set_diagnoses(&self, all: Fact<Vec<Diagnosis>>) {
-        self.diagnoses.store(Arc::new(all));
+    pub fn set_sampled(&self, found: Fact<Sampled>) {
+        self.sampled.store(Arc::new(found));
+    }
+
+    /// The offset of an image of this node in the metadata log; `None` if it is of the brokers.
+    pub fn log_offset(&self, published: &Published) -> Option<Offset> {
+        let is_of_log = self.source.get().broker_view().is_none();
+        is_of_log.then(|| published.end.prev())
     }
 
     pub fn set_measured(&self, brokers: Brokers, report: Bytes) {
@@ -148,12 +160,18 @@ impl Live {
         }
     }
 
+    /// The brokers' value until this node has measured it.
+    pub fn assume_min_isr(&self, value: Option<usize>) {
+        self.min_isr.store(value.map(Arc::new));
+    }
+
     /// `min.insync.replicas` of the brokers' files. The last value of all brokers stays while one
     /// of them restarts. `own` is a user's statement to an observer, or only a guess from the file
     /// of a controller.
     pub fn min_isr(&self, own: Option<usize>) -> Option<usize> {
         let stated = own.filter(|_| self.status().only_observes);
         stated
+            .or_else(|| self.source.get().broker_view()?.min_isr.value().copied())
             .or_else(|| self.min_isr.load().as_deref().copied())
             .or(own)
     }
@@ -210,6 +228,7 @@ impl Live {
         if let Some(view) = source.broker_view() {
             let mut facts = ClusterFacts::new(Vec::from_iter(view.leader()), None);
             doubt_voters(&mut facts);
+            facts.quorum.notes.extend(self.own_notes());
             return ClusterFacts {
                 source: Source::clone(&source),
                 ..facts
@@ -232,6 +251,7 @@ impl Live {
         };
         let mut facts = ClusterFacts::new(answers, Some(node));
         doubt_voters(&mut facts);
+        facts.source.offset = Some(published.end.prev());
         let levels = status
             .incomplete
             .as_ref()
@@ -243,7 +263,10 @@ impl Live {
     /// The same with the node's own measurements.
     pub fn facts(&self, status: &Arc<Status>) -> ClusterFacts {
         let mut facts = self.quorum_facts(status);
-        facts.sampling = Fact::new((), self.diagnoses.load().gap().cloned());
+        facts.sampling = self.sampled.load().map(|found| Suspects {
+            brokers: found.stalled.clone(),
+            has_ended: false,
+        });
         facts.merge(
             self.measured()
                 .map(|own| own.brokers.clone())
@@ -273,16 +296,17 @@ impl Live {
         })))
     }
 
-    pub fn set_status(&self, mut status: Status) {
-        status.notes.extend(
-            self.diagnoses
-                .load()
-                .value()
-                .into_iter()
-                .flatten()
-                .map(Diagnosis::note),
-        );
+    fn own_notes(&self) -> Vec<BrokerNote> {
+        let sampled = self.sampled.load();
+        let diagnoses = sampled
+            .value()
+            .into_iter()
+            .flat_map(|found| &found.diagnoses);
+        diagnoses.map(Diagnosis::note).collect()
+    }
 
+    pub fn set_status(&self, mut status: Status) {
+        status.notes.extend(self.own_notes());
         let own = self.protections();
         status
             .protections

@@ -19,6 +19,7 @@ pub mod json;
 pub(crate) mod leaf;
 pub mod live;
 pub(crate) mod names;
+pub mod observation;
 pub mod origin;
 pub mod past;
 pub mod recent;

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_core::image::{Broker, Image};
-use kraftd_core::types::NodeId;
+use kraftd_core::image::Image;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::reason::Reason;
-use kraftd_diagnosis::facts::meter::job::{Ends, Job, LATE_MS, Outcome, Probe, Stability, Task};
-use kraftd_shell::server::brokers::{Edge, Pool};
+use kraftd_core::types::{ErrorCode, NodeId};
+use kraftd_diagnosis::facts::meter::job::{
+    Ends, GroupProbe, Job, LATE_MS, Outcome, Probe, Stability, Task,
+};
+use kraftd_shell::server::brokers::{Edge, Pool, Target};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -21,7 +23,7 @@ type LogEnds = Result<Vec<Result<LogEnd, NoLogEnd>>, Reason>;
 /// What a job needs. A job can take long, so it keeps no image.
 pub(super) struct Runner {
     pool: Arc<Pool>,
-    brokers: BTreeMap<i32, Arc<Broker>>,
+    brokers: BTreeMap<i32, Target>,
 }
 
 impl Runner {
@@ -34,8 +36,7 @@ impl Runner {
             .iter()
             .flat_map(|probe| &probe.peers)
             .chain([&job.broker]);
-        let brokers =
-            ids.filter_map(|id| Some((*id, Arc::clone(image.brokers().get(&NodeId(*id))?))));
+        let brokers = ids.filter_map(|id| Some((*id, pool.target(image.broker(NodeId(*id))?))));
         Self {
             pool: Arc::clone(pool),
             brokers: brokers.collect(),
@@ -44,29 +45,19 @@ impl Runner {
 
     pub(super) async fn run(self, job: Job) -> (Job, Outcome) {
         let outcome = match (self.brokers.get(&job.broker), &job.task) {
-            (None, _) => Outcome::Settings(Err(Reason::Unanswered)),
+            (None, _) => Outcome::Described(Err(Reason::Unanswered)),
             (Some(broker), Task::Disks { with_sizes }) => {
                 Outcome::Disks(self.pool.directories(broker, *with_sizes).await)
             }
-            (Some(broker), Task::Settings) => Outcome::Settings(self.pool.settings(broker).await),
+            (Some(broker), Task::Describe(question)) => {
+                Outcome::Described(self.pool.describe(broker, question).await)
+            }
             (Some(broker), Task::Connect) => Outcome::Connected(self.pool.connect(broker).await),
             (Some(broker), Task::Groups(probes)) => {
-                let names = Vec::from_iter(probes.iter().map(|probe| probe.group.as_str()));
-                Outcome::Groups(self.pool.groups(broker, &names).await)
+                Outcome::Groups(self.groups(broker, probes).await)
             }
             (Some(broker), Task::Stability(probes)) => {
-                let watermarks = self.own_ends(broker, probes, Edge::HighWatermark).await;
-                let known = Vec::from_iter(
-                    probes
-                        .iter()
-                        .filter(|probe| watermarks.of(probe, job.broker) > Some(0))
-                        .cloned(),
-                );
-                let stable = match known.is_empty() {
-                    true => Ends::default(),
-                    false => self.own_ends(broker, &known, Edge::Stable).await,
-                };
-                Outcome::Stability(Box::new(Stability { watermarks, stable }))
+                Outcome::Stability(Box::new(self.stability(broker, probes).await))
             }
             (Some(broker), Task::Visit(probes)) => Outcome::Ends(self.visit(broker, probes).await),
             (Some(broker), Task::CatchUp(probes)) => {
@@ -83,8 +74,53 @@ impl Runner {
         (job, outcome)
     }
 
-    async fn own_ends(&self, broker: &Broker, probes: &[Probe], edge: Edge) -> Ends {
+    /// A former leader rightly refuses, and the image of the job can be old.
+    async fn groups(
+        &self,
+        broker: &Target,
+        probes: &[GroupProbe],
+    ) -> Result<Vec<Option<ErrorCode>>, Reason> {
+        let names = Vec::from_iter(probes.iter().map(|probe| probe.group.as_str()));
+        let codes = self.pool.groups(broker, &names).await?;
+        let leaders = match probes.first() {
+            Some(first) if codes.contains(&ErrorCode::NotCoordinator) => {
+                self.pool.leaders(broker, &first.partition.topic).await?
+            }
+            _ => BTreeMap::new(),
+        };
+        Ok(Vec::from_iter(probes.iter().zip(codes).map(
+            |(probe, code)| {
+                let leader = leaders.get(&probe.partition.index);
+                leader.is_none_or(|id| *id == broker.id.0).then_some(code)
+            },
+        )))
+    }
+
+    async fn stability(&self, broker: &Target, probes: &[Probe]) -> Stability {
+        let id = broker.id.0;
+        let select = |is_wanted: &dyn Fn(&&Probe) -> bool| {
+            Vec::from_iter(probes.iter().filter(is_wanted).cloned())
+        };
+        let watermarks = self.own_ends(broker, probes, Edge::HighWatermark).await;
+        let written = select(&|probe| watermarks.of(probe, id) > Some(0));
+        let stable = self.own_ends(broker, &written, Edge::Stable).await;
+        let blocked = select(&|probe| {
+            let ends = stable.of(probe, id).zip(watermarks.of(probe, id));
+            ends.is_some_and(|(stable, watermark)| stable < watermark)
+        });
+        let starts = self.own_ends(broker, &blocked, Edge::Start).await;
+        Stability {
+            watermarks,
+            stable,
+            starts,
+        }
+    }
+
+    async fn own_ends(&self, broker: &Target, probes: &[Probe], edge: Edge) -> Ends {
         let (mut ends, start) = (Ends::default(), Instant::now());
+        if probes.is_empty() {
+            return ends;
+        }
         let result = offsets(&self.pool, broker, probes, edge).await;
         match &result {
             Ok(_) => ends.round_trip_ms = start.elapsed().as_millis().try_into().ok(),
@@ -94,7 +130,7 @@ impl Runner {
         ends
     }
 
-    async fn visit(&self, leader: &Broker, probes: &[Probe]) -> Ends {
+    async fn visit(&self, leader: &Target, probes: &[Probe]) -> Ends {
         let (mut ends, id) = (self.own_ends(leader, probes, Edge::End).await, leader.id.0);
         if !ends.denied.is_empty() || ends.offsets.values().all(|end| *end == 0) {
             return ends;
@@ -128,7 +164,7 @@ impl Runner {
             let own = probes.iter().filter(|probe| probe.peers.contains(id));
             let own = Vec::from_iter(own.copied().cloned());
             if !own.is_empty() {
-                let (pool, broker) = (Arc::clone(&self.pool), Arc::clone(broker));
+                let (pool, broker) = (Arc::clone(&self.pool), broker.clone());
                 queries.spawn(async move {
                     (
                         broker.id,
@@ -144,7 +180,7 @@ impl Runner {
     }
 }
 
-async fn offsets(pool: &Pool, broker: &Broker, probes: &[Probe], edge: Edge) -> LogEnds {
+async fn offsets(pool: &Pool, broker: &Target, probes: &[Probe], edge: Edge) -> LogEnds {
     let partitions = Vec::from_iter(probes.iter().map(|probe| probe.partition.clone()));
     pool.offsets(broker, &partitions, edge).await
 }

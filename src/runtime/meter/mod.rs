@@ -1,6 +1,7 @@
 //! Connects a [`Meter`] with the brokers and the clock, for a node or a command.
 
 mod jobs;
+mod sickness;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -9,10 +10,10 @@ use std::time::Duration;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::safeguards::{Action, FileValues as _, Policy};
 use kraftd_core::image::Image;
-use kraftd_core::types;
+use kraftd_core::types::{self, Offset};
 use kraftd_diagnosis::facts::broker::Brokers;
-use kraftd_diagnosis::facts::meter::Meter;
-use kraftd_diagnosis::facts::meter::job::{Job, Outcome, Pace, TICK_MS};
+use kraftd_diagnosis::facts::meter::job::{Job, Outcome, Plan, TICK_MS};
+use kraftd_diagnosis::facts::meter::{Meter, Present};
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::facts::{report, settings};
 use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
@@ -29,9 +30,6 @@ const TICK: Duration = Duration::from_millis(TICK_MS);
 /// A node publishes its readings after so many ticks.
 const TICKS_PER_REPORT: usize = 4;
 
-/// Without the log, no record shows a change of a broker's settings.
-const SETTINGS_MS: u64 = 60_000;
-
 pub struct Measurement {
     pub meter: Meter,
     pool: Arc<Pool>,
@@ -40,22 +38,31 @@ pub struct Measurement {
 }
 
 impl Measurement {
-    pub fn new(
-        meter: Meter,
-        settings: PeerSettings,
-        cluster_id: String,
-        listener: Option<String>,
-    ) -> Self {
-        let pool = Pool::new(settings, cluster_id, listener);
+    pub fn new(meter: Meter, pool: Arc<Pool>) -> Self {
         Self {
             meter,
-            pool: Arc::new(pool),
+            pool,
             start: Instant::now(),
             jobs: JoinSet::new(),
         }
     }
 
-    pub fn now(&self) -> types::Instant {
+    /// `offset` is that of the image in the metadata log.
+    pub fn present<'a>(
+        &self,
+        image: &'a Image,
+        offset: Option<Offset>,
+        warn_percent: i64,
+    ) -> Present<'a> {
+        Present {
+            image,
+            offset,
+            warn_percent,
+            now: self.now(),
+        }
+    }
+
+    fn now(&self) -> types::Instant {
         types::Instant(
             self.start
                 .elapsed()
@@ -71,18 +78,17 @@ impl Measurement {
         self.meter.forget_denials(self.now());
     }
 
-    pub fn start_jobs(&mut self, image: &Image, warn_percent: i64) {
-        for job in self.meter.due(image, warn_percent, self.now()) {
-            self.jobs
-                .spawn(Box::pin(Runner::new(&self.pool, image, &job).run(job)));
+    /// Starts the jobs that are due, and takes results for one tick. A late result counts in a
+    /// later tick.
+    pub async fn tick(&mut self, present: Present<'_>) {
+        for job in self.meter.due(present) {
+            let runner = Runner::new(&self.pool, present.image, &job);
+            self.jobs.spawn(Box::pin(runner.run(job)));
         }
-    }
-
-    /// Takes results for one tick. A late result counts in a later tick.
-    pub async fn collect(&mut self) {
         let end = Instant::now() + TICK;
         while let Ok(Some(Ok((job, outcome)))) = timeout_at(end, self.jobs.join_next()).await {
-            self.meter.learn(job, outcome, self.now());
+            let now = self.now();
+            self.meter.learn(job, outcome, Present { now, ..present });
         }
         tokio::time::sleep_until(end).await;
     }
@@ -137,13 +143,21 @@ impl Duty {
     }
 
     async fn run(self, live: Weak<Live>) {
-        let trials = async {
-            if let Some(own) = &self.controller {
-                let storage = super::own_facts::keep_current(live.clone());
-                tokio::join!(storage, keep_trying(live.clone(), own, &self.settings));
+        let others = async {
+            match &self.controller {
+                Some(own) => {
+                    let storage = super::own_facts::keep_current(live.clone());
+                    tokio::join!(storage, keep_trying(live.clone(), own, &self.settings));
+                }
+                None => sickness::keep_looking(live.clone(), |live| self.pool(live)).await,
             }
         };
-        tokio::join!(trials, self.measure(live.clone()));
+        tokio::join!(others, self.measure(live.clone()));
+    }
+
+    fn pool(&self, live: &Live) -> Arc<Pool> {
+        let (login, listener) = (self.settings.clone(), self.listener.clone());
+        Arc::new(Pool::new(login, live.status().cluster_id.clone(), listener))
     }
 
     async fn measure(&self, live: Weak<Live>) {
@@ -167,24 +181,23 @@ impl Duty {
                 .filter(|own| own.authorizer.is_none())
                 .map(|own| own.node_id);
             let running = running.get_or_insert_with(|| {
-                let status = live.status();
-
-                let meter = Meter::new(Pace::Steady, BTreeSet::new())
-                    .at_entrance(self.is_at_entrance)
-                    .over_tls(self.settings.protocol().has_tls());
-                let (settings, listener) = (self.settings.clone(), self.listener.clone());
-                Measurement::new(meter, settings, status.cluster_id.clone(), listener)
+                let plan = Plan {
+                    is_at_entrance: self.is_at_entrance,
+                    has_tls: self.settings.protocol().has_tls(),
+                    ..Plan::default()
+                };
+                Measurement::new(Meter::new(plan, BTreeSet::new()), self.pool(&live))
             });
-            if live.status().brokers.is_some() {
-                running
-                    .meter
-                    .read_settings_by(running.now().plus_ms(SETTINGS_MS));
-            }
             for _ in 0..TICKS_PER_REPORT {
-                running.start_jobs(&live.published().image, warn_percent);
-                running.collect().await;
+                let published = live.published();
+                let offset = live.log_offset(&published);
+                let present = running.present(&published.image, offset, warn_percent);
+                running.tick(present).await;
             }
-            let brokers = running.meter.facts(&live.published().image, running.now());
+            let published = live.published();
+            let offset = live.log_offset(&published);
+            let present = running.present(&published.image, offset, warn_percent);
+            let brokers = running.meter.facts(present);
             let report = report::encode(&brokers, warn_percent, open);
             live.set_measured(brokers, report);
         }

@@ -14,8 +14,10 @@ use tokio::time::sleep;
 use super::fallback::Standby;
 use super::home::Home;
 use super::{Observer, PAUSE};
+use crate::observer::clients::brokers;
 use crate::runtime::monitor::Monitor;
 
+const WAITING: &str = "It waits for the response of a broker";
 /// The longest pauses between two attempts: the controllers log each failed login.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 const STANDBY_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -107,6 +109,43 @@ async fn describe(
 }
 
 impl Observer {
+    /// A service may start before its cluster, or during an outage.
+    pub(super) async fn await_broker(&mut self, monitor: &Monitor) -> Result<(), Failure> {
+        let Some(entrance) = self.brokers.as_mut().filter(|entrance| entrance.is_awaited) else {
+            return Ok(());
+        };
+        monitor.set_obstacle(Some(WAITING));
+        let (client, mut pause, mut last) = (&entrance.client, PAUSE, String::new());
+        client.start().await?;
+        let found = loop {
+            let failure = match brokers::query(&client.settings, &client.servers).await {
+                Ok(found) => break found,
+                Err(failure) if failure.kind == FailureKind::Invalid => return Err(failure),
+                Err(failure) => failure,
+            };
+            let why = format!("{WAITING}. {}", client.reword(&failure.text));
+            if why != last {
+                tracing::warn!("{why}; trying again");
+                monitor.set_obstacle(Some(&why));
+            }
+            sleep(pause).await;
+            let is_refused = failure.kind == FailureKind::Denied;
+            let longest = if is_refused {
+                STANDBY_PAUSE_MAX
+            } else {
+                PAUSE_MAX
+            };
+            (pause, last) = (longest.min(pause * 2), why);
+        };
+        match found.controllers() {
+            Ok(servers) => self.client.connect_to(servers)?,
+            Err(why) => entrance.why_hidden = Some(why),
+        }
+        self.cluster_id.get_or_insert(found.cluster_id);
+        (entrance.addresses, entrance.min_isr) = (found.addresses, found.min_isr);
+        Ok(())
+    }
+
     /// Returns the cluster id, and adds the cluster's other controllers to the bootstrap servers:
     /// the log of a static quorum does not have its voters.
     pub(super) async fn find_cluster(
@@ -121,7 +160,7 @@ impl Observer {
                 .filter(|_| !self.needs_log())
                 .ok_or_else(|| why.clone())?
                 .set_obstacle(&why.text);
-            monitor.set_obstacle(Some("It waits for the response of a broker"));
+            monitor.set_obstacle(Some(WAITING));
             return std::future::pending().await;
         }
         let stored = home.identity()?.and_then(|identity| identity.cluster_id);

@@ -16,12 +16,12 @@ use kraftd_diagnosis::health::missing_servers;
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::storage::backup::archive::temporary_dir;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::journal::Journal;
 use super::{Observer, sickness};
 use crate::observer::clients::client_view::{ClientView, Depth};
-use crate::observer::http::{Sources, Substitute};
+use crate::observer::http::{Shown, Sources, Substitute};
 use crate::observer::metadata::live::Live;
 use crate::runtime::clock::Clock;
 use crate::runtime::meter::Duty;
@@ -35,6 +35,9 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 const TICK: Duration = Duration::from_millis(250);
 /// A broker logs each failed login, so the pause after a failure doubles up to this limit.
 const PAUSE_MAX: Duration = Duration::from_secs(16);
+/// A client can ask for a whole reading. The brokers then rest for a multiple of its time.
+const REST_FACTOR: u32 = 4;
+const REST_MAX: Duration = Duration::from_secs(15);
 /// Longer than an election.
 const LEADERLESS_MS: u64 = 5_000;
 /// A reading that takes longer makes the last one outdated.
@@ -143,8 +146,11 @@ impl Fallback {
     }
 
     async fn run(self) {
+        // The page of one view stays until the next view replaces it.
+        let mut shown = None;
         loop {
             while self.why_needed().is_none() {
+                shown = None;
                 sleep(TICK).await;
             }
             let log_returns = async {
@@ -152,12 +158,21 @@ impl Fallback {
                     sleep(TICK).await;
                 }
             };
-            tokio::select! {
-                () = log_returns => tracing::info!("The page and the metrics follow the log"),
-                result = Box::pin(self.serve()) => if let Err(why) = result {
+            let ended = tokio::select! {
+                () = log_returns => None,
+                result = Box::pin(self.serve(&mut shown)) => Some(result),
+            };
+            match ended {
+                Some(Ok(())) => {}
+                Some(Err(why)) => {
                     tracing::warn!("The view from the brokers has ended: {why}");
+                    shown = None;
                     sleep(PAUSE_MAX).await;
-                },
+                }
+                None => {
+                    shown = None;
+                    tracing::info!("The page and the metrics follow the log");
+                }
             }
         }
     }
@@ -198,7 +213,7 @@ impl Fallback {
             .find(|id| !id.is_empty())
             .unwrap_or_default();
         let mut view = ClientView::new(self.login.clone(), self.servers.clone(), cluster_id);
-        (view.records, view.min_isr) = (Some(Vec::new()), self.settings.min_isr());
+        view.records = Some(Vec::new());
         let mut pause = PERIOD;
         loop {
             let status = self.log.status();
@@ -215,9 +230,10 @@ impl Fallback {
         }
     }
 
-    /// Ends when the journal is full.
-    async fn serve(&self) -> Result<(), Failure> {
+    /// Ends when the journal is full, or would get changes that no one has made.
+    async fn serve(&self, shown: &mut Option<Shown>) -> Result<(), Failure> {
         let mut view = self.first_view().await;
+        view.has_other_sight = false;
         let state = view.records.replace(Vec::new()).unwrap_or_default();
         let mut journal = Journal::create(&self.dir, state, self.clock.now().wall)?;
         let published = Arc::new(ArcSwap::from_pointee(Published::nothing()));
@@ -226,10 +242,10 @@ impl Fallback {
         let (_running, stop) = watch::channel(());
         feed::fill_recent(&live, stop.clone())?;
         tokio::spawn(systemd::notify(Arc::clone(&live), stop));
-        let _shown = self.http.show(Sources {
+        *shown = Some(self.http.show(Sources {
             live: Arc::clone(&live),
             settings: Arc::clone(&self.settings),
-        });
+        }));
         tracing::info!("The page and the metrics have only what the brokers tell");
         if self.measures {
             Duty {
@@ -242,34 +258,50 @@ impl Fallback {
             .spawn(&live);
         }
         let began = Cell::new(Instant::now());
-        let readings = async {
-            let mut pause = PERIOD;
-            while !journal.is_full() {
-                let is_wanted = timeout_at(began.get() + pause, live.source().wanted())
-                    .await
-                    .is_ok();
-                began.set(Instant::now());
-                view.min_isr = live.min_isr(None).or(view.min_isr);
-                let result = view
-                    .renew(if is_wanted { Depth::All } else { Depth::Due })
-                    .await;
-                pause = if result.is_ok() {
-                    PERIOD
-                } else {
-                    PAUSE_MAX.min(2 * pause)
-                };
-                let changes = view.records.replace(Vec::new()).unwrap_or_default();
-                if view.limits.is_current || !changes.is_empty() {
-                    journal.append(changes, self.clock.now().wall)?;
-                }
-                self.publish(&live, &view, &journal, is_wanted.then(|| began.get()));
-            }
-            Ok(())
-        };
+        let readings = self.keep_reading(&live, &mut view, &mut journal, &began);
         tokio::select! {
             result = readings => result,
             () = self.keep_status_fresh(&live, &began) => Ok(()),
         }
+    }
+
+    async fn keep_reading(
+        &self,
+        live: &Live,
+        view: &mut ClientView,
+        journal: &mut Journal,
+        began: &Cell<Instant>,
+    ) -> Result<(), Failure> {
+        let (mut pause, mut is_wanted, mut next_whole) = (PERIOD, false, Instant::now());
+        while !journal.is_full() {
+            let due = began.get() + pause;
+            if !is_wanted {
+                is_wanted = timeout_at(due, live.source().wanted()).await.is_ok();
+            }
+            sleep_until(due.min(next_whole)).await;
+            began.set(Instant::now());
+            let is_whole = is_wanted && next_whole <= began.get();
+            let result = view
+                .renew(if is_whole { Depth::All } else { Depth::Due })
+                .await;
+            if view.has_other_sight {
+                break;
+            }
+            if is_whole {
+                let rest = (REST_FACTOR * began.get().elapsed()).clamp(PERIOD, REST_MAX);
+                (is_wanted, next_whole) = (false, Instant::now() + rest);
+            }
+            pause = match result {
+                Ok(()) => PERIOD,
+                Err(_) => PAUSE_MAX.min(2 * pause),
+            };
+            let changes = view.records.replace(Vec::new()).unwrap_or_default();
+            if view.limits.is_current || !changes.is_empty() {
+                journal.append(changes, self.clock.now().wall)?;
+            }
+            self.publish(live, view, journal, is_whole.then(|| began.get()));
+        }
+        Ok(())
     }
 
     /// `began` is the start of the last reading.

@@ -121,6 +121,11 @@ impl Observer {
         let published = Arc::clone(&self.client.secured.published);
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
         let standby = self.start_fallback(&live, &monitor, shell.clock).await?;
+        tokio::select! {
+            () = shell.signals.stop.received() => return Ok(None),
+            result = self.await_broker(&monitor) => result?,
+        }
+        live.assume_min_isr(self.brokers.as_ref().and_then(|entrance| entrance.min_isr));
         let why_hidden = self
             .brokers
             .as_mut()

@@ -1,21 +1,17 @@
-//! Starts the meter, and looks for sick brokers while the active controller does not.
+//! Starts the meter of an observer, with the login and at the listener that the user has chosen.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_core::controller::safeguards::{Action, Watch};
+use kraftd_core::controller::safeguards::Action;
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::Failure;
 use kraftd_core::types::NodeId;
-use kraftd_core::types::reason::Reason;
-use kraftd_diagnosis::Fact;
-use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_shell::config::HostPort;
 use kraftd_shell::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
 use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::brokers::Rounds;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::observer::metadata::live::Live;
 use crate::runtime::client::Client;
@@ -24,14 +20,16 @@ use crate::runtime::meter::Duty;
 
 const PAUSE: Duration = Duration::from_secs(1);
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);
-/// The time between two warnings about brokers that cannot be queried.
-const WARN_PAUSE: Duration = Duration::from_secs(3_600);
 
 /// The login and the brokers of `--bootstrap-server`, which serve unless keys name others.
 #[derive(Debug)]
 pub struct Entrance {
     pub client: Client,
     pub addresses: BTreeMap<NodeId, HostPort>,
+    /// The highest value of the brokers at the start.
+    pub min_isr: Option<usize>,
+    /// No broker has answered yet, and only a broker can name the controllers.
+    pub is_awaited: bool,
     /// Why the addresses of the controllers are unknown.
     pub why_hidden: Option<Failure>,
 }
@@ -124,32 +122,4 @@ async fn run(
         controller: None,
     };
     duty.spawn(&live);
-    let (mut rounds, mut next_warning) = (None, Instant::now());
-    loop {
-        let (published, quorum) = (live.published(), quorum_view(&live.status()));
-        if !published.is_current || !quorum.needs_outside_watch(&published.image) {
-            drop((published, rounds.take()));
-            live.set_diagnoses(Fact::default());
-            sleep(PAUSE).await;
-            continue;
-        }
-        let new = || {
-            let cluster_id = live.status().cluster_id.clone();
-            Rounds::new(
-                settings.clone(),
-                cluster_id,
-                listener.clone(),
-                Watch::PARTITIONS,
-            )
-        };
-        let rounds = rounds.get_or_insert_with(new);
-        let (found, obstacle) = (rounds.next(&published.image).await, rounds.take_obstacle());
-        live.set_diagnoses(Fact::new(found, obstacle.clone().map(Reason::Other)));
-        if let Some(why) = obstacle.filter(|_| next_warning <= Instant::now()) {
-            next_warning = Instant::now() + WARN_PAUSE;
-            tracing::warn!(
-                "Sick brokers may go unnoticed: {why}; see docs/observer.md#sick-brokers"
-            );
-        }
-    }
 }

@@ -18,6 +18,9 @@ const GIB: i64 = 1 << 30;
 /// The source of a value in DescribeConfigs.
 const FILE: i8 = 4;
 const INVALID_REQUEST: i16 = 42;
+const UNKNOWN_TOPIC: i16 = 3;
+const TOPIC_DENIED: i16 = 29;
+const DENIED: i16 = 31;
 /// With their highest versions, as in Kafka 4.0.
 const APIS: [(ApiKey, i16); 11] = [
     (ApiKey::Metadata, 12),
@@ -43,9 +46,15 @@ pub(super) struct Broker {
     pub is_fenced: bool,
     /// Its metadata does not advance.
     pub is_stale: bool,
+    /// Its metadata is of a quorum with a longer log.
+    pub is_ahead: bool,
+    /// Its login may not use the cluster's resource, nor read the settings of topics.
+    pub denies: bool,
+    /// The finalized `metadata.version` that it reports.
+    pub level: Option<i16>,
     /// It gets no answer to a request that it forwards.
     pub is_isolated: bool,
-    /// Those in its log directories. Clients see only `orders`.
+    /// Those in its log directories. Clients see only `orders`, and may not describe `secret`.
     pub topics: Vec<&'static str>,
     pub volumes: i64,
     pub used_percent: i64,
@@ -62,6 +71,9 @@ impl Broker {
             advertised_port: port,
             volumes: 1,
             is_stale: false,
+            is_ahead: false,
+            denies: false,
+            level: None,
             is_isolated: false,
             topics: vec!["orders"],
             is_fenced: false,
@@ -194,7 +206,18 @@ impl Shared {
     fn answer(&self, own: &Broker, key: ApiKey, version: i16, body: &mut Bytes) -> Option<Vec<u8>> {
         Some(match key {
             ApiKey::ApiVersions => encoded(&self.versions(own), version.min(4)),
-            ApiKey::Metadata => encoded(&self.metadata(), version),
+            ApiKey::Metadata => encoded(
+                &self.metadata(own, Decodable::decode(body, version).ok()?),
+                version,
+            ),
+            ApiKey::DescribeQuorum if own.denies => encoded(
+                &m::DescribeQuorumResponse::default().with_error_code(DENIED),
+                version,
+            ),
+            ApiKey::DescribeLogDirs if own.denies => encoded(
+                &m::DescribeLogDirsResponse::default().with_error_code(DENIED),
+                version,
+            ),
             ApiKey::DescribeQuorum => self.forward::<m::DescribeQuorumRequest>(version, body)?,
             ApiKey::DescribeAcls => self.forward::<m::DescribeAclsRequest>(version, body)?,
             ApiKey::ListPartitionReassignments => {
@@ -223,7 +246,7 @@ impl Shared {
         ))
     }
 
-    fn metadata(&self) -> m::MetadataResponse {
+    fn metadata(&self, own: &Broker, request: m::MetadataRequest) -> m::MetadataResponse {
         let partitions = assignment(&self.brokers).map(|(index, replicas)| {
             m::metadata_response::MetadataResponsePartition::default()
                 .with_partition_index(index)
@@ -235,9 +258,21 @@ impl Shared {
         let topic = m::metadata_response::MetadataResponseTopic::default()
             .with_name(Some(m::TopicName("orders".into())))
             .with_topic_id(uuid::Uuid::from_u128(77 << 64))
-            .with_topic_authorized_operations(i32::MAX)
+            .with_topic_authorized_operations(if own.denies { 0 } else { i32::MAX })
             .with_partitions(partitions.collect());
-        m::MetadataResponse::default().with_topics(vec![topic])
+        let named = |wanted: m::metadata_request::MetadataRequestTopic| {
+            let code = match wanted.name.as_ref().map(|name| name.as_str()) {
+                Some("orders") => return topic.clone(),
+                Some("secret") => TOPIC_DENIED,
+                _ => UNKNOWN_TOPIC,
+            };
+            let unknown = m::metadata_response::MetadataResponseTopic::default();
+            unknown.with_name(wanted.name).with_error_code(code)
+        };
+        let topics = request
+            .topics
+            .map(|all| all.into_iter().map(named).collect());
+        m::MetadataResponse::default().with_topics(topics.unwrap_or_else(|| vec![topic.clone()]))
     }
 
     fn versions(&self, own: &Broker) -> m::ApiVersionsResponse {
@@ -247,8 +282,16 @@ impl Shared {
         });
         m::ApiVersionsResponse::default()
             .with_api_keys(apis.into())
+            .with_finalized_features(Vec::from_iter(own.level.map(|level| {
+                m::api_versions_response::FinalizedFeatureKey::default()
+                    .with_name("metadata.version".into())
+                    .with_min_version_level(level)
+                    .with_max_version_level(level)
+            })))
             .with_finalized_features_epoch(if own.is_stale {
                 1
+            } else if own.is_ahead {
+                1 << 40
             } else {
                 self.metadata_end.load(Relaxed) - 1
             })
@@ -308,6 +351,7 @@ impl Broker {
                 true => result
                     .with_error_code(INVALID_REQUEST)
                     .with_error_message(Some(message.into())),
+                false if self.denies => result.with_error_code(DENIED),
                 false => result.with_configs(lines.clone().collect()),
             }
         });

@@ -7,9 +7,23 @@ use std::thread;
 use super::site::{HEALTHY, Setup, Site, View};
 use crate::harness::node::HOST;
 use crate::harness::process::{WAIT_MAX, poll};
-use crate::harness::program::output;
+use crate::harness::program::{kraftd, output, serve};
+use crate::program::http::client::Client;
 
 const OFFLINE: &str = "\nkafka_controller_kafkacontroller_offlinepartitionscount 0";
+
+fn relay(from: u16, to: u16) {
+    let listener = TcpListener::bind((HOST, from)).unwrap();
+    thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let far = TcpStream::connect((HOST, to)).unwrap();
+            for pair in [[&near, &far], [&far, &near]] {
+                let [mut from, mut to] = pair.map(|stream| stream.try_clone().unwrap());
+                thread::spawn(move || copy(&mut from, &mut to));
+            }
+        }
+    });
+}
 
 /// Waits until the command and the page both give an answer with `text`.
 #[track_caller]
@@ -43,6 +57,55 @@ fn hidden_topic_keeps_only_its_broker_from_stopping() {
         .get("/metrics")
         .body;
     assert!(metrics.contains("\nkraftd_view_incomplete 1") && !metrics.contains(OFFLINE));
+}
+
+#[test]
+fn log_of_a_deleted_topic_is_not_hidden_and_the_healthy_answer_is_short() {
+    let site = Site::start(Setup {
+        brokers: |[.., last]| last.topics.push("deleted"),
+        ..HEALTHY
+    });
+    await_answer(&site, "status", "", r#""verdict":"healthy""#);
+    let [controller, broker] = &site.client_options;
+    let text = output(&["status", controller, broker]).out;
+    let lines = Vec::from_iter(text.lines().take_while(|line| !line.is_empty()));
+    assert!(
+        lines.len() <= 4 && lines.iter().all(|line| line.len() < 80),
+        "{text}"
+    );
+    assert_eq!(lines.last(), Some(&kraftd_diagnosis::BORDER));
+    let page = site.client(View::ClientObserver).unwrap();
+    page.get("/").assert(200, "consumer offsets and messages");
+    // The brokers describe the topic with the line of their files.
+    let topics = page.get("/?view=topics").body;
+    assert!(!topics.contains("min.insync.replicas</"), "{topics}");
+}
+
+#[test]
+fn brokers_ahead_of_the_quorum_are_an_outage() {
+    let site = Site::start(Setup {
+        brokers: |all| all.iter_mut().for_each(|broker| broker.is_ahead = true),
+        ..HEALTHY
+    });
+    await_answer(
+        &site,
+        "status",
+        "",
+        r#""check":"metadata-lost","severity":"critical""#,
+    );
+    await_answer(&site, "can-stop", "node=13", r#""answer":"unknown""#);
+}
+
+#[test]
+fn observer_waits_for_its_first_broker_and_says_so() {
+    let (site, (page, _)) = (Site::start(HEALTHY), Client::new(""));
+    let broker = format!("--bootstrap-server={HOST}:{}", site.closed_port);
+    let observer = serve(&mut kraftd(&["observe", "--http", &page.address, &broker]));
+    observer.output.await_line("trying again");
+    page.get("/")
+        .assert(503, "waits for the response of a broker");
+    relay(site.closed_port, site.brokers[0].port);
+    page.await_text("/", "orders");
 }
 
 #[test]
@@ -119,19 +182,7 @@ fn observer_takes_the_log_once_the_controllers_answer() {
         let ended = output(&[words, &[controller, broker]].concat());
         assert!(format!("{ended:?}").contains(text), "{ended:?}");
     }
-    let (listener, leader) = (
-        TcpListener::bind((HOST, site.closed_port)).unwrap(),
-        site.leader_port(),
-    );
-    thread::spawn(move || {
-        for near in listener.incoming().flatten() {
-            let far = TcpStream::connect((HOST, leader)).unwrap();
-            for pair in [[&near, &far], [&far, &near]] {
-                let [mut from, mut to] = pair.map(|stream| stream.try_clone().unwrap());
-                thread::spawn(move || copy(&mut from, &mut to));
-            }
-        }
-    });
+    relay(site.closed_port, site.leader_port());
     page.await_text("/", "seen by an observer");
     page.get("/api/v1/image/topics").assert(200, "orders");
 }

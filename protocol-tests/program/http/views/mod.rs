@@ -24,6 +24,8 @@ struct Scene {
     without_log: Option<&'static [&'static str]>,
     /// Only a view at the listener of the clients can know the problems.
     is_of_clients: bool,
+    /// The views from the brokers lack something, or do not understand it.
+    is_incomplete: bool,
 }
 
 const CALM: Scene = Scene {
@@ -33,6 +35,7 @@ const CALM: Scene = Scene {
     can_leader_stop: true,
     without_log: None,
     is_of_clients: false,
+    is_incomplete: false,
 };
 
 fn problems(status: &Value) -> BTreeSet<&str> {
@@ -51,9 +54,12 @@ fn covers(status: &Value, other: &Value) -> bool {
         checks(status),
         status["uncheckedChecks"].as_array().unwrap(),
     );
-    checks(other)
-        .iter()
-        .all(|check| check == "partial-view" || found.contains(check) || unchecked.contains(check))
+    checks(other).iter().all(|check| {
+        check == "partial-view"
+            || check == "newer-kafka"
+            || found.contains(check)
+            || unchecked.contains(check)
+    })
 }
 
 /// In all scenes, each node runs, no disk has failed, and no replica advances.
@@ -74,15 +80,24 @@ fn has_false_premise(status: &Value) -> bool {
 impl Scene {
     /// The first answer of this view that does not fit the scene.
     fn wrong_answer(&self, site: &Site, view: View) -> Option<String> {
-        let status = site.document(view, "status", "");
+        let mut status = site.document(view, "status", "");
         let lacks_log = matches!(view, View::ClientCommand | View::ClientObserver);
+        // Without the leader's report, a command also names the controller that it has tried.
+        if view == View::ClientCommand && site.brokers[0].denies {
+            let findings = status["findings"].as_array_mut().unwrap();
+            findings.retain(|found| found["check"] != "unreachable");
+        }
         let is_blind = self.is_of_clients && view != View::CommandWithBrokers && !lacks_log;
         let expected = self
             .without_log
             .filter(|_| lacks_log)
             .unwrap_or(self.problems);
         let expected = BTreeSet::from_iter(expected.iter().copied().filter(|_| !is_blind));
-        if problems(&status) != expected || has_false_premise(&status) {
+        let is_complete = !(lacks_log && self.is_incomplete);
+        if problems(&status) != expected
+            || has_false_premise(&status)
+            || status["complete"] != is_complete
+        {
             return Some(format!("{status:#}"));
         }
         let reference = site.document(View::Leader, "status", "");
@@ -93,7 +108,11 @@ impl Scene {
             let metrics = client.get("/metrics").body;
             let has = |check| metrics.contains(&format!("kraftd_findings{{check=\"{check}\""));
             let verdict = format!("kraftd_verdict{{verdict={}}} 1", status["verdict"]);
-            if !problems(&status).iter().all(has) || !metrics.contains(&verdict) {
+            let gap = format!("\nkraftd_view_incomplete {}", u8::from(!is_complete));
+            if !problems(&status).iter().all(has)
+                || !metrics.contains(&verdict)
+                || !metrics.contains(&gap)
+            {
                 return Some(metrics);
             }
         }
@@ -105,7 +124,9 @@ impl Scene {
         }
         let stop = site.document(view, "can-stop", &format!("node={}", site.leader));
         let admits_gap = stop["text"].to_string().contains("links between voters");
-        let expected = if self.can_leader_stop || (lacks_log && admits_gap) {
+        let expected = if lacks_log && site.brokers[0].denies {
+            "unknown"
+        } else if self.can_leader_stop || (lacks_log && admits_gap) {
             "yes"
         } else {
             "no"
@@ -115,7 +136,7 @@ impl Scene {
             .then(|| format!("{stop:#}"))
     }
 
-    fn play(&self) {
+    fn play(&self) -> Site {
         let site = Site::start(self.setup);
         for view in VIEWS {
             let mut wrong = None;
@@ -125,6 +146,7 @@ impl Scene {
             });
             assert!(wrong.is_none(), "{view:?}: {}", wrong.unwrap_or_default());
         }
+        site
     }
 }
 
@@ -223,6 +245,7 @@ fn wrong_advertised_port() {
         problems: &["listener-unreachable"],
         without_log: Some(&["listener-unreachable", "partial-view"]),
         is_of_clients: true,
+        is_incomplete: true,
         ..CALM
     };
     scene.play();
@@ -239,9 +262,47 @@ fn heartbeats_that_are_rarer_than_the_session() {
             ..HEALTHY
         },
         problems: &["setting-conflict", "broker-cut-off"],
-        without_log: Some(&["setting-conflict", "broker-cut-off", "partial-view"]),
         troubled_brokers: &[14],
         ..CALM
     };
     scene.play();
+}
+
+#[test]
+fn brokers_at_a_newer_level() {
+    let scene = Scene {
+        setup: Setup {
+            brokers: |all| all.iter_mut().for_each(|broker| broker.level = Some(99)),
+            ..HEALTHY
+        },
+        is_incomplete: true,
+        ..CALM
+    };
+    scene.play();
+}
+
+#[test]
+fn login_that_the_brokers_deny() {
+    let scene = Scene {
+        setup: Setup {
+            brokers: |all| all.iter_mut().for_each(|broker| broker.denies = true),
+            ..HEALTHY
+        },
+        without_log: Some(&["partial-view"]),
+        is_incomplete: true,
+        ..CALM
+    };
+    let site = scene.play();
+    // A denial is an answer, in the leader's report too.
+    let unchecked = |view| {
+        let status = site.document(view, "status", "");
+        let checks = status["uncheckedChecks"].as_array().unwrap().clone();
+        ["disk-filling", "listener-unreachable"].map(|name| checks.contains(&name.into()))
+    };
+    for view in VIEWS {
+        poll(WAIT_MAX, || {
+            (unchecked(view) == [true, false]).then_some(())
+        });
+        assert_eq!(unchecked(view), [true, false], "{view:?}");
+    }
 }

@@ -7,6 +7,7 @@ use kraftd_core::raft::{
 use kraftd_core::types::reason::{CallStep, FailedCall};
 use kraftd_core::types::split::{Reach, Split};
 use kraftd_core::types::{Epoch, NodeId, ReplicaKey, Uuid};
+use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::facts::voter::Answer;
 use kraftd_diagnosis::facts::voter::Way;
 use kraftd_diagnosis::facts::voter::{VoterFacts, address_of};
@@ -25,6 +26,7 @@ fn refused() -> Reason {
         step: CallStep::Connect,
         error: "refused".to_owned(),
         address: String::new(),
+        is_expired: false,
     })
 }
 

@@ -179,7 +179,7 @@ fn answer_is_unknown_without_any_acl_or_with_an_unknown_address() {
     );
     add(&mut image, &["3", "g", "3", "User:a", "*", "3", "3"]);
     let assumed = answer(&reading("User:a"), &image);
-    assert!(assumed.allowed == Some(false) && assumed.notes[0].contains("--allow-if-no-acl"));
+    assert!(assumed.allowed == Some(false) && assumed.assumptions[0].contains("--allow-if-no-acl"));
     add(
         &mut image,
         &["2", "*", "3", "User:a\nb", "10.0.0.1", "2", "3"],

@@ -13,6 +13,7 @@ use crate::facts::broker::BrokerFacts;
 use crate::facts::condition::Condition;
 use crate::facts::fact::Fact;
 use crate::facts::listed::PartitionName;
+use crate::facts::settings::OFFSETS_PARTITIONS;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
@@ -63,7 +64,7 @@ pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
 fn of_stalls(
     subject: &Subject<'_>,
     select: fn(&BrokerFacts) -> &Fact<Vec<Stall>>,
-    describe: fn(i32, &Stall, &str) -> Finding,
+    describe: impl Fn(i32, &Stall, &str) -> Finding,
 ) -> Vec<Finding> {
     Vec::from_iter(subject.facts.brokers.iter().filter_map(|(&id, broker)| {
         let stalls = Vec::from_iter(select(broker).value()?.iter().filter(|stall| {
@@ -92,11 +93,35 @@ fn of_stalls(
     }))
 }
 
+/// A broker keeps the number of partitions from its start, and serves no group in further ones.
+fn grown_topic(subject: &Subject<'_>, id: i32, first: &Stall, names: &str) -> Option<Finding> {
+    let settings = subject.facts.brokers.get(&id)?.settings.value()?;
+    let configured: i32 = settings.get(OFFSETS_PARTITIONS)?.parse().ok()?;
+    let total = subject
+        .image()
+        .topic_by_name(&first.topic)?
+        .partition_count();
+    let text = format!(
+        "{} has {total} partitions, but broker {id} has {OFFSETS_PARTITIONS}={configured}, and \
+         serves no group in {names}.",
+        first.topic
+    );
+    let advice = "If the partitions were added while the brokers ran, groups work until a restart. \
+                  A restarted broker looks for each group in another partition, so the groups \
+                  lose their offsets: save those with kafka-consumer-groups.sh first. If all \
+                  brokers have restarted since, search this broker's log for \"Failed to load\".";
+    (first.index >= configured).then(|| Finding::of(Check::SettingConflict, text, advice))
+}
+
 pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
     of_stalls(
         subject,
         |broker| &broker.coordinators,
-        |id, _, names| {
+        |id, first, names| {
+            // The partitions are in their order, so all others are beyond the number, too.
+            if let Some(found) = grown_topic(subject, id, first, names) {
+                return found;
+            }
             let text = format!("The group coordinator of broker {id} has not loaded {names}.");
             let advice = "The consumer groups of those partitions cannot join or commit. The \
                           broker's log says why: search for \"Failed to load\". Without such a \

@@ -5,29 +5,43 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::image::FoundPartition;
 use kraftd_core::records::readings::Stall;
 use kraftd_core::types::java_order::string_hash;
+use kraftd_core::types::pause::Pause;
 use kraftd_core::types::reason::Reason;
 use kraftd_core::types::{ErrorCode, Instant};
 
-use super::job::{GroupProbe, Pace};
+use super::gauge::{Gauge, Moment, Reported, Wait};
+use super::job::{GroupProbe, Outcome, Pace, Task};
+use crate::facts::broker::BrokerFacts;
+use crate::facts::entry::{Incoming, Outgoing};
 use crate::facts::fact::Fact;
+use crate::facts::missing::Missing;
+use crate::facts::subject::Subject;
 
+const NAME: &str = "coordinators";
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const PERIOD_MS: u64 = 30_000;
 const SUSPECT_PERIOD_MS: u64 = 2_000;
-/// The broker logs each denied group.
-const DENIED_MS: u64 = 3_600_000;
 /// A new leader refuses for a moment, and then loads for as long as the size of the log needs.
 const REFUSING_MS: u64 = 10_000;
 const LOADING_MS: u64 = 600_000;
-/// The search for names takes about the square of the partitions, of which there are usually 50.
+/// Limits the size of a request. The topic usually has 50.
 const PARTITIONS_MAX: usize = 2_000;
+/// The manual names the prefix for an ACL. Seven digits of base 31 can add any 32-bit number.
+const PREFIX: &str = "kraftd-probe-";
+const DIGITS: u32 = 7;
+const ZERO: char = 'A';
 
-/// Kafka's rule for the partition of a group.
-fn partition_of(group: &str, partitions: usize) -> usize {
-    string_hash(group).checked_abs().unwrap_or(0).unsigned_abs() as usize % partitions
+/// Kafka takes the hash of a group modulo the number of partitions that the broker saw at its
+/// start. This name has the hash `index`, so it belongs to that partition with any such number.
+fn group_of(index: i32) -> String {
+    let zeros = format!("{PREFIX}{}", ZERO.to_string().repeat(DIGITS as usize));
+    let rest = index.wrapping_sub(string_hash(&zeros)).cast_unsigned();
+    let digits = (0..DIGITS).rev().map(|place| rest / 31_u32.pow(place) % 31);
+    let letters = digits.filter_map(|digit| char::from_u32(u32::from(ZERO) + digit));
+    PREFIX.chars().chain(letters).collect()
 }
 
 /// The same error under the same leader epoch.
@@ -54,104 +68,120 @@ pub(super) struct Coordinators {
     /// By partition.
     refusals: Fact<BTreeMap<i32, Refusal>>,
     next: Instant,
+    pause: Pause,
 }
 
 impl Coordinators {
-    pub(super) fn due(
-        &mut self,
-        image: &Image,
-        broker: i32,
-        now: Instant,
-    ) -> Option<Vec<GroupProbe>> {
-        let topic = image
-            .topic_by_name(OFFSETS_TOPIC)
-            .filter(|_| self.next <= now)?;
-        let total = Some(topic.partition_count()).filter(|total| *total <= PARTITIONS_MAX)?;
-        self.next = now.plus_ms(SUSPECT_PERIOD_MS);
-        let led = topic
-            .partitions()
-            .filter(|(_, state)| state.leader() == broker);
-        let probes = Vec::from_iter(led.filter_map(|(index, state)| {
-            let mut names = (0..100 * total).map(|number| format!("kraftd-probe-{number}"));
-            Some(GroupProbe {
-                group: names.find(|name| partition_of(name, total) == index.0 as usize)?,
-                partition: stall_of(FoundPartition {
-                    topic,
-                    index,
-                    state,
-                }),
-            })
+    fn has_suspicion(&self) -> bool {
+        let mut all = self.refusals.value().into_iter().flat_map(BTreeMap::values);
+        all.any(|refusal| refusal.code == ErrorCode::NotCoordinator && !refusal.lasts())
+    }
+}
+
+impl Gauge for Coordinators {
+    fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
+        let topic = at.image.topic_by_name(OFFSETS_TOPIC)?;
+        (at.reads_offsets() && topic.partition_count() <= PARTITIONS_MAX).then_some(self.next)
+    }
+
+    fn task(&mut self, at: &Moment<'_>) -> Option<Task> {
+        self.next = at.now.plus_ms(SUSPECT_PERIOD_MS);
+        let all = at.image.topic_by_name(OFFSETS_TOPIC)?.found_partitions();
+        let led = all.filter(|found| found.state.leader() == at.broker);
+        let probes = Vec::from_iter(led.map(|found| GroupProbe {
+            group: group_of(found.index.0),
+            partition: stall_of(found),
         }));
         if probes.is_empty() {
             self.refusals = Fact::Known(BTreeMap::new());
         }
-        Some(probes).filter(|probes| !probes.is_empty())
+        (!probes.is_empty()).then_some(Task::Groups(probes))
     }
 
-    pub(super) fn retry_by(&mut self, time: Instant) {
+    fn learn(&mut self, task: Task, outcome: Outcome, at: &Moment<'_>) {
+        use ErrorCode::{CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
+        let (Task::Groups(probes), Outcome::Groups(result)) = (task, outcome) else {
+            return;
+        };
+        let old = std::mem::take(&mut self.refusals);
+        let refusal = |(probe, code): (GroupProbe, Option<ErrorCode>)| {
+            let refusals = [
+                NotCoordinator,
+                CoordinatorLoadInProgress,
+                CoordinatorNotAvailable,
+            ];
+            let (mut stall, code) = (
+                probe.partition,
+                code.filter(|code| refusals.contains(code))?,
+            );
+            let known = old.value().and_then(|all| all.get(&stall.index));
+            let same = known.filter(|known| {
+                (known.code, known.stall.leader_epoch) == (code, stall.leader_epoch)
+            });
+            let since = same.map_or(at.now, |known| known.since);
+            stall.ms = at.now.since(since).cast_signed();
+            Some((stall.index, Refusal { stall, code, since }))
+        };
+        let found = result.map(|codes| probes.into_iter().zip(codes).filter_map(refusal).collect());
+        self.refusals = Fact::from(found);
+        let period_ms = match self.has_suspicion() {
+            true if at.plan.pace == Pace::Quick => SUSPECT_PERIOD_MS / 2,
+            true => SUSPECT_PERIOD_MS,
+            false => PERIOD_MS,
+        };
+        let pause_ms = self.pause.after_ms(self.refusals.gap(), period_ms);
+        self.next = at.now.plus_ms(pause_ms.max(period_ms));
+    }
+
+    fn add_to(&self, facts: &mut BrokerFacts, _: &Moment<'_>) {
+        let Some(all) = self.refusals.value() else {
+            facts.coordinators = Fact::Missing(self.refusals.gap().cloned().unwrap_or_default());
+            return;
+        };
+        let lasting = all.values().filter(|refusal| refusal.lasts());
+        let lasting = Vec::from_iter(lasting.map(|refusal| refusal.stall.clone()));
+        let gap = (lasting.len() < all.len())
+            .then(|| Reason::Other("a coordinator still loads".to_owned()));
+        facts.coordinators = Fact::new(lasting, gap);
+    }
+
+    fn restart(&mut self, _: bool, _: &Moment<'_>) {
+        *self = Self::default();
+    }
+
+    fn retry_by(&mut self, time: Instant) {
         self.next = self.next.min(time);
     }
 
-    pub(super) fn learn(
-        &mut self,
-        probes: Vec<GroupProbe>,
-        result: Result<Vec<ErrorCode>, Reason>,
-        pace: Pace,
-        now: Instant,
-    ) {
-        let is_denied = matches!(result, Err(Reason::Denied(_)));
-        let old = std::mem::take(&mut self.refusals);
-        self.refusals = Fact::from(result.map(|codes| {
-            let refused = probes.into_iter().zip(codes).filter(|(_, code)| {
-                matches!(
-                    code,
-                    ErrorCode::NotCoordinator
-                        | ErrorCode::CoordinatorLoadInProgress
-                        | ErrorCode::CoordinatorNotAvailable
-                )
-            });
-            BTreeMap::from_iter(refused.map(|(GroupProbe { mut partition, .. }, code)| {
-                let known = old.value().and_then(|all| all.get(&partition.index));
-                let same = known.filter(|known| {
-                    (known.code, known.stall.leader_epoch) == (code, partition.leader_epoch)
-                });
-                let since = same.map_or(now, |known| known.since);
-                partition.ms = now.since(since).cast_signed();
-                (
-                    partition.index,
-                    Refusal {
-                        stall: partition,
-                        code,
-                        since,
-                    },
-                )
-            }))
-        }));
-        self.next = now.plus_ms(match self.has_suspicion() {
-            true if pace == Pace::Quick => SUSPECT_PERIOD_MS / 2,
-            true => SUSPECT_PERIOD_MS,
-            false if is_denied => DENIED_MS,
-            false => PERIOD_MS,
-        });
+    fn wait(&self, _: &Moment<'_>) -> Wait {
+        match self.has_suspicion() {
+            true => Wait::Long,
+            false => Wait::No,
+        }
+    }
+}
+
+impl Reported for Coordinators {
+    fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
+        let (value, gap) = entry.fitting(&facts.coordinators);
+        entry.coverage.coordinators = value.cloned().unwrap_or_default();
+        entry.coverage.coordinators_gap = entry.gap(NAME, gap);
     }
 
-    pub(super) fn has_suspicion(&self) -> bool {
-        let mut all = self.refusals.value().into_iter().flat_map(BTreeMap::values);
-        all.any(|refusal| refusal.code == ErrorCode::NotCoordinator && !refusal.lasts())
+    fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
+        let gap = entry.gap(NAME, &entry.coverage.coordinators_gap);
+        facts.coordinators = Fact::new(entry.coverage.coordinators.clone(), gap);
     }
 
-    pub(super) fn failed(&self) -> Fact<Vec<Stall>> {
-        let Some(all) = self.refusals.value() else {
-            return Fact::Missing(self.refusals.gap().cloned().unwrap_or_default());
-        };
-        let lasting = Vec::from_iter(
-            all.values()
-                .filter(|refusal| refusal.lasts())
-                .map(|refusal| refusal.stall.clone()),
-        );
-        let gap = (lasting.len() < all.len())
-            .then(|| Reason::Other("a coordinator still loads".to_owned()));
-        Fact::new(lasting, gap)
+    fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
+        own.coordinators.take_if_longer(&mut reported.coordinators);
+    }
+}
+
+pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
+    match subject.image().topic_by_name(OFFSETS_TOPIC) {
+        Some(_) => subject.at_brokers(|broker| broker.coordinators.gap()),
+        None => Vec::new(),
     }
 }
 
@@ -161,5 +191,17 @@ pub(super) fn stall_of(found: FoundPartition<'_>) -> Stall {
         index: found.index.0,
         leader_epoch: found.state.leader_epoch(),
         ..Stall::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invented_group_has_its_partition_as_its_hash() {
+        for index in 0..PARTITIONS_MAX as i32 {
+            assert_eq!(string_hash(&group_of(index)), index);
+        }
     }
 }

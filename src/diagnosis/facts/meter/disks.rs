@@ -7,11 +7,21 @@ use std::collections::BTreeMap;
 use kraftd_core::records::readings::{Disk, Spare, TopicSize};
 use kraftd_core::types::Instant;
 use kraftd_core::types::directory::Directory;
+use kraftd_core::types::pause::Pause;
 use kraftd_core::types::reason::Reason;
 
-use super::job::{REFUSED_MS, Task};
+use super::gauge::{Gauge, Moment, Reported, Wait};
+use super::job::{Outcome, Task};
 use super::trend::Trend;
+use crate::facts::broker::BrokerFacts;
+use crate::facts::entry::{Incoming, Outgoing, add_old_gap};
+use crate::facts::fact::Fact;
+use crate::facts::missing::Missing;
+use crate::facts::subject::Subject;
 
+const NAME: &str = "disks";
+/// A shorter watch can have only one level of each disk.
+const RATE_MS: u64 = 2_000;
 /// Below the level of the warning, lasting growth is urgent if it fills the volume in this time.
 const SOON_MS: u64 = 6 * 3_600_000;
 /// Below that level, any growth is worth a mention if it fills the volume in this time.
@@ -215,7 +225,7 @@ fn volume(broker: i32, first: &Watched, directories: &[&Watched]) -> Disk {
 }
 
 /// Sorts the volumes of one broker by urgency, and tells each urgent one which others have space.
-pub(super) fn with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
+fn with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
     volumes.sort_by_key(|disk| (!disk.is_urgent(warn_percent), -disk.percent()));
     let calm = volumes.iter().filter(|disk| !disk.is_urgent(warn_percent));
     let mut spares = Vec::from_iter(calm.filter_map(|disk| {
@@ -254,15 +264,16 @@ impl Watched {
 pub(super) struct Disks {
     directories: BTreeMap<String, Watched>,
     failure: Option<Reason>,
+    pause: Pause,
     /// A failed query leaves the last answer valid until this time.
     valid_until: Instant,
     next: Instant,
     sized_at: Option<Instant>,
     /// The directories in the last answer, with the offline ones.
-    pub(super) count: Option<usize>,
+    count: Option<usize>,
     next_sizes: Instant,
     /// The volumes that were about to be full when the broker last reported them.
-    pub(super) filled: Vec<Disk>,
+    filled: Vec<Disk>,
 }
 
 impl Disks {
@@ -272,63 +283,13 @@ impl Disks {
             .any(|watched| watched.disk(0).is_urgent(warn_percent))
     }
 
-    /// Forgets all but the full volumes, for a broker that has stopped or started.
-    pub(super) fn reset(&mut self) -> Self {
-        Self {
-            filled: std::mem::take(&mut self.filled),
-            ..Self::default()
-        }
-    }
-
-    /// The time since which a query is due.
-    pub(super) fn due_since(&self, now: Instant) -> Option<Instant> {
-        (self.next <= now).then_some(self.next)
-    }
-
-    /// Asks at once for the topics of a volume that has become urgent.
-    pub(super) fn hurry(&mut self, warn_percent: i64, now: Instant) {
-        if self.failure.is_none() && self.sized_at.is_none() && self.is_urgent(warn_percent) {
-            self.next = now;
-        }
-    }
-
-    pub(super) fn retry_by(&mut self, time: Instant) {
-        if self.failure.is_some() {
-            self.next = self.next.min(time);
-        }
-    }
-
-    pub(super) fn task(&self, warn_percent: i64, now: Instant) -> Task {
-        let with_sizes = self.next_sizes <= now && self.is_urgent(warn_percent);
-        Task::Disks { with_sizes }
-    }
-
-    /// The broker copies replicas, so its volumes grow for a time.
-    pub(super) fn excuse_growth(&mut self) {
-        for watched in self.directories.values_mut() {
-            watched.trend.excuse_growth();
-        }
-    }
-
-    pub(super) fn needs_time(&self, warn_percent: i64) -> bool {
-        self.next == Instant(0) || self.is_urgent(warn_percent - NEAR_PERCENT)
-    }
-
-    pub(super) fn learn(
+    fn add_answer(
         &mut self,
-        result: Result<Vec<Directory>, Reason>,
+        mut directories: Vec<Directory>,
         with_sizes: bool,
         period_ms: u64,
         now: Instant,
     ) {
-        self.next = now.plus_ms(if matches!(result, Err(Reason::Denied(_))) {
-            REFUSED_MS
-        } else {
-            period_ms
-        });
-
-        self.failure = result.as_ref().err().cloned();
-        let Ok(mut directories) = result else { return };
         self.count = Some(directories.len());
         let offline = Vec::from_iter(directories.extract_if(.., |known| known.is_offline));
         if !offline.is_empty() {
@@ -366,7 +327,7 @@ impl Disks {
 
     /// # Errors
     /// Why they are unknown.
-    pub(super) fn volumes(&self, broker: i32, now: Instant) -> Result<Vec<Disk>, Reason> {
+    fn volumes(&self, broker: i32, now: Instant) -> Result<Vec<Disk>, Reason> {
         if self.directories.is_empty() || now > self.valid_until {
             return Err(self.failure.clone().unwrap_or(Reason::Unanswered));
         }
@@ -376,5 +337,141 @@ impl Disks {
             volumes.push(volume(broker, first, &Vec::from_iter(sharing)));
         }
         Ok(volumes)
+    }
+}
+
+impl Gauge for Disks {
+    fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
+        (at.is_active() && at.plan.reads_disks).then_some(self.next)
+    }
+
+    fn task(&mut self, at: &Moment<'_>) -> Option<Task> {
+        let with_sizes = self.next_sizes <= at.now && self.is_urgent(at.warn_percent);
+        Some(Task::Disks { with_sizes })
+    }
+
+    fn learn(&mut self, task: Task, outcome: Outcome, at: &Moment<'_>) {
+        let (Task::Disks { with_sizes }, Outcome::Disks(result)) = (task, outcome) else {
+            return;
+        };
+        // A broker that copies replicas grows for a time.
+        for watched in self.directories.values_mut().filter(|_| at.is_copying) {
+            watched.trend.excuse_growth();
+        }
+        let result = result.and_then(|all| match all.iter().any(Directory::hides_its_size) {
+            true => Err(Reason::Other("the broker hides their sizes".to_owned())),
+            false => Ok(all),
+        });
+        self.failure = result.as_ref().err().cloned();
+        let pause_ms = self.pause.after_ms(self.failure.as_ref(), at.period_ms);
+        self.next = at.now.plus_ms(pause_ms.max(at.period_ms));
+        let Ok(directories) = result else { return };
+        self.add_answer(directories, with_sizes, at.period_ms, at.now);
+        // A volume that has become urgent needs its topics at once.
+        if self.sized_at.is_none() && self.is_urgent(at.warn_percent) {
+            self.next = at.now;
+        }
+    }
+
+    fn add_to(&self, facts: &mut BrokerFacts, at: &Moment<'_>) {
+        let (broker, filled) = (at.broker, self.filled.iter().cloned());
+        facts.filled = filled.map(|disk| Disk { broker, ..disk }).collect();
+        facts.directories = self.count;
+        if at.is_active() {
+            let volumes = self.volumes(broker, at.now);
+            facts.disks = volumes.map(|all| with_spares(all, at.warn_percent)).into();
+        }
+    }
+
+    /// The full volumes can explain why the broker has stopped.
+    fn restart(&mut self, _: bool, _: &Moment<'_>) {
+        *self = Self {
+            filled: std::mem::take(&mut self.filled),
+            ..Self::default()
+        };
+    }
+
+    fn retry_by(&mut self, time: Instant) {
+        if self.failure.is_some() {
+            self.next = self.next.min(time);
+        }
+    }
+
+    fn wait(&self, at: &Moment<'_>) -> Wait {
+        let is_open = self.next == Instant(0) || self.is_urgent(at.warn_percent - NEAR_PERCENT);
+        match is_open && at.is_active() && at.plan.reads_disks {
+            true => Wait::Briefly,
+            false => Wait::No,
+        }
+    }
+}
+
+/// The report itself selects the volumes, because all brokers compete for its space.
+impl Reported for Disks {
+    fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
+        let cut = entry.lacks_disks.then_some(&Reason::Cut);
+        entry.coverage.disks_gap = entry.gap(NAME, cut.or_else(|| facts.disks.gap()));
+        let total = facts.directories.and_then(|total| total.try_into().ok());
+        entry.coverage.directories = total.unwrap_or(0);
+        if !entry.is_cut {
+            entry.all.filled.extend(facts.filled.first().cloned());
+            add_old_gap(&mut entry.all.without_disks, entry.id, facts.disks.gap());
+        }
+    }
+
+    fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
+        let own = |disks: &[Disk]| {
+            Vec::from_iter(disks.iter().filter(|disk| disk.broker == entry.id).cloned())
+        };
+        facts.disks = match (
+            own(&entry.all.disks),
+            entry.gap(NAME, &entry.coverage.disks_gap),
+        ) {
+            (disks, gap) if disks.is_empty() => Fact::Missing(gap.unwrap_or(Reason::Unanswered)),
+            (disks, gap) => Fact::new(disks, gap),
+        };
+        let total = entry.coverage.directories.try_into().ok();
+        facts.directories = total.filter(|total| *total > 0);
+        facts.filled = own(&entry.all.filled);
+    }
+
+    /// This process has the newer levels, and the leader mostly has the longer history.
+    fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
+        if let (Fact::Known(disks), Some(theirs)) = (&mut own.disks, reported.disks.value())
+            && own.watched_ms < reported.watched_ms
+        {
+            for disk in disks {
+                add_history(disk, theirs, own.watched_ms > RATE_MS);
+            }
+        }
+        own.disks.take_if_better(&mut reported.disks);
+        own.directories = own.directories.or(reported.directories);
+        if own.filled.is_empty() {
+            own.filled = std::mem::take(&mut reported.filled);
+        }
+    }
+}
+
+fn add_history(disk: &mut Disk, reported: &[Disk], has_rate: bool) {
+    let Some(known) = reported.iter().find(|known| known.paths == disk.paths) else {
+        return;
+    };
+    disk.lasting_rate = known.lasting_rate;
+    // The mean of a minute is better, unless the growth has just begun or ended.
+    if !has_rate
+        || known.rate == 0 && !known.topics.is_empty()
+        || (known.rate / 2..known.rate.saturating_mul(3) / 2).contains(&disk.rate)
+    {
+        disk.rate = known.rate;
+    }
+    if disk.topics.is_empty() {
+        disk.topics.clone_from(&known.topics);
+    }
+}
+
+pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
+    match subject.image().partition_count() {
+        0 => Vec::new(),
+        _ => subject.at_brokers(|broker| broker.disks.gap()),
     }
 }

@@ -7,7 +7,7 @@ use kraftd_core::image::{FoundPartition, PartitionKey};
 use kraftd_core::records::readings::Stall;
 use kraftd_core::types::certificate::Handshake;
 use kraftd_core::types::directory::Directory;
-use kraftd_core::types::layers::Layers;
+use kraftd_core::types::layers::{Described, Question};
 use kraftd_core::types::log_end::QueriedPartition;
 use kraftd_core::types::reason::Reason;
 use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
@@ -16,8 +16,36 @@ use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 pub const TICK_MS: u64 = 250;
 /// A follower is late if it lacks a message that its leader had so long ago.
 pub const LATE_MS: u64 = 40;
-/// The pause after a denial, which the broker logs.
-pub(super) const REFUSED_MS: u64 = 300_000;
+
+/// What a meter measures, and how fast.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub pace: Pace,
+    /// A query of a hung disk blocks a thread of the broker, so it needs a purpose.
+    pub reads_disks: bool,
+    pub reads_log_ends: bool,
+    pub reads_settings: bool,
+    /// The user has named the listener of this meter, so clients use that listener.
+    pub is_at_entrance: bool,
+    /// Only a new connection shows the present certificate.
+    pub has_tls: bool,
+    /// The only topic that interests the user.
+    pub topic: Option<String>,
+}
+
+impl Default for Plan {
+    fn default() -> Self {
+        Self {
+            pace: Pace::Steady,
+            reads_disks: true,
+            reads_log_ends: true,
+            reads_settings: true,
+            is_at_entrance: false,
+            has_tls: false,
+            topic: None,
+        }
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
@@ -28,7 +56,7 @@ pub enum Pace {
 }
 
 impl Pace {
-    pub(super) fn disk_period_ms(self, brokers: usize) -> u64 {
+    pub(super) fn period_ms(self, brokers: usize) -> u64 {
         match self {
             Self::Steady => (200 * brokers as u64).max(5_000),
             Self::Quick => 1_000,
@@ -40,23 +68,9 @@ impl Pace {
 pub struct Job {
     pub broker: i32,
     pub epoch: BrokerEpoch,
+    /// A broker has one running job of each gauge.
+    pub(super) slot: usize,
     pub task: Task,
-}
-
-impl Job {
-    /// A broker has one running job of each kind.
-    pub(super) const fn key(&self) -> (i32, BrokerEpoch, u8) {
-        let kind = match self.task {
-            Task::Disks { .. } => 0,
-            Task::Settings => 1,
-            Task::Visit(_) => 2,
-            Task::CatchUp(_) => 3,
-            Task::Connect => 4,
-            Task::Groups(_) => 5,
-            Task::Stability(_) => 6,
-        };
-        (self.broker, self.epoch, kind)
-    }
 }
 
 #[derive(Debug)]
@@ -64,7 +78,7 @@ pub enum Task {
     Disks {
         with_sizes: bool,
     },
-    Settings,
+    Describe(Question),
     /// Open a new connection, as a client would.
     Connect,
     /// Read the leader's log ends, and after [`LATE_MS`] its high watermarks. Where those are
@@ -72,9 +86,9 @@ pub enum Task {
     Visit(Vec<Probe>),
     /// Read the follower's log ends, and those of the peers, which are the leaders.
     CatchUp(Vec<Probe>),
-    /// Describe these groups.
+    /// Describe these groups. After a refusal, check that the broker leads their partitions.
     Groups(Vec<GroupProbe>),
-    /// Read the high watermarks, and then the last stable offsets.
+    /// Read the high watermarks, the last stable offsets, and the starts of the blocked logs.
     Stability(Vec<Probe>),
 }
 
@@ -89,6 +103,7 @@ pub struct GroupProbe {
 pub struct Stability {
     pub watermarks: Ends,
     pub stable: Ends,
+    pub starts: Ends,
 }
 
 #[derive(Clone, Debug)]
@@ -110,11 +125,22 @@ impl Probe {
 
 pub enum Outcome {
     Disks(Result<Vec<Directory>, Reason>),
-    Settings(Result<Layers, Reason>),
+    Described(Described),
     Ends(Ends),
     Connected(Result<Handshake, Reason>),
-    Groups(Result<Vec<ErrorCode>, Reason>),
+    /// `None` for a partition that the broker does not lead any more.
+    Groups(Result<Vec<Option<ErrorCode>>, Reason>),
     Stability(Box<Stability>),
+}
+
+impl Outcome {
+    pub(super) fn denied_topics(&self) -> Option<&BTreeSet<Uuid>> {
+        match self {
+            Self::Ends(ends) => Some(&ends.denied),
+            Self::Stability(found) => Some(&found.watermarks.denied),
+            Self::Disks(_) | Self::Described(_) | Self::Connected(_) | Self::Groups(_) => None,
+        }
+    }
 }
 
 #[derive(Debug, Default)]

@@ -1,388 +1,330 @@
 //! Measures what the metadata does not show: disks, slow brokers, the progress of followers, and
 //! fenced brokers that run. The controller, the observer and the commands use the same meter.
 //!
-//! [`Meter::due`] returns jobs, the shell runs them, and [`Meter::learn`] takes their results.
+//! [`Meter::due`] returns jobs, the shell runs them, and [`Meter::learn`] takes their results. Each
+//! kind of fact has one file, and a row in `gauges!`.
 
 mod catch_up;
-mod coordinators;
-mod disks;
-mod entrance;
-mod file;
+pub(super) mod coordinators;
+pub(super) mod disks;
+pub(super) mod entrance;
+pub(super) mod file;
+mod gauge;
+pub mod in_force;
 pub mod job;
 mod lateness;
-mod transactions;
+pub(super) mod replication;
+pub(super) mod transactions;
 mod trend;
 mod visits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::image::{BrokerPhase, Image};
-use kraftd_core::records::readings::Disk;
-use kraftd_core::types::reason::{Reason, Right};
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::image::BrokerPhase;
+use kraftd_core::types::pause::Pause;
 use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
-use self::catch_up::CatchUp;
 pub(crate) use self::catch_up::STUCK_MS;
-use self::coordinators::Coordinators;
 pub(crate) use self::coordinators::OFFSETS_TOPIC;
-use self::disks::Disks;
 pub use self::disks::Urgency;
-use self::entrance::Entrance;
-use self::file::File;
-use self::job::{Ends, Job, Outcome, Pace, Task};
-use self::lateness::Lateness;
-use self::transactions::Transactions;
-pub(super) use self::visits::BROKERS_MIN;
-use self::visits::Visits;
-use super::broker::{BrokerFacts, Brokers, Replication};
-use super::fact::Fact;
+use self::gauge::{Gauge, Limits, Moment, Reported};
+pub use self::gauge::{Present, Wait};
+use self::job::{Job, Outcome, Pace, Plan};
+use self::replication::Replicas;
+pub(crate) use self::replication::WARM_UP_MS;
+use super::broker::{BrokerFacts, Brokers};
+use super::entry::{Incoming, Outgoing};
 use super::settings::TRANSACTION_LIMIT;
 
 /// Limits the sockets.
 const RUNNING_MAX: usize = 48;
-
-/// A JVM is slow after its start.
-pub(crate) const WARM_UP_MS: u64 = 30_000;
 /// A broker logs each denial. After so many, a watch reads no offsets for a while.
 const DENIALS_MAX: usize = 3;
 
+macro_rules! gauges {
+    ($($name:ident: $gauge:ty,)*) => {
+        /// The gauges of one broker.
+        #[derive(Default)]
+        struct Gauges { $($name: $gauge,)* }
+
+        const GAUGES: usize = [$(stringify!($name)),*].len();
+
+        impl Gauges {
+            fn all(&self) -> [&dyn Gauge; GAUGES] {
+                [$(&self.$name),*]
+            }
+
+            fn all_mut(&mut self) -> [&mut dyn Gauge; GAUGES] {
+                [$(&mut self.$name),*]
+            }
+        }
+
+        pub(super) fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
+            Replicas::encode(facts, entry);
+            $(<$gauge>::encode(facts, entry);)*
+        }
+
+        pub(super) fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
+            Replicas::decode(entry, facts);
+            $(<$gauge>::decode(entry, facts);)*
+        }
+
+        pub(super) fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
+            Replicas::merge(own, reported);
+            $(<$gauge>::merge(own, reported);)*
+        }
+    };
+}
+
+// `Replicas` compares the brokers, so one value serves all of them.
+gauges! {
+    file: file::File,
+    entrance: entrance::Entrance,
+    disks: disks::Disks,
+    coordinators: coordinators::Coordinators,
+    transactions: transactions::Transactions,
+    in_force: in_force::InForce,
+}
+
 /// The facts about one registration of a broker.
-#[derive(Default)]
 struct Known {
     epoch: BrokerEpoch,
-    phase: Option<BrokerPhase>,
-    warm_from: Instant,
-    disks: Disks,
-    file: File,
-    entrance: Entrance,
-    coordinators: Coordinators,
-    transactions: Transactions,
-    offsets_failure: Option<Reason>,
-    /// Whether the last query of log ends has had an answer.
-    has_answered: bool,
+    phase: BrokerPhase,
+    gauges: Gauges,
 }
 
-pub struct Meter {
-    pace: Pace,
-    reads_disks: bool,
-    reads_log_ends: bool,
-    is_at_entrance: bool,
-    has_tls: bool,
-    /// As in the last call of [`Self::due`].
-    warn_percent: i64,
-
-    brokers: BTreeMap<i32, Known>,
-    running: BTreeSet<(i32, BrokerEpoch, u8)>,
-    visits: Visits,
-    lateness: Lateness,
-    catch_up: CatchUp,
+/// What all gauges share.
+#[derive(Default)]
+struct Common {
+    plan: Plan,
+    replicas: Replicas,
     /// The topics on which the login lacks DESCRIBE.
     hidden: BTreeSet<Uuid>,
-    denials: Vec<Instant>,
+    denials: usize,
+    pause: Pause,
+    denials_end: Instant,
+    limits: Limits,
 }
 
-impl Meter {
-    /// Its clock starts at 0.
-    pub fn new(pace: Pace, hidden: BTreeSet<Uuid>) -> Self {
-        Self {
-            pace,
-            reads_disks: true,
-            reads_log_ends: true,
-            is_at_entrance: false,
-            has_tls: false,
-            warn_percent: 100,
-
-            brokers: BTreeMap::new(),
-            running: BTreeSet::new(),
-            visits: Visits::default(),
-            lateness: Lateness::default(),
-            catch_up: CatchUp::default(),
-            hidden,
-            denials: Vec::new(),
+impl Common {
+    fn at<'a>(&'a self, present: Present<'a>, broker: i32, phase: BrokerPhase) -> Moment<'a> {
+        let Present {
+            image,
+            offset,
+            warn_percent,
+            now,
+        } = present;
+        Moment {
+            image,
+            offset,
+            warn_percent,
+            now,
+            plan: &self.plan,
+            broker,
+            phase,
+            period_ms: self.plan.pace.period_ms(image.brokers().len()),
+            hidden: &self.hidden,
+            is_denied: self.denials >= DENIALS_MAX,
+            limits: self.limits,
+            is_copying: self.replicas.is_copying(broker),
         }
     }
 
-    /// A query of a hung disk blocks a thread of the broker, so it needs a purpose.
-    #[must_use]
-    pub const fn reading_disks(mut self, reads_disks: bool) -> Self {
-        self.reads_disks = reads_disks;
-        self
+    fn forget_denials(&mut self) {
+        (self.denials, self.hidden) = Default::default();
     }
 
-    #[must_use]
-    pub const fn reading_log_ends(mut self, reads_log_ends: bool) -> Self {
-        self.reads_log_ends = reads_log_ends;
-        self
+    fn note_denials(&mut self, topics: &BTreeSet<Uuid>, now: Instant) {
+        if !topics.is_empty() {
+            self.denials += 1;
+            self.denials_end = now.plus_ms(self.pause.next_ms(true));
+            self.hidden.extend(topics);
+        }
     }
+}
 
-    /// The user has named the listener of this meter, so clients use that listener.
-    #[must_use]
-    pub const fn at_entrance(mut self, is_at_entrance: bool) -> Self {
-        self.is_at_entrance = is_at_entrance;
-        self
-    }
+#[derive(Default)]
+pub struct Meter {
+    common: Common,
+    brokers: BTreeMap<i32, Known>,
+    running: BTreeSet<(i32, BrokerEpoch, usize)>,
+    /// For each gauge, when the next query of a sweep may start.
+    turns: [Instant; GAUGES],
+}
 
-    /// Only a new connection shows the present certificate.
-    #[must_use]
-    pub const fn over_tls(mut self, has_tls: bool) -> Self {
-        self.has_tls = has_tls;
-        self
+impl Meter {
+    /// Its clock starts at 0. The login lacks DESCRIBE on the `hidden` topics.
+    pub fn new(plan: Plan, hidden: BTreeSet<Uuid>) -> Self {
+        Self {
+            common: Common {
+                plan,
+                hidden,
+                ..Common::default()
+            },
+            ..Self::default()
+        }
     }
 
     /// The login may have got a right.
     pub fn forget_denials(&mut self, now: Instant) {
-        (self.denials, self.hidden) = Default::default();
-        let soon = now.plus_ms(self.pace.disk_period_ms(self.brokers.len()));
-        self.brokers.values_mut().for_each(|known| {
-            known.disks.retry_by(soon);
-            known.file.retry_by(soon);
-            known.coordinators.retry_by(soon);
-        });
+        self.common.forget_denials();
+        let soon = now.plus_ms(self.common.plan.pace.period_ms(self.brokers.len()));
+        let all = self.brokers.values_mut();
+        for gauge in all.flat_map(|known| known.gauges.all_mut()) {
+            gauge.retry_by(soon);
+        }
     }
 
-    pub fn read_settings_by(&mut self, time: Instant) {
-        self.brokers
-            .values_mut()
-            .for_each(|known| known.file.read_by(time));
-    }
-
-    fn follow_brokers(&mut self, image: &Image, now: Instant) {
-        let is_first = self.brokers.is_empty();
+    fn follow_brokers(&mut self, present: Present<'_>) {
+        let (image, is_first) = (present.image, self.brokers.is_empty());
         if self.brokers.len() > image.brokers().len() {
             self.brokers
                 .retain(|id, _| image.broker(NodeId(*id)).is_some());
         }
         for broker in image.brokers().values() {
-            let known = self.brokers.entry(broker.id.0).or_default();
-            let (epoch, phase) = (broker.epoch, Some(BrokerPhase::of(Some(broker))));
-            if (known.epoch, known.phase) != (epoch, phase) {
-                let mut file = File::new(image, broker.id, is_first, now);
-                if known.epoch == epoch {
-                    file.settings = std::mem::take(&mut known.file.settings);
+            let (id, epoch, phase) = (broker.id.0, broker.epoch, BrokerPhase::of(Some(broker)));
+            let is_new = !is_first && !self.brokers.contains_key(&id);
+            let known = self.brokers.entry(id).or_insert_with(|| Known {
+                epoch,
+                phase,
+                gauges: Gauges::default(),
+            });
+            if is_new || (known.epoch, known.phase) != (epoch, phase) {
+                self.common.replicas.restart(id, present.now);
+                let at = self.common.at(present, id, phase);
+                for gauge in known.gauges.all_mut() {
+                    gauge.restart(known.epoch == epoch, &at);
                 }
-                *known = Known {
-                    epoch,
-                    phase,
-                    warm_from: now.plus_ms(if is_first { 0 } else { WARM_UP_MS }),
-                    file,
-                    disks: known.disks.reset(),
-                    ..Known::default()
-                };
-                self.lateness.forget(broker.id.0);
+                (known.epoch, known.phase) = (epoch, phase);
             }
-            known.file.follow(image, broker.id, now);
         }
     }
 
-    /// Call this every [`job::TICK_MS`]. From `warn_percent` on, a disk is urgent.
-    pub fn due(&mut self, image: &Image, warn_percent: i64, now: Instant) -> Vec<Job> {
-        self.warn_percent = warn_percent;
-        self.follow_brokers(image, now);
-        if self
-            .denials
-            .last()
-            .is_some_and(|last| now.since(*last) > job::REFUSED_MS)
-        {
-            (self.denials, self.hidden) = Default::default();
+    /// Call this every [`job::TICK_MS`].
+    pub fn due(&mut self, present: Present<'_>) -> Vec<Job> {
+        self.follow_brokers(present);
+        if self.common.denials > 0 && present.now > self.common.denials_end {
+            self.common.forget_denials();
         }
-        let mut tasks = Vec::new();
-        if self.reads_log_ends && self.denials.len() < DENIALS_MAX {
-            let suspects = self.lateness.leaders_with_delays(now);
-            tasks.extend(self.visits.due(image, self.pace, &suspects, &self.hidden));
-            tasks.extend(self.catch_up.due(image, self.pace, &self.hidden, now));
-            tasks.extend(self.next_sweep(image, now));
-        }
+        let mut jobs = self.jobs_of_replicas(present);
         let mut overdue = Vec::new();
-        for (id, known) in &mut self.brokers {
-            let is_active = known.phase == Some(BrokerPhase::Active);
-            if is_active && self.reads_log_ends {
-                tasks.extend(
-                    known
-                        .coordinators
-                        .due(image, *id, now)
-                        .map(|probes| (*id, Task::Groups(probes))),
-                );
-            }
-            // A command has read the settings of the active brokers before.
-            let is_read = is_active && self.pace == Pace::Steady;
-            if is_active && (self.is_at_entrance || self.has_tls) && known.entrance.is_due(now) {
-                tasks.push((*id, Task::Connect));
-            }
-            if is_active && self.reads_disks {
-                overdue.extend(known.disks.due_since(now).map(|since| (since, *id)));
-            }
-            if known.file.is_due(now) && (known.phase == Some(BrokerPhase::Fenced) || is_read) {
-                tasks.push((*id, Task::Settings));
+        for (&broker, known) in &mut self.brokers {
+            let at = self.common.at(present, broker, known.phase);
+            for (slot, gauge) in known.gauges.all_mut().into_iter().enumerate() {
+                let since = gauge.due(&at).filter(|since| *since <= at.now);
+                let is_idle = |_: &Instant| !self.running.contains(&(broker, known.epoch, slot));
+                overdue.extend(since.filter(is_idle).map(|since| (since, slot, broker)));
             }
         }
         overdue.sort_unstable();
-        let queries = overdue.into_iter().take(2 * RUNNING_MAX);
-        tasks.extend(queries.map(|(_, id)| (id, self.brokers[&id].disks.task(warn_percent, now))));
+        jobs.extend(
+            overdue
+                .into_iter()
+                .filter_map(|(_, slot, broker)| self.start(broker, slot, present)),
+        );
+        jobs
+    }
+
+    fn start(&mut self, broker: i32, slot: usize, present: Present<'_>) -> Option<Job> {
+        if self.running.len() >= RUNNING_MAX || present.now < self.turns[slot] {
+            return None;
+        }
+        let known = self.brokers.get_mut(&broker)?;
+        let at = self.common.at(present, broker, known.phase);
+        let gauge = &mut *known.gauges.all_mut()[slot];
+        let task = gauge.task(&at)?;
+        if at.plan.pace == Pace::Steady {
+            self.turns[slot] = at.now.plus_ms(gauge.spacing_ms());
+        }
+        self.running.insert((broker, known.epoch, slot));
+        Some(Job {
+            broker,
+            epoch: known.epoch,
+            slot,
+            task,
+        })
+    }
+
+    fn jobs_of_replicas(&mut self, present: Present<'_>) -> Vec<Job> {
+        let common = &mut self.common;
+        if !common.plan.reads_log_ends || common.denials >= DENIALS_MAX {
+            return Vec::new();
+        }
+        let tasks = common
+            .replicas
+            .due(present, common.plan.pace, &common.hidden);
         let jobs = tasks.into_iter().filter_map(|(broker, task)| {
             let epoch = self.brokers.get(&broker)?.epoch;
-            let job = Job {
+            let slot = GAUGES + usize::from(matches!(task, job::Task::CatchUp(_)));
+            let starts =
+                self.running.len() < RUNNING_MAX && self.running.insert((broker, epoch, slot));
+            starts.then_some(Job {
                 broker,
                 epoch,
+                slot,
                 task,
-            };
-            (self.running.len() < RUNNING_MAX && self.running.insert(job.key())).then_some(job)
+            })
         });
         jobs.collect()
     }
 
-    /// The longest time that any broker grants a transaction.
-    fn transaction_limit_ms(&self) -> Option<u64> {
-        let settings = self
-            .brokers
-            .values()
-            .filter_map(|known| known.file.settings.value());
-        settings
-            .filter_map(|known| known.get(TRANSACTION_LIMIT)?.parse().ok())
-            .max()
-    }
-
-    /// One query for open transactions in each tick. A command does not watch for long enough.
-    fn next_sweep(&mut self, image: &Image, now: Instant) -> Option<(i32, Task)> {
-        let limit_ms = self
-            .transaction_limit_ms()
-            .filter(|_| self.pace == Pace::Steady)?;
-        let (&broker, known) = self.brokers.iter_mut().find(|(id, known)| {
-            let job = Job {
-                broker: **id,
-                epoch: known.epoch,
-                task: Task::Stability(Vec::new()),
-            };
-            known.phase == Some(BrokerPhase::Active)
-                && known.transactions.is_due(now)
-                && !self.running.contains(&job.key())
-        })?;
-        let probes = known
-            .transactions
-            .batch(image, broker, &self.hidden, limit_ms, now);
-        (!probes.is_empty()).then_some((broker, Task::Stability(probes)))
-    }
-
-    fn note_denials(&mut self, ends: &Ends, now: Instant) {
-        if !ends.denied.is_empty() {
-            self.denials.push(now);
-            self.hidden.extend(&ends.denied);
-        }
-    }
-
-    pub fn learn(&mut self, job: Job, outcome: Outcome, now: Instant) {
-        self.running.remove(&job.key());
-        let period_ms = self.pace.disk_period_ms(self.brokers.len());
+    pub fn learn(&mut self, job: Job, outcome: Outcome, present: Present<'_>) {
+        self.running.remove(&(job.broker, job.epoch, job.slot));
         let known = self.brokers.get_mut(&job.broker);
         let Some(known) = known.filter(|known| known.epoch == job.epoch) else {
             return;
         };
-        match (job.task, outcome) {
-            (Task::Disks { with_sizes }, Outcome::Disks(result)) => {
-                if self.catch_up.is_copying(job.broker) {
-                    known.disks.excuse_growth();
-                }
-                known.disks.learn(result, with_sizes, period_ms, now);
-                known.disks.hurry(self.warn_percent, now);
+        if let Some(topics) = outcome.denied_topics() {
+            self.common.note_denials(topics, present.now);
+        }
+        let is_description = matches!(outcome, Outcome::Described(_));
+        match known.gauges.all_mut().into_iter().nth(job.slot) {
+            Some(gauge) => {
+                let at = self.common.at(present, job.broker, known.phase);
+                gauge.learn(job.task, outcome, &at);
             }
-            (_, Outcome::Settings(result)) => {
-                let is_fenced = known.phase == Some(BrokerPhase::Fenced);
-                known.file.learn(result, is_fenced, period_ms, now);
-            }
-            (task, Outcome::Ends(ends)) => {
-                // A broker closes idle connections, so one failure after an answer shows nothing.
-                known.offsets_failure = ends.failure.clone().filter(|_| !known.has_answered);
-                known.has_answered = ends.failure.is_none();
-                self.note_denials(&ends, now);
-                match task {
-                    Task::Visit(probes) => {
-                        let mut late = self.visits.learn(job.broker, &probes, &ends);
-                        let is_warm = |id| {
-                            self.brokers
-                                .get(&id)
-                                .is_some_and(|known| known.warm_from <= now)
-                        };
-                        late.retain(|id, _| is_warm(*id));
-                        self.lateness
-                            .add(job.broker, &late, ends.round_trip_ms, now);
-                    }
-                    Task::CatchUp(probes) => self.catch_up.learn(job.broker, &probes, &ends, now),
-                    _ => {}
-                }
-            }
-            (_, Outcome::Connected(result)) => known.entrance.learn(result, now),
-            (Task::Groups(probes), Outcome::Groups(result)) => {
-                known.coordinators.learn(probes, result, self.pace, now)
-            }
-            (Task::Stability(probes), Outcome::Stability(found)) => {
-                known.transactions.learn(&probes, &found, job.broker, now);
-                self.note_denials(&found.watermarks, now);
-            }
-            (_, Outcome::Disks(_) | Outcome::Groups(_) | Outcome::Stability(_)) => {}
+            None => self.common.replicas.learn(job, outcome, present.now),
+        }
+        if is_description {
+            let all = self.brokers.values();
+            let settings = all.filter_map(|known| known.gauges.file.settings.value());
+            let highest = |key| {
+                let values = settings
+                    .clone()
+                    .filter_map(|known| known.get(key)?.parse().ok());
+                values.max()
+            };
+            self.common.limits = Limits {
+                transaction_ms: highest(TRANSACTION_LIMIT),
+                min_isr: highest(MIN_ISR).and_then(|value: u64| value.try_into().ok()),
+            };
         }
     }
 
-    /// Whether a longer watch can change the findings of a command.
-    pub fn has_suspicion(&self, now: Instant) -> bool {
-        self.lateness.has_suspicion(now) || self.catch_up.has_suspicion()
+    /// How long a command must watch. The leader has compared the replicas if `is_measured`.
+    pub fn wait(&self, present: Present<'_>, is_measured: bool) -> Wait {
+        let of_gauges = self.brokers.iter().flat_map(|(&broker, known)| {
+            let at = self.common.at(present, broker, known.phase);
+            known.gauges.all().map(|gauge| gauge.wait(&at))
+        });
+        let of_replicas = self.common.replicas.wait(present.now, is_measured);
+        let of_jobs = (!self.running.is_empty()).then_some(Wait::Briefly);
+        of_gauges.chain(of_jobs).fold(of_replicas, Wait::max)
     }
 
-    pub fn doubts_coordinator(&self) -> bool {
-        self.brokers
-            .values()
-            .any(|known| known.coordinators.has_suspicion())
-    }
-
-    /// Whether a first look has left questions: about a broker, an urgent disk, or writes.
-    pub fn needs_time(&self) -> bool {
-        let mut active = self
-            .brokers
-            .values()
-            .filter(|known| known.phase == Some(BrokerPhase::Active));
-        active.any(|known| self.reads_disks && known.disks.needs_time(self.warn_percent))
-            || self.lateness.has_samples()
-            || self.catch_up.has_followers()
-            || !self.running.is_empty()
-    }
-
-    pub fn facts(&self, image: &Image, now: Instant) -> Brokers {
-        let (slow, mut progress) = (self.lateness.slow(image, now), self.catch_up.progress(now));
-        let limit_ms = self
-            .transaction_limit_ms()
-            .filter(|_| self.pace == Pace::Steady);
-        let denial = (!self.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics));
+    pub fn facts(&self, present: Present<'_>) -> Brokers {
+        let mut compared = self.common.replicas.results(present.image, present.now);
         Brokers::from_iter(self.brokers.iter().map(|(&broker, known)| {
-            let filled = known.disks.filled.iter().cloned();
+            let at = self.common.at(present, broker, known.phase);
             let mut facts = BrokerFacts {
-                cut_off: known.file.cut_off.clone(),
-                filled: filled.map(|disk| Disk { broker, ..disk }).collect(),
-                directories: known.disks.count,
-                coordinators: known.coordinators.failed(),
-                watched_ms: now.0.max(1),
-                ..BrokerFacts::with_settings(known.file.settings.clone())
+                watched_ms: at.now.0.max(1),
+                ..BrokerFacts::default()
             };
-            if known.phase == Some(BrokerPhase::Active) {
-                if let Some(result) = known.entrance.result.clone() {
-                    facts.add_handshake(result, self.is_at_entrance);
-                }
-                facts.transactions = match limit_ms {
-                    Some(ms) => known.transactions.hanging(image, ms, denial.as_ref()),
-                    None => Fact::Missing(known.file.settings.gap().cloned().unwrap_or_default()),
-                };
-                let volumes = known.disks.volumes(broker, now);
-                facts.disks = volumes
-                    .map(|all| disks::with_spares(all, self.warn_percent))
-                    .into();
-                let replication = Replication {
-                    slowness: slow.iter().find(|slow| slow.broker == broker).cloned(),
-                    progress: progress
-                        .extract_if(.., |own| own.broker == broker)
-                        .collect(),
-                };
-                let gap = known.offsets_failure.as_ref().or(denial.as_ref());
-                if self.reads_log_ends {
-                    facts.replication = Fact::new(replication, gap.cloned());
-                }
+            for gauge in known.gauges.all() {
+                gauge.add_to(&mut facts, &at);
             }
+            self.common.replicas.add_to(&mut facts, &mut compared, &at);
             (broker, facts)
         }))
     }

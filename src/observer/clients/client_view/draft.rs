@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::image::replayer::{OnFault, Replayer};
-use kraftd_core::image::{Image, Partition, configs};
+use kraftd_core::image::{ConfigResource, Image, Partition};
 use kraftd_core::records::{
     AccessControlEntryRecord, BrokerRegistrationChangeRecord, ConfigRecord, Endpoint,
     FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, Record, RegisterBrokerRecord,
@@ -169,34 +169,39 @@ impl Draft {
         }
     }
 
-    pub(super) fn set_setting(
+    /// Makes `values` the only settings of the resource. Returns whether that changes any.
+    pub(super) fn set_settings(
         &mut self,
-        topic: &str,
-        key: &str,
-        value: Option<String>,
-    ) -> Result<(), Failure> {
-        if self
-            .image()
-            .topic_config(topic)
-            .and_then(|all| all.get(key))
-            == value.as_deref()
-        {
-            return Ok(());
+        resource: &ConfigResource,
+        mut values: BTreeMap<String, Option<String>>,
+    ) -> Result<bool, Failure> {
+        let known = self.image().config(resource).into_iter();
+        for (key, old) in known.flat_map(|all| all.iter()) {
+            match values.get(key) {
+                Some(new) if new.as_deref() == Some(old) => drop(values.remove(key)),
+                Some(_) => {}
+                None => drop(values.insert(key.to_owned(), None)),
+            }
         }
-        self.add(ConfigRecord {
-            resource_type: configs::TOPIC,
-            resource_name: topic.to_owned(),
-            name: key.to_owned(),
-            value,
-            ..Default::default()
-        })
+        let has_changed = !values.is_empty();
+        for (name, value) in values {
+            self.add(ConfigRecord {
+                resource_type: resource.kind,
+                resource_name: resource.name.clone(),
+                name,
+                value,
+                ..Default::default()
+            })?;
+        }
+        Ok(has_changed)
     }
 
-    /// Brokers do not tell the ids of ACLs, so each new ACL gets the next number.
+    /// Brokers do not tell the ids of ACLs, so each new ACL gets the next number. Returns whether
+    /// any has changed.
     pub(super) fn set_acls(
         &mut self,
         listed: Vec<AccessControlEntryRecord>,
-    ) -> Result<(), Failure> {
+    ) -> Result<bool, Failure> {
         let key = |acl: &AccessControlEntryRecord| {
             let kinds = [
                 acl.resource_type,
@@ -211,7 +216,8 @@ impl Draft {
         };
         let known = self.image().acls().by_id().iter();
         let mut gone = BTreeMap::from_iter(known.map(|(id, acl)| (key(&acl.record(*id)), *id)));
-        let mut last = gone.values().map(Uuid::as_u128).max().unwrap_or_default();
+        let newest = gone.values().map(Uuid::as_u128).max().unwrap_or_default();
+        let mut last = newest;
         for (key, acl) in BTreeMap::from_iter(listed.into_iter().map(|acl| (key(&acl), acl))) {
             if gone.remove(&key).is_none() {
                 last += 1;
@@ -221,12 +227,14 @@ impl Draft {
                 })?;
             }
         }
-        gone.into_values().try_for_each(|id| {
+        let has_changed = last > newest || !gone.is_empty();
+        for id in gone.into_values() {
             self.add(RemoveAccessControlEntryRecord {
                 id,
                 ..Default::default()
-            })
-        })
+            })?;
+        }
+        Ok(has_changed)
     }
 }
 

@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_core::image::{Broker, Image};
+use kraftd_core::image::Image;
 use kraftd_core::types::NodeId;
-use kraftd_core::types::reason::{CallStep, Reason};
+use kraftd_core::types::pause::Pause;
+use kraftd_core::types::reason::Reason;
 use kraftd_diagnosis::Fact;
-use kraftd_shell::server::brokers::Pool;
+use kraftd_shell::server::brokers::{Pool, Target};
+use kraftd_shell::server::peer::{Connection, PeerError};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 const PERIOD: Duration = Duration::from_secs(60);
-/// After a failure or a change: a broker deletes a topic a moment after the metadata has.
+/// After a change: a broker deletes a topic a moment after the metadata has.
 const SHORT_PERIOD: Duration = Duration::from_secs(5);
-/// The broker logs each refusal.
-const REFUSED_PERIOD: Duration = Duration::from_secs(300);
 
 struct List {
     hidden: BTreeSet<String>,
@@ -30,7 +30,10 @@ struct Entry {
     hidden: Option<BTreeSet<String>>,
     /// Why further topics may be hidden.
     gap: Option<Reason>,
+    /// The broker is fenced, or has an offline directory.
+    cannot_list: bool,
     due: Option<Instant>,
+    pause: Pause,
     /// A hung disk blocks one of the broker's few threads for each query, so none is repeated.
     unanswered: Option<JoinHandle<Result<List, Reason>>>,
 }
@@ -38,6 +41,8 @@ struct Entry {
 #[derive(Default)]
 pub(super) struct HiddenTopics {
     brokers: BTreeMap<NodeId, Entry>,
+    /// The names in the lists that count as hidden without a further question.
+    denied: BTreeSet<String>,
 }
 
 impl HiddenTopics {
@@ -59,11 +64,12 @@ impl HiddenTopics {
             }
             if broker.fenced {
                 entry.unanswered.take().inspect(JoinHandle::abort);
+                entry.cannot_list = true;
                 (entry.gap, entry.due) = (Some(Reason::Other("it is fenced".to_owned())), None);
             } else if entry.unanswered.is_none() && (is_urgent || entry.due <= Some(now)) {
                 awaited.push((
                     *id,
-                    tokio::spawn(query(Arc::clone(pool), Arc::clone(broker), image.clone())),
+                    tokio::spawn(query(Arc::clone(pool), pool.target(broker), image.clone())),
                 ));
             }
         }
@@ -72,10 +78,44 @@ impl HiddenTopics {
             let entry = self.brokers.entry(id).or_default();
             match timeout_at(now + timeout, &mut query).await {
                 Ok(result) => has_news |= entry.learn(result.unwrap_or(Err(Reason::Unanswered))),
-                Err(_) => (entry.unanswered, entry.gap) = (Some(query), Some(Reason::Unanswered)),
+                Err(_) => {
+                    (entry.unanswered, entry.gap) = (Some(query), Some(Reason::Unanswered));
+                    entry.cannot_list = false;
+                }
             }
         }
         has_news
+    }
+
+    /// Drops the names that the login may describe: a broker deletes the logs of a topic only after
+    /// its metadata. From the first denial on, all further names count as hidden.
+    pub(super) async fn confirm(&mut self, connection: &mut Connection) -> Result<(), PeerError> {
+        let lists = self.brokers.values().flat_map(|entry| &entry.hidden);
+        let mut names = BTreeSet::from_iter(lists.flatten().cloned());
+        let new = Vec::from_iter(names.difference(&self.denied).cloned());
+        let (allowed, _) = super::rights::allowed(connection, &new).await?;
+        for name in &allowed {
+            names.remove(name);
+        }
+        for list in self
+            .brokers
+            .values_mut()
+            .flat_map(|entry| &mut entry.hidden)
+        {
+            list.retain(|name| names.contains(name));
+        }
+        self.denied = names;
+        Ok(())
+    }
+
+    pub(super) fn was_hidden(&self, name: &str) -> bool {
+        self.denied.contains(name)
+    }
+
+    pub(super) fn without_list(&self) -> BTreeSet<i32> {
+        let all = self.brokers.iter();
+        all.filter_map(|(id, entry)| entry.cannot_list.then_some(id.0))
+            .collect()
     }
 
     /// A topic that has left the image is deleted, or hidden.
@@ -122,15 +162,12 @@ impl Entry {
         let has_news = result
             .as_ref()
             .is_ok_and(|list| !list.hidden.iter().all(is_known));
-        let pause = match &result {
-            Ok(_) if !has_news => PERIOD,
-            Err(Reason::Denied(_)) => REFUSED_PERIOD,
-            Err(Reason::Failed(call)) if matches!(call.step, CallStep::Tls | CallStep::Login) => {
-                PERIOD
-            }
-            _ => SHORT_PERIOD,
-        };
-        self.due = Some(Instant::now() + pause);
+        let period = if has_news { SHORT_PERIOD } else { PERIOD };
+        let pause_ms = self
+            .pause
+            .after_ms(result.as_ref().err(), period.as_secs() * 1_000);
+        self.due = Some(Instant::now() + Duration::from_millis(pause_ms));
+        self.cannot_list = result.as_ref().is_ok_and(|list| list.has_offline_directory);
         self.gap = match result {
             Ok(list) => {
                 self.hidden = Some(list.hidden);
@@ -143,7 +180,7 @@ impl Entry {
     }
 }
 
-async fn query(pool: Arc<Pool>, broker: Arc<Broker>, image: Image) -> Result<List, Reason> {
+async fn query(pool: Arc<Pool>, broker: Target, image: Image) -> Result<List, Reason> {
     let directories = pool.directories(&broker, true).await?;
     let names = directories
         .iter()

@@ -1,28 +1,15 @@
-//! Reads brokers, partitions and the settings of topics from one broker into a draft.
+//! Reads brokers and partitions from one broker into a draft.
 
 use std::collections::BTreeSet;
 
-use kraftd_core::image::configs;
 use kraftd_core::records::{Endpoint, PartitionRecord};
-use kraftd_core::types::ErrorCode;
 use kraftd_core::types::ids::DIR_UNASSIGNED;
-use kraftd_core::types::layers::{Layer, Place};
 use kraftd_core::types::{Failure, NodeId, SecurityProtocol, Uuid};
 use kraftd_shell::server::brokers::listing::Reassignments;
 use kraftd_shell::server::peer::{Cluster, Connection, PeerError};
 
 use super::draft::Draft;
-use crate::observer::clients::brokers::MIN_ISR;
 
-const CLEANUP: &str = "cleanup.policy";
-/// The keys of a topic that checks read.
-const KEYS: [&str; 5] = [
-    MIN_ISR,
-    CLEANUP,
-    "unclean.leader.election.enable",
-    "leader.replication.throttled.replicas",
-    "follower.replication.throttled.replicas",
-];
 /// The topics in one request.
 const BATCH: usize = 500;
 /// With more partitions, the response to Metadata is too large.
@@ -167,78 +154,5 @@ impl Listing<'_> {
         }
         self.topics.insert(listed.topic_id);
         self.draft.set_partition(topic, listed)
-    }
-}
-
-/// Sets the values in effect on the topics. The brokers' files can differ, so a
-/// `min.insync.replicas` from a file is at least `min_isr`.
-pub(super) async fn read_settings(
-    connection: &mut Connection,
-    draft: &mut Draft,
-    topics: &[String],
-    min_isr: Option<usize>,
-) -> Result<(), Failure> {
-    for some in topics.chunks(BATCH) {
-        let closed = connection
-            .list_topics_without_settings(some)
-            .await
-            .map_err(failed)?;
-        let open = Vec::from_iter(some.iter().filter(|name| !closed.contains(name)).cloned());
-        let mut found = connection
-            .list_settings(configs::TOPIC, &open, Some(&KEYS))
-            .await
-            .map_err(failed)?;
-        for topic in some {
-            let result = found.remove(topic);
-            // The topic was deleted after the listing.
-            if let Some(Err(ErrorCode::UnknownTopicOrPartition)) = result {
-                draft.remove_named(topic)?;
-                continue;
-            }
-            let settings = result.and_then(Result::ok).unwrap_or_default();
-            for key in KEYS {
-                let layer = settings.get(key).and_then(|layers| layers.first());
-                draft.set_setting(
-                    topic,
-                    key,
-                    layer.and_then(|layer| value(key, layer, min_isr)),
-                )?;
-            }
-        }
-    }
-    Ok(())
-}
-
-fn value(key: &str, layer: &Layer, min_isr: Option<usize>) -> Option<String> {
-    match (key, layer.place) {
-        (_, Place::Own | Place::Cluster) | (CLEANUP, _) => Some(layer.value.clone()),
-        (MIN_ISR, _) => Some(layer.value.parse().ok().max(min_isr)?.to_string()),
-        // The file of a broker does not decide on elections.
-        _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_minimum_from_a_file_is_raised_to_that_of_other_brokers() {
-        let of = |place| {
-            value(
-                MIN_ISR,
-                &Layer {
-                    key: MIN_ISR.to_owned(),
-                    value: "1".to_owned(),
-                    place,
-                },
-                Some(2),
-            )
-            .unwrap()
-        };
-        assert_eq!(
-            [Place::Own, Place::Cluster, Place::File, Place::Default].map(of),
-            ["1", "1", "2", "2"]
-        );
     }
 }

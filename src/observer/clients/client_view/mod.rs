@@ -8,13 +8,16 @@ mod draft;
 mod hidden;
 mod listing;
 mod reports;
+mod rights;
+mod settings;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_core::image::Image;
+use kraftd_core::image::{Broker, Image};
 use kraftd_core::types::features::KRAFT_VERSION;
+use kraftd_core::types::pause::Pause;
 use kraftd_core::types::reason::{Reason, Right};
 use kraftd_core::types::{ErrorCode, Failure, FailureKind, HostPort};
 use kraftd_diagnosis::Fact;
@@ -27,9 +30,9 @@ use tokio::time::{Instant, sleep};
 
 use self::draft::Draft;
 use self::hidden::HiddenTopics;
-use self::listing::{Listing, failed, read_settings};
+use self::listing::{Listing, failed};
 use self::reports::Reports;
-use super::brokers::MIN_ISR;
+use self::settings::Settings;
 
 /// A broker learns of a commit with its next fetch, which can wait for 500 ms.
 const CATCH_UP_TIME: Duration = Duration::from_millis(1_500);
@@ -40,6 +43,7 @@ const LISTING_PAUSE: Duration = Duration::from_secs(2);
 const PAUSE_PER_PARTITION: Duration = Duration::from_micros(300);
 const SETTINGS_PAUSE: Duration = Duration::from_secs(30);
 const PAUSE_PER_TOPIC: Duration = Duration::from_millis(20);
+const PAUSE_PER_BROKER: Duration = Duration::from_millis(200);
 /// A cold broker needs seconds for its first long list.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(15);
 /// For so long, a reading tries further brokers.
@@ -63,8 +67,9 @@ pub(crate) struct ClientView {
     pub(crate) cluster_id: String,
     /// If the caller sets a list, it gets the encoded records of each change of the image.
     pub(crate) records: Option<Vec<Vec<u8>>>,
-    /// The highest `min.insync.replicas` of the brokers, if the caller knows it.
-    pub(crate) min_isr: Option<usize>,
+    /// The login has gained or lost the sight of something, so `records` has changes that no one
+    /// has made.
+    pub(crate) has_other_sight: bool,
     /// When the report in `limits` was requested.
     pub(crate) reported_at: Instant,
     settings: PeerSettings,
@@ -73,7 +78,13 @@ pub(crate) struct ClientView {
     addresses: VecDeque<HostPort>,
     connection: Option<Connection>,
     reports: Reports,
+    /// `None` until the id of the cluster is known.
+    pool: Option<Arc<Pool>>,
     hidden: HiddenTopics,
+    known_settings: Settings,
+    /// An authorizer that cannot list its rules makes the broker log each attempt.
+    acls_pause: Pause,
+    acls_due: Instant,
     /// The broker's metadata had reached this offset before the last listing.
     offset: i64,
     /// A failed listing is too costly to repeat at each broker.
@@ -95,14 +106,18 @@ impl ClientView {
             limits: BrokerView::default(),
             cluster_id,
             records: None,
-            min_isr: None,
+            has_other_sight: false,
             reported_at: now,
             settings,
             addresses: bootstrap.iter().cloned().collect(),
             bootstrap,
             connection: None,
             reports: Reports::default(),
+            pool: None,
             hidden: HiddenTopics::default(),
+            known_settings: Settings::default(),
+            acls_pause: Pause::default(),
+            acls_due: now,
             offset: -1,
             has_begun_listing: false,
             listing_due: now,
@@ -205,28 +220,58 @@ impl ClientView {
             self.list(&mut connection).await?;
             self.offset = offset;
         }
-        let is_denied = self.limits.refusal == Some(ErrorCode::ClusterAuthorizationFailed);
-        let pool = Arc::new(Pool::new(
-            self.settings.clone(),
-            self.cluster_id.clone(),
-            None,
-        ));
-        // An unknown name can be that of a topic that is newer than the listing.
-        if !is_denied
-            && self
-                .hidden
-                .renew(&pool, &self.image, depth == Depth::All, timeout)
-                .await
-            && is_newest
-        {
-            self.list(&mut connection).await?;
-        }
-        let counts = self.image.brokers().keys().map(|id| match is_denied {
-            true => (id.0, Fact::Missing(Reason::Denied(Right::DescribeCluster))),
-            false => (id.0, self.hidden.count(*id)),
-        });
-        self.limits.hidden_topics = counts.collect();
+        self.read_hidden(&mut connection, depth, is_newest).await?;
         self.connection = Some(connection.with_timeout(timeout));
+        Ok(())
+    }
+
+    fn pool(&mut self) -> Arc<Pool> {
+        let new = || {
+            Arc::new(Pool::new(
+                self.settings.clone(),
+                self.cluster_id.clone(),
+                None,
+            ))
+        };
+        Arc::clone(self.pool.get_or_insert_with(new))
+    }
+
+    fn is_denied(&self) -> bool {
+        self.limits.refusal == Some(ErrorCode::ClusterAuthorizationFailed)
+    }
+
+    /// Collects the evidence that the image has all topics.
+    async fn read_hidden(
+        &mut self,
+        connection: &mut Connection,
+        depth: Depth,
+        may_list: bool,
+    ) -> Result<(), Failure> {
+        if self.is_denied() {
+            let denial = Fact::Missing(Reason::Denied(Right::DescribeCluster));
+            let ids = self.image.brokers().keys();
+            self.limits.hidden_topics = ids.map(|id| (id.0, denial.clone())).collect();
+            self.limits.without_list.clear();
+            return Ok(());
+        }
+        let (pool, timeout) = (self.pool(), self.settings.request_timeout);
+        let lists = self
+            .hidden
+            .renew(&pool, &self.image, depth == Depth::All, timeout);
+        // An unknown name can be that of a topic that is newer than the listing.
+        if lists.await && may_list {
+            self.list(connection).await?;
+        }
+        self.hidden.confirm(connection).await.map_err(failed)?;
+        let (ids, limits) = (self.image.brokers().keys(), &mut self.limits);
+        limits.hidden_topics = ids.map(|id| (id.0, self.hidden.count(*id))).collect();
+        limits.without_list = self.hidden.without_list();
+        if limits.knows_acls && limits.may_describe_all.is_none() && !limits.without_list.is_empty()
+        {
+            let found = rights::allowed(connection, &rights::samples(&self.image)).await;
+            let (_, are_all_allowed) = found.map_err(failed)?;
+            limits.may_describe_all = Some(are_all_allowed);
+        }
         Ok(())
     }
 
@@ -256,13 +301,32 @@ impl ClientView {
             }
             sleep(CATCH_UP_POLL).await;
         };
+        let quorum_has_it = match committed {
+            Some(end) if offset >= end => self.has_committed(&address, offset).await,
+            _ => Some(true),
+        };
         let limits = &mut self.limits;
         (limits.address, limits.error, limits.is_unanswered) = (address, None, false);
         limits.has_zookeeper = connection.has_zookeeper();
-        limits.is_current = committed.is_some_and(|end| offset >= end - 1);
+        limits.is_ahead = quorum_has_it == Some(false);
+        limits.is_current =
+            committed.is_some_and(|end| offset >= end - 1) && quorum_has_it == Some(true);
         limits.refusal = report.as_ref().err().copied();
         limits.report = report.ok().map(Arc::new);
         Ok(offset)
+    }
+
+    /// Whether a later report reaches `offset`; `None` without one. A broker ignores a quorum that
+    /// has lost its log, but still passes requests on to it.
+    async fn has_committed(&mut self, broker: &HostPort, offset: i64) -> Option<bool> {
+        let deadline = Instant::now() + CATCH_UP_TIME;
+        loop {
+            let report = self.reports.next(&self.settings, broker).await.ok()?.ok()?;
+            if report.high_watermark > offset || Instant::now() > deadline {
+                return (report.high_watermark > 0).then_some(report.high_watermark > offset);
+            }
+            sleep(CATCH_UP_POLL).await;
+        }
     }
 
     async fn read_active(&mut self, connection: &mut Connection) -> Result<Cluster, Failure> {
@@ -318,6 +382,30 @@ impl ClientView {
         Err("the list of brokers keeps changing".into())
     }
 
+    /// Returns whether the ACLs have changed; `None` if they are unknown.
+    async fn read_acls(&mut self, connection: &mut Connection, draft: &mut Draft) -> Option<bool> {
+        if self.is_denied() || Instant::now() < self.acls_due {
+            return None;
+        }
+        let listed = connection.list_acls().await.ok()?;
+        if listed.is_err() {
+            self.acls_due = Instant::now() + Duration::from_millis(self.acls_pause.next_ms(true));
+        }
+        draft.set_acls(listed.ok()?).ok()
+    }
+
+    /// Whether a topic has entered or left the image only because the login's rights have changed.
+    async fn has_other_topics(&self, connection: &mut Connection, next: &Image) -> bool {
+        let is_revealed =
+            |name: &str| self.hidden.was_hidden(name) && self.image.topic_by_name(name).is_none();
+        let gone = self.image.topics_unordered().map(|topic| topic.name());
+        let gone = gone.filter(|name| next.topic_by_name(name).is_none());
+        let gone = Vec::from_iter(gone.map(str::to_owned));
+        next.topics_unordered()
+            .any(|topic| is_revealed(topic.name()))
+            || matches!(rights::allowed(connection, &gone).await, Ok((_, false)))
+    }
+
     async fn list(&mut self, connection: &mut Connection) -> Result<(), Failure> {
         self.has_begun_listing = true;
         let mut draft = self.list_partitions(connection).await?;
@@ -327,36 +415,44 @@ impl ClientView {
             .topics_unordered()
             .filter(|topic| are_settings_due || self.image.topic_by_id(topic.id()).is_none());
         let topics = Vec::from_iter(topics.map(|topic| topic.name().to_owned()));
-        read_settings(connection, &mut draft, &topics, self.min_isr).await?;
-        let after = |least: Duration, each: Duration, count: usize| {
-            Instant::now() + least.max(each.mul_f64(count as f64))
+        let mut settings = self.known_settings.clone();
+        settings
+            .read_topics(connection, &mut draft, &topics)
+            .await?;
+        let has_started = |broker: &Arc<Broker>| {
+            !broker.fenced && self.image.broker(broker.id).is_none_or(|old| old.fenced)
         };
-        if are_settings_due {
-            let is_denied = self.limits.refusal == Some(ErrorCode::ClusterAuthorizationFailed);
-            let acls = if is_denied {
-                None
-            } else {
-                connection.list_acls().await.ok().and_then(Result::ok)
-            };
-            self.limits.knows_acls = acls.is_some_and(|all| draft.set_acls(all).is_ok());
-            self.settings_due = after(SETTINGS_PAUSE, PAUSE_PER_TOPIC, draft.image().topic_count());
+        let lacks_answer = settings.min_isr.gap() == Some(&Reason::NotAsked);
+        if are_settings_due || lacks_answer || draft.image().brokers().values().any(has_started) {
+            let (pool, limit) = (self.pool(), self.settings.request_timeout);
+            settings
+                .read_defaults(connection, &pool, &mut draft, limit)
+                .await?;
         }
-        self.listing_due = after(
-            LISTING_PAUSE,
-            PAUSE_PER_PARTITION,
-            draft.image().partition_count(),
-        );
+        if are_settings_due {
+            let has_changed = self.read_acls(connection, &mut draft).await;
+            settings.has_revealed |= has_changed == Some(true) && !self.limits.knows_acls;
+            self.limits.knows_acls = has_changed.is_some();
+            self.limits
+                .may_describe_all
+                .take_if(|_| has_changed != Some(false));
+            let pause = PAUSE_PER_TOPIC.mul_f64(draft.image().topic_count() as f64)
+                + PAUSE_PER_BROKER.mul_f64(draft.image().brokers().len() as f64);
+            self.settings_due = Instant::now() + pause.max(SETTINGS_PAUSE);
+        }
+        let pause = PAUSE_PER_PARTITION.mul_f64(draft.image().partition_count() as f64);
+        self.listing_due = Instant::now() + pause.max(LISTING_PAUSE);
+        self.has_other_sight |= std::mem::take(&mut settings.has_revealed)
+            || (self.records.is_some() && self.has_other_topics(connection, draft.image()).await);
         let has_lost_topic = self
             .image
             .topics_unordered()
             .any(|topic| draft.image().topic_by_id(topic.id()).is_none());
         self.hidden.follow(draft.image(), has_lost_topic);
         self.image = draft.image().clone();
-        let closed = self
-            .image
-            .topics_unordered()
-            .filter(|topic| topic.config().is_none_or(|all| all.get(MIN_ISR).is_none()));
-        self.limits.topics_without_settings = closed.count();
+        self.limits.topics_without_settings = settings.closed.len();
+        self.limits.min_isr = settings.min_isr.clone();
+        self.known_settings = settings;
         if let Some(all) = &mut self.records {
             all.extend(draft.records.unwrap_or_default());
         }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kraftd_core::raft::DescribeQuorumResponse;
+use kraftd_core::types::pause::Pause;
 use kraftd_core::types::{ErrorCode, HostPort};
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::server::peer::{Connection, PeerError};
@@ -15,8 +16,6 @@ use tokio::time::{Instant, timeout};
 
 /// Longer than a broker keeps the request.
 const ANSWER_TIME: Duration = Duration::from_secs(70);
-/// The controller logs each denial.
-const DENIAL_TIME: Duration = Duration::from_secs(60);
 
 type Query = JoinHandle<Result<(Connection, DescribeQuorumResponse), PeerError>>;
 
@@ -24,7 +23,9 @@ type Query = JoinHandle<Result<(Connection, DescribeQuorumResponse), PeerError>>
 pub(super) struct Reports {
     idle: Option<(HostPort, Connection)>,
     unanswered: BTreeMap<HostPort, Query>,
-    denied_at: Option<Instant>,
+    /// The controller logs each denial.
+    denied_until: Option<Instant>,
+    pause: Pause,
 }
 
 impl Reports {
@@ -35,7 +36,7 @@ impl Reports {
         settings: &PeerSettings,
         broker: &HostPort,
     ) -> Result<Result<DescribeQuorumResponse, ErrorCode>, PeerError> {
-        if self.denied_at.is_some_and(|at| at.elapsed() < DENIAL_TIME) {
+        if self.denied_until > Some(Instant::now()) {
             return Ok(Err(ErrorCode::ClusterAuthorizationFailed));
         }
         self.unanswered.retain(|_, query| !query.is_finished());
@@ -63,7 +64,10 @@ impl Reports {
         let (connection, response) = result?;
         self.idle = Some((broker.clone(), connection));
         let code = response.error.code();
-        self.denied_at = (code == ErrorCode::ClusterAuthorizationFailed).then(Instant::now);
+        if code == ErrorCode::ClusterAuthorizationFailed {
+            let pause = Duration::from_millis(self.pause.next_ms(true));
+            self.denied_until = Some(Instant::now() + pause);
+        }
         Ok(if code == ErrorCode::None {
             Ok(response)
         } else {

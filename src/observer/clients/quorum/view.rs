@@ -47,6 +47,7 @@ pub(crate) async fn read(
             step,
             error,
             address: address.to_string(),
+            is_expired: false,
         })
     };
     match tokio::time::timeout(settings.request_timeout, read).await {

@@ -13,6 +13,7 @@ use kraftd_shell::server::metrics::METRICS;
 
 use super::text::Text;
 use crate::observer::http::facts::Facts;
+use crate::observer::metadata::observation::Observation;
 
 const ROLE: &str = "The role in the quorum";
 
@@ -92,7 +93,9 @@ fn raft(out: &mut Text, status: &Status) {
 fn brokers(
     out: &mut Text,
     Facts {
-        status, metadata, ..
+        status,
+        seen: Observation { metadata, .. },
+        ..
     }: &Facts,
 ) {
     let brokers = metadata.image.brokers();
@@ -129,8 +132,7 @@ fn controller(
     out: &mut Text,
     Facts {
         status,
-        metadata,
-        now,
+        seen: Observation { metadata, now, .. },
         ..
     }: &Facts,
 ) {
@@ -225,8 +227,7 @@ fn loader(
     out: &mut Text,
     Facts {
         status,
-        metadata,
-        now,
+        seen: Observation { metadata, now, .. },
         ..
     }: &Facts,
 ) {

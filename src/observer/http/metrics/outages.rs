@@ -14,11 +14,12 @@ const CULPRITS_MAX: usize = 10;
 
 pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     culprits(out, findings);
-    let cluster = &facts.cluster;
+    let cluster = &facts.seen.cluster;
     let level = facts
+        .seen
         .cluster
         .quorum
-        .disk_warn_percent(&facts.metadata.image);
+        .disk_warn_percent(&facts.seen.metadata.image);
     let (mut used, mut full, mut left) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for disk in cluster.disks() {
         let ratio: &mut f64 = used.entry(disk.broker).or_default();
@@ -49,9 +50,9 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         "Forecast of the time until the replicas are in sync",
     )
     .by("broker", left);
-    let active = facts.metadata.image.brokers().values();
-    let active =
-        active.filter(|broker| broker.is_active() && facts.metadata.image.partition_count() > 0);
+    let active = facts.seen.metadata.image.brokers().values();
+    let active = active
+        .filter(|broker| broker.is_active() && facts.seen.metadata.image.partition_count() > 0);
     let unmeasured = active.filter(|broker| {
         let known = cluster.brokers.get(&broker.id.0);
         known.is_none_or(|known| known.disks.gap().is_some() || known.replication.gap().is_some())
@@ -67,7 +68,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         )
         .set(unmeasured.count());
     }
-    let mut rates = facts.metadata.timeline.producers.rates(facts.now);
+    let mut rates = facts.seen.metadata.timeline.producers.rates(facts.seen.now);
     out.metric(
         "new_producers_per_second",
         "Producer ids that brokers took in the last minute",

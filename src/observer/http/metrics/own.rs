@@ -73,11 +73,11 @@ fn node(out: &mut Text, facts: &Facts) {
         1,
     );
     out.metric("ready", "1 if /readyz succeeds")
-        .set(u8::from(facts.why_not_ready().is_none()));
+        .set(u8::from(facts.seen.why_not_ready().is_none()));
     out.metric("commits_stalled", "1 if the quorum cannot commit")
         .set(u8::from(health::why_stalled(status).is_some()));
     out.metric("view_incomplete", "1 if an observer lacks metadata")
-        .set(u8::from(!facts.is_complete()));
+        .set(u8::from(!facts.seen.is_complete()));
     out.metric("log_start_offset", "The start of this node's log")
         .set(status.log_start);
     out.metric("log_size_bytes", "The size of this node's log")
@@ -88,18 +88,18 @@ fn node(out: &mut Text, facts: &Facts) {
     )
     .set(status.counters.crashed_brokers);
     comparisons(out, status);
-    let demoted = facts.subject().demoted().ids().count();
+    let demoted = facts.seen.subject().demoted().ids().count();
     out.metric(
         "demoted_brokers",
         "Brokers that lead only where no other can",
     )
     .set(demoted);
     sick_brokers(out, facts);
-    let counts = Condition::ALL.map(|it| (it.key(), facts.metadata.counts.of(it)));
+    let counts = Condition::ALL.map(|it| (it.key(), facts.seen.metadata.counts.of(it)));
     out.metric("partitions", "Partitions that need attention")
         .by("state", counts);
     let certificates = || facts.certificates.iter();
-    let left = certificates().map(|(name, it)| (name, (it.end.0 - facts.now.0) / 1_000));
+    let left = certificates().map(|(name, it)| (name, (it.end.0 - facts.seen.now.0) / 1_000));
     out.metric(
         "certificate_expiry_seconds",
         "Time until the certificate expires",
@@ -114,10 +114,16 @@ fn node(out: &mut Text, facts: &Facts) {
 }
 
 fn sick_brokers(out: &mut Text, facts: &Facts) {
-    let all = facts.cluster.quorum.diagnoses();
+    let all = facts.seen.cluster.quorum.diagnoses();
     let count = |illness| all.values().filter(|it| it.illness == illness).count();
     let counts = Illness::ALL.map(|it| (it.name(), count(it)));
-    let listed = facts.cluster.quorum.sick(&facts.metadata.image).len() - all.len();
+    let listed = facts
+        .seen
+        .cluster
+        .quorum
+        .sick(&facts.seen.metadata.image)
+        .len()
+        - all.len();
     out.metric("sick_brokers", "Brokers that run, but do not work")
         .by("verdict", counts.into_iter().chain([("listed", listed)]));
 }
@@ -152,7 +158,7 @@ fn comparisons(out: &mut Text, status: &Status) {
 
 fn findings(out: &mut Text, facts: &Facts) {
     let mut counts = BTreeMap::new();
-    let verdict = diagnose(&facts.subject(), &facts.acceptance);
+    let verdict = diagnose(&facts.seen.subject(), &facts.acceptance);
     let findings = verdict.findings();
     super::outages::write(out, facts, findings);
     for finding in findings {

@@ -55,7 +55,7 @@ impl Unknown {
         if facts.status.lacks_content() {
             unknown.absent.extend(COUNTS);
         }
-        let Some(view) = facts.cluster.source.broker_view() else {
+        let Some(view) = facts.seen.cluster.source.broker_view() else {
             return unknown;
         };
         unknown.absent.extend(OF_LOG);
@@ -69,7 +69,7 @@ impl Unknown {
                 .absent
                 .extend(OF_LEADER.iter().filter(|_| !view.is_isolated()));
         }
-        if view.doubt(&facts.metadata.image).is_some() {
+        if view.doubt(&facts.seen.metadata.image).is_some() {
             unknown.bounds.extend(COUNTS);
         } else if view.topics_without_settings > 0 {
             unknown.bounds.push("kraftd_partitions");

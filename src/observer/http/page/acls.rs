@@ -74,13 +74,16 @@ fn table<'a>(
             .acls()
             .named(acl.resource_type, &acl.resource_name);
         let id = named.find(|(_, it)| ***it == *acl);
-        let added = id.and_then(|(id, _)| page.facts.metadata.timeline.acl_added(*id));
+        let added = id.and_then(|(id, _)| page.facts.seen.metadata.timeline.acl_added(*id));
         let severity = match acl.permission_type {
             ALLOW => Severity::Healthy,
             _ => Severity::Critical,
         };
         let entry = state(severity, text(describe(acl)));
-        [entry, optional(added.map(|it| clock(it, page.facts.now)))]
+        [
+            entry,
+            optional(added.map(|it| clock(it, page.facts.seen.now))),
+        ]
     })
 }
 
@@ -149,16 +152,14 @@ fn answered(answer: &Answer) -> Markup {
         Some(false) => Severity::Critical,
         None => Severity::Unknown,
     };
-    // The last notes name the assumptions.
     let more = answer.notes.len().saturating_sub(NOTES_MAX);
-    let (first, rest) = answer.notes.split_at(answer.notes.len().min(NOTES_MAX / 2));
     html! {
         div.answer {
             p { b { (state(severity, text(&answer.reason))) } }
             div.details {
-                @for note in first { p { (text(note)) } }
+                @for note in answer.notes.iter().take(NOTES_MAX) { p { (text(note)) } }
                 @if more > 0 { p.dim { (count(more, "more line")) " in kraftd access" } }
-                @for note in &rest[more..] { p { (text(note)) } }
+                @for note in &answer.assumptions { p { (text(note)) } }
             }
         }
     }

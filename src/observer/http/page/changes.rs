@@ -73,7 +73,7 @@ pub(super) fn start(page: &Page<'_>) -> Markup {
         Some(_) => "Some changes of partitions were dropped, so counts may be too low",
     };
     html! {
-        @if let Some(start) = recent.start() { (start.sentence(page.facts.now)) }
+        @if let Some(start) = recent.start() { (start.sentence(page.facts.seen.now)) }
         @if !gap.is_empty() { " " (gap) (prose("; `kraftd history` reads the whole log.")) }
     }
 }
@@ -114,7 +114,8 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
                 @for ((line, harm), rest) in runs.iter().filter_map(|it| it.split_first()) {
                     li data-key={ (line.offset.0) (line.kind) } {
                         small {
-                            (ago(line.time, page.facts.now)) " · offset " (offset_link(page, line))
+                            (ago(line.time, page.facts.seen.now))
+                            " · offset " (offset_link(page, line))
                         }
                         (change(page, line, *harm))
                         @if let Some(by) = &line.by { small { "by " (text(requester(by))) } }
@@ -169,7 +170,7 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
     let table = Table::new("Changes", Size::Full, columns).note(note);
     Ok(table.foot(foot).render(page, found, |(it, harm)| {
         [
-            text(clock(it.time, page.facts.now)),
+            text(clock(it.time, page.facts.seen.now)),
             offset_link(page, &it),
             change(page, &it, harm),
             optional(who(&it).map(text)),
@@ -178,7 +179,7 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
 }
 
 pub(super) fn until_now(page: &Page<'_>) -> Markup {
-    let (before, now, matches) = (&page.facts.metadata, page.reader.now(), page.matcher());
+    let (before, now, matches) = (&page.facts.seen.metadata, page.reader.now(), page.matcher());
     let (visible, mut rows, mut total) = (page.rows(Size::Full), Vec::new(), 0);
     let compared = before.changes_to(&now).each(&mut |it| {
         let is_wanted = || matches(&it.path()) || matches(&Sentence::of(&it).to_string());

@@ -33,7 +33,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
         .render(page, found, |(name, event)| {
             [
                 page.topic_link(name),
-                text(clock(event.time, page.facts.now)),
+                text(clock(event.time, page.facts.seen.now)),
                 optional(event.by.as_deref().map(requester).map(text)),
             ]
         })
@@ -53,7 +53,8 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
         section {
             div.answer {
                 b {
-                    (state(Severity::Degraded, "Deleted at ")) (clock(event.time, page.facts.now))
+                    (state(Severity::Degraded, "Deleted at "))
+                    (clock(event.time, page.facts.seen.now))
                     @if let Some(by) = &event.by { " by " (text(requester(by))) } "."
                 }
                 @if event.by.is_none() { " The log does not record by whom." }

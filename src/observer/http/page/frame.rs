@@ -151,7 +151,7 @@ fn header(page: &Page<'_>) -> Markup {
 }
 
 fn earlier(page: &Page<'_>) -> Markup {
-    let at = page.facts.metadata.provenance;
+    let at = page.facts.seen.metadata.provenance;
     let is_diff = page.view() == "diff";
     let now = if is_diff {
         page.to("")
@@ -164,7 +164,7 @@ fn earlier(page: &Page<'_>) -> Markup {
                 strong { "Earlier state" } " "
                 span {
                     "The metadata after offset " (number(at.offset)) ", written "
-                    (clock(at.time, page.facts.now)) " in epoch " (at.epoch.0) "."
+                    (clock(at.time, page.facts.seen.now)) " in epoch " (at.epoch.0) "."
                 }
             }
             @if !is_diff { a.button href=(page.to("diff").link()) { "Compare with now" } }

@@ -126,6 +126,6 @@ pub(super) fn tokens(page: &Page<'_>) -> Markup {
     let found = page.image.tokens().iter().filter(|(id, _)| matches(id));
     let table = Table::new("Delegation tokens", Size::Full, ["Id|mono", "Expires"]);
     table.render(page, found, |(id, it)| {
-        [text(id), text(clock(it.expires_at, page.facts.now))]
+        [text(id), text(clock(it.expires_at, page.facts.seen.now))]
     })
 }

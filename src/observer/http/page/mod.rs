@@ -98,11 +98,11 @@ pub(super) fn respond(
     let page = Page {
         reader,
         cluster_name,
-        moment: (!is_now).then(|| time.unwrap_or(facts.metadata.provenance.time)),
+        moment: (!is_now).then(|| time.unwrap_or(facts.seen.metadata.provenance.time)),
         query,
-        verdict: is_now.then(|| diagnose(&facts.subject(), &facts.acceptance)),
+        verdict: is_now.then(|| diagnose(&facts.seen.subject(), &facts.acceptance)),
         facts: &facts,
-        image: &facts.metadata.image,
+        image: &facts.seen.metadata.image,
         events: reader.live.recent().newest(),
     };
     let (status, content) = match error.map_or_else(|| view(&page), Err) {
@@ -120,7 +120,7 @@ pub(super) fn respond(
 
 fn view(page: &Page<'_>) -> Result<Markup, Error> {
     page.query.read("period", timeline::parse_period)?;
-    let brokers = page.facts.cluster.source.broker_view();
+    let brokers = page.facts.seen.cluster.source.broker_view();
     Ok(match page.view() {
         "configs" | "quotas" | "users" | "tokens" if brokers.is_some() => html! {
             p.empty { "This list needs the metadata log, which only the controllers serve." }

@@ -65,7 +65,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
     let note = html! {
         "epoch " (number(status.epoch))
         @if let Some(election) = status.last_election {
-            " · last election " (ago(election.ended, page.facts.now))
+            " · last election " (ago(election.ended, page.facts.seen.now))
             ", took " (duration(election.duration_ms))
         }
         " · kraft.version " (status.kraft_version)
@@ -195,7 +195,7 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
         BrokerPhase::Active if problems().any(|it| it.check == Check::BrokerSilent) => {
             (Degraded, "silent")
         }
-        BrokerPhase::Active if page.facts.subject().demoted().contains(id.0) => {
+        BrokerPhase::Active if page.facts.seen.subject().demoted().contains(id.0) => {
             (page.fine(), "demoted")
         }
         BrokerPhase::Active => (page.fine(), "active"),
@@ -213,6 +213,7 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
     let (image, matches) = (page.image, page.matcher());
     let assigned = page
         .facts
+        .seen
         .metadata
         .counts
         .brokers
@@ -248,7 +249,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
     let scope = Scope::Broker(id);
     let subject = Subject {
         scope,
-        ..page.facts.subject()
+        ..page.facts.seen.subject()
     };
     let filter = Filter {
         broker: Some(id),
@@ -285,7 +286,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
 
 /// How long a broker has been unfenced at the last record.
 fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
-    let metadata = &page.facts.metadata;
+    let metadata = &page.facts.seen.metadata;
     page.image.broker(id).filter(|it| it.is_active())?;
     let (bound, since) = match metadata.timeline.broker_state(id.0) {
         Some((time, _)) => ("", time),
@@ -299,8 +300,16 @@ fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
 
 /// The level of the fullest volume.
 fn disk(page: &Page<'_>, id: NodeId) -> Option<Markup> {
-    let quorum = Some(&page.facts.cluster.quorum).filter(|_| !page.is_past())?;
-    let own = page.facts.cluster.brokers.get(&id.0)?.disks.value()?.iter();
+    let quorum = Some(&page.facts.seen.cluster.quorum).filter(|_| !page.is_past())?;
+    let own = page
+        .facts
+        .seen
+        .cluster
+        .brokers
+        .get(&id.0)?
+        .disks
+        .value()?
+        .iter();
     let fullest = own.max_by_key(|disk| disk.percent())?;
     let level = format!("{} %", fullest.percent());
     Some(
@@ -315,6 +324,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
     let (status, broker) = (&page.facts.status, page.image.broker(id));
     let load = page
         .facts
+        .seen
         .metadata
         .counts
         .brokers
@@ -327,7 +337,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
         .get(&id)
         .filter(|_| !page.is_past());
     let heartbeat = age.map(|ms| Timestamp(status.at.0.saturating_sub_unsigned(*ms)));
-    let event = page.facts.metadata.timeline.broker_state(id.0);
+    let event = page.facts.seen.metadata.timeline.broker_state(id.0);
     let event = event.filter(|_| !broker.is_some_and(Broker::is_active) || page.view() == "broker");
     let host = broker.and_then(|it| it.endpoints.first());
     // A fenced broker reports nothing about its directories.
@@ -347,8 +357,8 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
         html! {
             (state(severity, label))
             @if let Some((time, event)) = event {
-                @let words = page.facts.subject().words(id.0, event);
-                span.dim { ", " (words) " at " (clock(time, page.facts.now)) }
+                @let words = page.facts.seen.subject().words(id.0, event);
+                span.dim { ", " (words) " at " (clock(time, page.facts.seen.now)) }
             }
         },
         optional(host.map(|it| html! { span.whole.host { (text(&it.host)) } })),

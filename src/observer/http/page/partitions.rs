@@ -20,6 +20,7 @@ fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
     let state = Some(found.state).filter(|state| !state.is_whole())?;
     let min_isr = page
         .facts
+        .seen
         .metadata
         .counts
         .default_min_isr
@@ -35,7 +36,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
         .into_iter()
         .find(|it| page.query.get("state") == Some(it.key()));
     let condition = condition.ok_or_else(|| Error::invalid("Unknown state of partitions."))?;
-    let (counts, matches) = (&page.facts.metadata.counts, page.matcher());
+    let (counts, matches) = (&page.facts.seen.metadata.counts, page.matcher());
     let (mut topics, mut total) = (Vec::new(), 0);
     for (topic, own) in counts.troubled() {
         if own[condition as usize] > 0 && matches(topic.name()) {
@@ -65,7 +66,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     let matches = page.matcher();
     let (defaults, mut ranks) = (
-        &page.facts.metadata.counts.default_min_isr,
+        &page.facts.seen.metadata.counts.default_min_isr,
         ByShape::default(),
     );
     let mut lists = <[Listed; Condition::ALL.len() + 1]>::default();
@@ -145,11 +146,11 @@ fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Markup {
     let Some(worst) = worst(page, found) else {
         return state(page.fine(), "online");
     };
-    let (since, after) = onset(&page.facts.subject(), found, worst);
+    let (since, after) = onset(&page.facts.seen.subject(), found, worst);
     html! {
         (state(Severity::of(worst), worst.label()))
         span.dim {
-            (Since::clause(since, page.facts.now))
+            (Since::clause(since, page.facts.seen.now))
             @if let Some(event) = after { ", after " (event) }
         }
     }

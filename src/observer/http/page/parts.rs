@@ -105,7 +105,10 @@ impl Page<'_> {
 
     /// The events up to the shown offset, the newest first.
     pub(super) fn earlier_events(&self) -> impl DoubleEndedIterator<Item = &Event> {
-        let (end, events) = (self.facts.metadata.provenance.offset, self.events.iter());
+        let (end, events) = (
+            self.facts.seen.metadata.provenance.offset,
+            self.events.iter(),
+        );
         events.map(Arc::as_ref).filter(move |it| it.offset <= end)
     }
 

@@ -132,7 +132,7 @@ fn ticks(period: Period) -> Vec<(String, String)> {
 
 /// A sentence for each way in which the graph of `wanted` is partial.
 fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Markup {
-    let (now, metadata) = (page.facts.now, &page.facts.metadata);
+    let (now, metadata) = (page.facts.seen.now, &page.facts.seen.metadata);
     let is_behind = series.end <= metadata.provenance.offset
         && (page.is_past() || age_ms(whole.until, metadata.provenance.time) > 1_000);
     let is_old = wanted.until >= whole.until && age_ms(whole.until, now) > IDLE_MS;
@@ -212,13 +212,13 @@ fn track(page: &Page<'_>, period: Period, whole: Period) -> Markup {
             svg aria-hidden="true" {
                 @for ((class, label), time) in marks.into_values() {
                     rect.(class) x=(percent(period, time)) width="3" height="8" {
-                        title { (label) ", " (clock(time, page.facts.now)) }
+                        title { (label) ", " (clock(time, page.facts.seen.now)) }
                     }
                 }
                 @for (x, label) in ticks(period) { text x=(x) y="32" { (label) } }
             }
             input #slider type="range" min=(period.from.0) max=(period.until.0) step="any"
-                value=(shown.0) aria-label="Time" aria-valuetext=(clock(shown, page.facts.now))
+                value=(shown.0) aria-label="Time" aria-valuetext=(clock(shown, page.facts.seen.now))
                 data-now[period.until == whole.until];
         }
     }
@@ -232,7 +232,10 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
             line.moment x1=(percent(period, time)) x2=(percent(period, time)) y2="100%" {}
         }
     };
-    let (graph, now) = (graph::render(page, series, period, &lines), page.facts.now);
+    let (graph, now) = (
+        graph::render(page, series, period, &lines),
+        page.facts.seen.now,
+    );
     let incident = series.last_incident().map(with_margins);
     let incident = incident.map(|it| format!("{}-{}", it.from.0, it.until.0));
     let choices = [("", "auto")]

@@ -30,14 +30,14 @@ const ASSUMED: &str = "For topics without min.insync.replicas. The brokers' file
 
 /// The four counts, each a link to its partitions.
 pub(super) fn conditions(page: &Page<'_>) -> Markup {
-    let assumed = page.facts.metadata.counts.default_min_isr.assumed();
+    let assumed = page.facts.seen.metadata.counts.default_min_isr.assumed();
     // The brokers tell the value in effect for each topic.
-    let brokers = page.facts.cluster.source.broker_view();
+    let brokers = page.facts.seen.cluster.source.broker_view();
     let assumed = assumed.filter(|_| brokers.is_none_or(|view| view.topics_without_settings > 0));
     html! {
         nav.counts aria-label="Partitions that need attention" {
             @for condition in Condition::ALL {
-                @let count = page.facts.metadata.counts.of(condition);
+                @let count = page.facts.seen.metadata.counts.of(condition);
                 @let is_open = page.query.get("state") == Some(condition.key());
                 a href=(page.to("partitions").with("state", condition.key()).link())
                     aria-current=[is_open.then_some("page")] {
@@ -64,7 +64,7 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
 
 /// The worst condition of a topic, with its number of partitions.
 fn worst(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Condition, usize)> {
-    let counts = page.facts.metadata.counts.of_topic(topic)?;
+    let counts = page.facts.seen.metadata.counts.of_topic(topic)?;
     Condition::ALL
         .into_iter()
         .zip(*counts)
@@ -80,7 +80,7 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
         _ => (!search.is_empty()).then(|| usize::from(topic.name().starts_with(search))),
     };
     let weight = |condition: Condition| Condition::ALL.len() - condition as usize;
-    let occurs = |condition: &Condition| page.facts.metadata.counts.of(*condition) > 0;
+    let occurs = |condition: &Condition| page.facts.seen.metadata.counts.of(*condition) > 0;
     let weight_max = Condition::ALL.into_iter().find(occurs).map_or(0, weight);
     let (mut first, mut total) = (BinaryHeap::new(), 0);
     page.image
@@ -164,7 +164,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
         .get("name")
         .ok_or_else(|| Error::invalid("'name' is missing."))?;
     let (topic, matches) = (page.image.topic_by_name(name), page.matcher());
-    let note = page.facts.metadata.counts.min_isr(name).describe();
+    let note = page.facts.seen.metadata.counts.min_isr(name).describe();
     let filter = Filter {
         topic: Some(name.to_owned()),
         ..Filter::default()
@@ -195,7 +195,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
 
 /// The value and the source of a key that a broker's file can set under one of `names`.
 fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (Markup, Markup) {
-    let stated = page.facts.metadata.counts.default_min_isr.stated();
+    let stated = page.facts.seen.metadata.counts.default_min_isr.stated();
     let (value, source) = match stated.filter(|_| key == MIN_ISR) {
         Some(value) => (text(value), "this node's value"),
         None => (default, "Kafka's default"),

@@ -6,17 +6,18 @@ use kraftd_diagnosis::diagnose;
 use kraftd_diagnosis::remedies::explain::Explanation;
 use kraftd_diagnosis::remedies::{Bootstrap, Shared};
 use kraftd_diagnosis::stop::{Nodes, Question, Reply};
-use kraftd_diagnosis::{Check, Finding, Scope, Severity, Subject, Verdict};
+use kraftd_diagnosis::{BORDER, Check, Finding, Scope, Severity, Subject, Verdict};
 use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
 
 const PROBLEMS_MAX: usize = 5;
 const ADVICE_MAX: usize = 30;
+const LINE_CHARS: usize = 120;
 
 /// The overview has all findings. Other views have only the first line, so that they start high.
 pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
-    let (now, is_overview) = (page.facts.now, page.view().is_empty());
+    let (now, is_overview) = (page.facts.seen.now, page.view().is_empty());
     let first = verdict.problems().next();
     let cause = first.map_or_else(|| verdict.summary(), |it| &it.text);
     html! {
@@ -51,8 +52,19 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
             (advice(page, verdict))
             @if let Some(line) = verdict.mode_line() { p.unchecked.dim { (line) } }
             @if let Some(line) = verdict.accepted_line() { p.unchecked.dim { (line) } }
-            @for what in verdict.gaps() {
-                p.unchecked.dim { "Not checked: " (prose(what)) "." }
+            (coverage(verdict))
+        }
+    }
+}
+
+/// What the verdict is about. The reasons for its gaps are folded.
+fn coverage(verdict: &Verdict) -> Markup {
+    html! {
+        @if let Some(line) = verdict.checked_line() { p.unchecked.dim { (line) " " (BORDER) } }
+        @if let Some(line) = verdict.unchecked_line(LINE_CHARS) {
+            details #gaps.unchecked.dim {
+                summary { (line) "." }
+                @for what in verdict.gaps() { p { "Not checked: " (prose(what)) "." } }
             }
         }
     }
@@ -64,8 +76,8 @@ fn is_prominent(finding: &Finding) -> bool {
 
 /// The age of the time that ends the text.
 fn age(page: &Page<'_>, finding: &Finding) -> Markup {
-    let since = finding.since.filter(|_| finding.text.ends_with(" UTC."));
-    html! { @if let Some(it) = since { span.dim { (ago(it.time, page.facts.now)) } } }
+    let since = finding.closing_time(page.facts.seen.now);
+    html! { @if let Some(it) = since { span.dim { (ago(it, page.facts.seen.now)) } } }
 }
 
 /// The view that shows what a finding concerns, and its name.
@@ -167,7 +179,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
     }
     let subject = Subject {
         scope,
-        ..page.facts.subject()
+        ..page.facts.seen.subject()
     };
     let verdict = diagnose(&subject, &page.facts.acceptance);
     let shared = verdict.shared_remedies();
@@ -199,6 +211,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
             }
         }
         (advice(page, &verdict))
+        @if matches!(scope, Scope::Topic(_)) { (coverage(&verdict)) }
     }
 }
 
@@ -211,7 +224,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
         min_isr: None,
         lists_all: false,
     };
-    let answer = (!page.is_past()).then(|| page.facts.can_stop(question));
+    let answer = (!page.is_past()).then(|| page.facts.seen.can_stop(question));
     let Some(Ok(mut answer)) = answer else {
         return Markup::default();
     };

@@ -1,5 +1,6 @@
 //! Requests for a broker's copy of the metadata: topics, fenced brokers and ACLs.
 
+use std::collections::BTreeMap;
 use std::slice::from_ref;
 
 use bytes::BytesMut;
@@ -76,11 +77,8 @@ impl Connection {
             .map(|response| response.topics.into_iter().filter_map(ListedTopic::of)))
     }
 
-    /// Those of `names` on which the user lacks DESCRIBE_CONFIGS. The broker logs no denial.
-    pub async fn list_topics_without_settings(
-        &mut self,
-        names: &[String],
-    ) -> Result<Vec<String>, PeerError> {
+    /// The broker logs each name on which the user lacks DESCRIBE, and creates no topic.
+    async fn list_named(&mut self, names: &[String]) -> Result<m::MetadataResponse, PeerError> {
         let topics = names.iter().map(|name| {
             MetadataRequestTopic::default().with_name(Some(m::TopicName(name.clone().into())))
         });
@@ -88,13 +86,38 @@ impl Connection {
             .with_topics(Some(topics.collect()))
             .with_allow_auto_topic_creation(false)
             .with_include_topic_authorized_operations(true);
-        let response: m::MetadataResponse = self
-            .call_large(
-                apis::METADATA,
-                &request,
-                from_ref(&shapes::METADATA_RESPONSE),
-            )
-            .await?;
+        let shapes = from_ref(&shapes::METADATA_RESPONSE);
+        self.call_large(apis::METADATA, &request, shapes).await
+    }
+
+    /// Those of `names` on which the user lacks DESCRIBE, whether such a topic exists or not.
+    pub async fn list_denied(&mut self, names: &[String]) -> Result<Vec<String>, PeerError> {
+        let topics = self.list_named(names).await?.topics.into_iter();
+        let code = ErrorCode::TopicAuthorizationFailed.code();
+        let denied = topics.filter(|topic| topic.error_code == code);
+        Ok(denied
+            .filter_map(|topic| Some(topic.name?.to_string()))
+            .collect())
+    }
+
+    /// By partition.
+    pub(super) async fn list_leaders(
+        &mut self,
+        topic: &str,
+    ) -> Result<BTreeMap<i32, i32>, PeerError> {
+        let topics = self.list_named(&[topic.to_owned()]).await?.topics;
+        let all = topics.iter().flat_map(|topic| &topic.partitions);
+        Ok(all
+            .map(|listed| (listed.partition_index, listed.leader_id.0))
+            .collect())
+    }
+
+    /// Those of `names` on which the user lacks DESCRIBE_CONFIGS. The broker logs no denial of it.
+    pub(super) async fn list_topics_without_settings(
+        &mut self,
+        names: &[String],
+    ) -> Result<Vec<String>, PeerError> {
+        let response = self.list_named(names).await?;
         let closed = response.topics.iter().filter(|topic| {
             topic.topic_authorized_operations & MAY_DESCRIBE_CONFIGS == 0
                 && topic.error_code != ErrorCode::UnknownTopicOrPartition.code()

@@ -12,9 +12,9 @@ use kraftd_core::image::configs;
 use kraftd_core::records::PartitionRecord;
 use kraftd_core::types::directory::Directory;
 use kraftd_core::types::ids::{DIR_LOST, DIR_UNASSIGNED};
-use kraftd_core::types::layers::{Layer, Layers, Place};
+use kraftd_core::types::layers::{Layer, Layers, Place, Question};
 use kraftd_core::types::reason::{Reason, Right};
-use kraftd_core::types::{ErrorCode, NodeId, Uuid};
+use kraftd_core::types::{ErrorCode, Uuid};
 
 use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
@@ -27,6 +27,8 @@ use crate::wire::shapes;
 const DIRECTORIES_MAX: usize = 256;
 const VOLUME_BYTES_MAX: i64 = i64::MAX / 1_000;
 const NAME_BYTES_MAX: usize = 249;
+/// A service may hide the sizes of its volumes.
+const UNKNOWN_SIZE: i64 = -1;
 
 /// A topic and an index.
 pub type Position = (String, i32);
@@ -165,28 +167,31 @@ impl Connection {
             .collect())
     }
 
-    /// All settings of the broker `id`; `None` without DESCRIBE_CONFIGS on the cluster.
-    pub async fn list_own_settings(&mut self, id: NodeId) -> Result<Option<Layers>, PeerError> {
-        let found = self
-            .list_settings(configs::BROKER, &[id.to_string()], None)
-            .await?;
-        match found
-            .into_values()
-            .next()
-            .unwrap_or(Err(ErrorCode::InvalidRequest))
-        {
-            Ok(layers) => Ok(Some(layers)),
-            Err(ErrorCode::ClusterAuthorizationFailed) => Ok(None),
-            Err(code) => Err(Garbage(format!("DescribeConfigs failed with {code}")).into()),
-        }
+    /// The settings of the topics of `question`. The broker logs no denial for a topic that the
+    /// user may describe.
+    pub async fn list_topic_settings(
+        &mut self,
+        question: &Question,
+    ) -> Result<BTreeMap<String, Result<Layers, ErrorCode>>, PeerError> {
+        let closed = self.list_topics_without_settings(&question.topics).await?;
+        let open = question.topics.iter().filter(|name| !closed.contains(name));
+        let open = Vec::from_iter(open.cloned());
+        let mut found = self.list_settings(configs::TOPIC, &open, question).await?;
+        let denial = |name| (name, Err(ErrorCode::TopicAuthorizationFailed));
+        found.extend(closed.into_iter().map(denial));
+        Ok(found)
     }
 
-    /// The settings of resources, by name. Without `keys`, all settings.
-    pub async fn list_settings(
+    /// The settings of resources, by name.
+    pub(super) async fn list_settings(
         &mut self,
         kind: i8,
         names: &[String],
-        keys: Option<&[&'static str]>,
+        &Question {
+            keys,
+            with_synonyms,
+            ..
+        }: &Question,
     ) -> Result<BTreeMap<String, Result<Layers, ErrorCode>>, PeerError> {
         let keys = keys.map(|it| Vec::from_iter(it.iter().copied().map(StrBytes::from_static_str)));
         let resources = names.iter().map(|name| {
@@ -196,14 +201,15 @@ impl Connection {
                 .with_configuration_keys(keys.clone())
         });
         let request = m::DescribeConfigsRequest::default()
-            .with_include_synonyms(true)
+            .with_include_synonyms(with_synonyms)
             .with_resources(resources.collect());
         let shape = std::slice::from_ref(&shapes::DESCRIBE_CONFIGS_RESPONSE);
         let response: m::DescribeConfigsResponse = self
             .call_large(apis::DESCRIBE_CONFIGS, &request, shape)
             .await?;
         let all = response.results.iter().map(|resource| {
-            let configs = resource.configs.iter().map(|it| {
+            let shown = resource.configs.iter().filter(|entry| !entry.is_sensitive);
+            let configs = shown.map(|it| {
                 let own = (&it.name, &it.value, it.config_source);
                 let synonyms = it
                     .synonyms
@@ -268,13 +274,21 @@ fn directory(result: &m::describe_log_dirs_response::DescribeLogDirsResult) -> O
         copies.extend(copied.map(|bytes| (cut(&topic.name), bytes)));
     }
     let is_offline = result.error_code != 0;
+    let is_hidden = result.total_bytes == UNKNOWN_SIZE || result.usable_bytes == UNKNOWN_SIZE;
     let is_valid =
         result.total_bytes > 0 && (0..=result.total_bytes).contains(&result.usable_bytes);
-    (is_offline || is_valid).then(|| Directory {
+    let size = |bytes: i64| {
+        if is_hidden {
+            0
+        } else {
+            bytes.min(VOLUME_BYTES_MAX)
+        }
+    };
+    (is_offline || is_hidden || is_valid).then(|| Directory {
         is_offline,
         path: cut(&result.log_dir),
-        total: result.total_bytes.min(VOLUME_BYTES_MAX),
-        free: result.usable_bytes.min(VOLUME_BYTES_MAX),
+        total: size(result.total_bytes),
+        free: size(result.usable_bytes),
         topics,
         copies,
     })
@@ -285,7 +299,8 @@ fn layer((key, value, source): (&StrBytes, &Option<StrBytes>, i8)) -> Option<Lay
         key: key.to_string(),
         value: value.as_ref()?.trim().to_owned(),
         place: match source {
-            1 | 2 => Place::Own,
+            1 => Place::Topic,
+            2 => Place::Broker,
             3 => Place::Cluster,
             4 => Place::File,
             _ => Place::Default,

@@ -18,7 +18,7 @@ use kraftd_core::node::Event;
 use kraftd_core::types::log_end::{LogAnswer, LogQuery};
 use tokio::runtime::Handle;
 
-pub use self::pool::Pool;
+pub use self::pool::{Pool, Target};
 pub use self::probe::{closed_brokers, port_states};
 pub use self::queries::BROKER_TIMEOUT;
 use self::queries::Queries;

@@ -1,48 +1,87 @@
-//! Connections for measurements at brokers. A broker that fails is left alone for a while.
+//! The client for the diagnosis's queries of single brokers. A broker that fails is left alone for
+//! a while. The safeguards have their own connections, so that no page delays an election.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use kraftd_core::image::Broker;
+use kraftd_core::image::{Broker, configs};
+use kraftd_core::records::Endpoint;
 use kraftd_core::types::certificate::Handshake;
 use kraftd_core::types::directory::Directory;
-use kraftd_core::types::layers::Layers;
-use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
-use kraftd_core::types::reason::{CallStep, Reason, Right};
-use kraftd_core::types::{BrokerEpoch, ErrorCode, NodeId};
-use tokio::time::{Instant, timeout};
+use kraftd_core::types::layers::{Described, Description, Question};
+use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition};
+use kraftd_core::types::pause::Pause;
+use kraftd_core::types::reason::{Reason, Right};
+use kraftd_core::types::{BrokerEpoch, ErrorCode, HostPort, NodeId};
+use tokio::time::Instant;
 
 use super::log_ends::{self, Attempt, Identified, Recipient};
 use crate::server::limits::open_files::OpenFiles;
+use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::{PeerSettings, lock};
 use crate::wire::log_ends::Edge;
+use crate::wire::raft::client_responses::Garbage;
 
+/// For each response to a running node.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// A hung disk blocks one of the broker's few threads for each such request, so it is not repeated.
+/// A hung disk blocks one of the broker's few threads for each such request, so a running node does
+/// not repeat one.
 const DISKS_TIMEOUT: Duration = Duration::from_secs(1_800);
-/// The pause after a failure doubles up to the limit. A broker logs each refused login.
-const PAUSE: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-const REFUSED: Duration = Duration::from_secs(300);
+/// A new right or a new user takes effect within this time.
+const RETRY: Duration = Duration::from_secs(15);
 const IDLE_PER_BROKER: usize = 3;
 /// Enough for the sizes of 100,000 replicas.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
-#[derive(Default)]
-struct Line {
+/// A broker, and how to reach it.
+#[derive(Clone)]
+pub struct Target {
+    pub id: NodeId,
     /// The epoch, and whether the broker is fenced: a starting broker does not listen yet.
     state: (BrokerEpoch, bool),
+    address: Result<HostPort, Reason>,
+    needs_proof: bool,
+}
+
+impl Target {
+    /// At an address that a broker has just listed. The broker need not prove its id, which takes
+    /// a further right before Kafka 4.4.
+    pub fn listed(id: NodeId, address: HostPort) -> Self {
+        Self {
+            id,
+            state: Default::default(),
+            address: Ok(address),
+            needs_proof: false,
+        }
+    }
+
+    /// Otherwise the broker lacks the listener.
+    pub const fn has_address(&self) -> bool {
+        self.address.is_ok()
+    }
+
+    fn place(&self) -> String {
+        let address = self.address.as_ref().map(ToString::to_string);
+        address.unwrap_or_default()
+    }
+}
+
+#[derive(Default)]
+struct Line {
+    state: (BrokerEpoch, bool),
     idle: Vec<Identified>,
-    pause: Duration,
+    pause: Pause,
     /// The broker has denied its settings, and has logged that.
     hides_settings: bool,
+    /// With the end of its pause.
     failure: Option<(Instant, Reason)>,
 }
 
 pub struct Pool {
     settings: PeerSettings,
+    disks_timeout: Duration,
     cluster_id: String,
     /// Without a name, the first listener with the protocol of `settings`.
     listener: Option<String>,
@@ -51,9 +90,19 @@ pub struct Pool {
 }
 
 impl Pool {
+    /// For a series of queries.
     pub fn new(mut settings: PeerSettings, cluster_id: String, listener: Option<String>) -> Self {
-        settings.request_timeout = DISKS_TIMEOUT;
+        settings.request_timeout = TIMEOUT;
         Self {
+            disks_timeout: DISKS_TIMEOUT,
+            ..Self::once(settings, cluster_id, listener)
+        }
+    }
+
+    /// For queries that no caller repeats, so each has the timeout of `settings`.
+    pub fn once(settings: PeerSettings, cluster_id: String, listener: Option<String>) -> Self {
+        Self {
+            disks_timeout: settings.request_timeout,
             settings,
             cluster_id,
             listener,
@@ -63,175 +112,209 @@ impl Pool {
         }
     }
 
-    pub async fn directories(
-        &self,
-        broker: &Broker,
-        with_sizes: bool,
-    ) -> Result<Vec<Directory>, Reason> {
-        let mut open = self.take(broker).await?;
-        let result = open.connection.list_directories(with_sizes).await;
-        self.finish(broker, open, Some(result))?
+    pub(super) fn endpoint<'a>(&self, broker: &'a Broker) -> Option<&'a Endpoint> {
+        log_ends::endpoint(broker, &self.settings, self.listener.as_deref())
+    }
+
+    pub fn target(&self, broker: &Broker) -> Target {
+        let address = self.endpoint(broker).map(|endpoint| HostPort {
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        });
+        let listener = self.listener.as_deref();
+        let wanted = listener.unwrap_or_else(|| self.settings.protocol().name());
+        Target {
+            id: broker.id,
+            state: (broker.epoch, broker.fenced),
+            address: address.ok_or_else(|| Reason::NoListener(wanted.to_owned())),
+            needs_proof: true,
+        }
+    }
+
+    pub async fn directories(&self, to: &Target, sizes: bool) -> Result<Vec<Directory>, Reason> {
+        let mut open = self.take(to).await?;
+        open.connection = open.connection.with_timeout(self.disks_timeout);
+        let result = open.connection.list_directories(sizes).await;
+        open.connection = open.connection.with_timeout(self.settings.request_timeout);
+        self.finish(to, open, result)?
             .ok_or(Reason::Denied(Right::DescribeCluster))
     }
 
-    /// After a denial, the next calls only check that the broker still answers.
-    pub async fn settings(&self, broker: &Broker) -> Result<Layers, Reason> {
-        let denied = Reason::Denied(Right::DescribeConfigs);
-        let mut open = self.take(broker).await.map_err(|why| match why {
+    /// After a denial of the broker's own settings, that question only checks that it answers.
+    pub async fn describe(&self, to: &Target, question: &Question) -> Described {
+        let (_, is_fenced) = to.state;
+        let mut open = self.take(to).await.map_err(|why| match why {
             // A process that has not proven its id is no sign of life.
-            Reason::Denied(_) if broker.fenced => Reason::Other(why.to_string()),
+            Reason::Denied(_) if is_fenced => Reason::Other(why.to_string()),
             _ => why,
         })?;
-        if lock(&self.lines)[&broker.id].hides_settings {
-            let sign_of_life = log_ends::sample(&mut open.connection, &[], Edge::End);
-            let result = timeout(TIMEOUT, sign_of_life).await;
-            return self.finish(broker, open, result.ok()).and(Err(denied));
-        }
-        let result = timeout(TIMEOUT, open.connection.list_own_settings(broker.id)).await;
-        let layers = self.finish(broker, open, result.ok())?;
-        lock(&self.lines)
-            .entry(broker.id)
-            .or_default()
-            .hides_settings = layers.is_none();
-        layers.ok_or(denied)
+        let hides = self.line(to, |line| line.hides_settings);
+        let result = describe(&mut open.connection, to.id, question, hides).await;
+        let found = self.finish(to, open, result)?;
+        self.line(to, |line| line.hides_settings |= found.is_none());
+        found.ok_or(Reason::Denied(Right::DescribeConfigs))
     }
 
     /// Opens a new connection, and closes it.
-    pub async fn connect(&self, broker: &Broker) -> Result<Handshake, Reason> {
+    pub async fn connect(&self, to: &Target) -> Result<Handshake, Reason> {
         Box::pin(log_ends::try_connection(
             &self.settings,
-            &self.recipient(broker)?,
+            &self.recipient(to)?,
         ))
         .await
     }
 
     /// What the broker's coordinator answers for each group.
-    pub async fn groups(&self, broker: &Broker, names: &[&str]) -> Result<Vec<ErrorCode>, Reason> {
-        let mut open = self.take(broker).await?;
-        let result = timeout(TIMEOUT, open.connection.describe_groups(names)).await;
-        self.finish(broker, open, result.ok())?
+    pub async fn groups(&self, to: &Target, names: &[&str]) -> Result<Vec<ErrorCode>, Reason> {
+        let mut open = self.take(to).await?;
+        let result = open.connection.describe_groups(names).await;
+        self.finish(to, open, result)?
+    }
+
+    /// The leader of each partition of a topic, as the broker knows it now.
+    pub async fn leaders(&self, to: &Target, topic: &str) -> Result<BTreeMap<i32, i32>, Reason> {
+        let mut open = self.take(to).await?;
+        let result = open.connection.list_leaders(topic).await;
+        self.finish(to, open, result)
     }
 
     pub async fn offsets(
         &self,
-        broker: &Broker,
+        to: &Target,
         partitions: &[QueriedPartition],
         edge: Edge,
     ) -> Result<Vec<Result<LogEnd, NoLogEnd>>, Reason> {
-        let mut open = self.take(broker).await?;
-
-        let result = timeout(
-            TIMEOUT,
-            log_ends::sample(&mut open.connection, partitions, edge),
-        )
-        .await;
-        self.finish(broker, open, result.ok())
+        let mut open = self.take(to).await?;
+        let result = log_ends::sample(&mut open.connection, partitions, edge).await;
+        self.finish(to, open, result)
     }
 
     /// Shortens each pause, so that a new right or a new user soon takes effect.
     pub fn forget_refusals(&self) {
         for line in lock(&self.lines).values_mut() {
-            (line.pause, line.hides_settings) = (line.pause.min(PAUSE_MAX / 2), false);
+            line.hides_settings = false;
+            if let Some((end, _)) = &mut line.failure {
+                *end = (*end).min(Instant::now() + RETRY);
+            }
         }
     }
 
-    fn recipient(&self, broker: &Broker) -> Result<Recipient, Reason> {
-        let (settings, listener) = (&self.settings, self.listener.as_deref());
-        Recipient::of(broker, settings, &self.cluster_id, listener).ok_or_else(|| {
-            let protocol = settings.protocol().name();
-            Reason::NoListener(protocol.to_owned())
+    pub(super) const fn settings(&self) -> &PeerSettings {
+        &self.settings
+    }
+
+    pub(super) fn recipient(&self, to: &Target) -> Result<Recipient, Reason> {
+        Ok(Recipient {
+            cluster_id: self.cluster_id.clone(),
+            broker: to.id,
+            address: to.address.clone()?,
         })
     }
 
-    async fn take(&self, broker: &Broker) -> Result<Identified, Reason> {
-        {
-            let (mut lines, state) = (lock(&self.lines), (broker.epoch, broker.fenced));
-            let line = lines.entry(broker.id).or_default();
-            if line.state != state {
-                *line = Line {
-                    state,
-                    ..Line::default()
-                };
-            }
-            if let Some((_, why)) = line
-                .failure
-                .as_ref()
-                .filter(|(at, _)| at.elapsed() < line.pause)
-            {
-                return Err(why.clone());
-            }
-            if let Some(open) = line
-                .idle
-                .pop()
-                .filter(|open| open.connection.is_logged_in())
-            {
-                return Ok(open);
-            }
+    fn line<T>(&self, to: &Target, work: impl FnOnce(&mut Line) -> T) -> T {
+        let mut lines = lock(&self.lines);
+        let line = lines.entry(to.id).or_default();
+        if line.state != to.state {
+            *line = Line {
+                state: to.state,
+                ..Line::default()
+            };
         }
-        let to = self.recipient(broker)?;
-        let opened = timeout(
-            TIMEOUT,
-            Box::pin(log_ends::attempt(&self.settings, &to, RESPONSE_BYTES_MAX)),
-        )
-        .await;
-        opened
-            .unwrap_or_else(|_| Err(late()))
-            .map_err(|attempt| self.fail(broker, attempt))
+        work(line)
     }
 
-    fn fail(&self, broker: &Broker, attempt: Attempt) -> Reason {
-        let address = self.recipient(broker).map(|to| to.address.to_string());
+    /// The failure whose pause still lasts.
+    pub(super) fn failure(&self, to: &Target) -> Option<Reason> {
+        let (end, why) = self.line(to, |line| line.failure.clone())?;
+        (Instant::now() < end).then_some(why)
+    }
+
+    pub(super) fn idle(&self, to: &Target) -> Option<Identified> {
+        let open = self.line(to, |line| line.idle.pop());
+        open.filter(|open| open.connection.is_logged_in())
+    }
+
+    async fn take(&self, to: &Target) -> Result<Identified, Reason> {
+        if let Some(why) = self.failure(to) {
+            return Err(why);
+        }
+        if let Some(open) = self.idle(to) {
+            return Ok(open);
+        }
+        let (settings, recipient) = (&self.settings, self.recipient(to)?);
+        let opened = match to.needs_proof {
+            true => Box::pin(log_ends::attempt(settings, &recipient, RESPONSE_BYTES_MAX)).await,
+            false => Box::pin(Connection::open(settings, &recipient.address))
+                .await
+                .map(|open| Identified::assumed(open.allowing_slow_responses(), to.id))
+                .map_err(Attempt::from),
+        };
+        opened.map_err(|attempt| self.fail(to, attempt))
+    }
+
+    pub(super) fn fail(&self, to: &Target, attempt: Attempt) -> Reason {
         let is_refusal = attempt.failure.is_refusal();
-        let why = attempt.into_reason(address.unwrap_or_default());
-        if let Some(line) = lock(&self.lines).get_mut(&broker.id) {
-            line.pause = if is_refusal {
-                REFUSED
-            } else {
-                (2 * line.pause).clamp(PAUSE, PAUSE_MAX)
-            };
-            line.failure = Some((Instant::now(), why.clone()));
+        let why = attempt.into_reason(to.place());
+        let mut lines = lock(&self.lines);
+        if let Some(line) = lines.get_mut(&to.id).filter(|line| line.state == to.state) {
+            let pause = Duration::from_millis(line.pause.next_ms(is_refusal));
+            line.failure = Some((Instant::now() + pause, why.clone()));
             line.idle.clear();
         }
         why
     }
 
-    /// Keeps the connection if it has worked. `None` is a timeout.
-    fn finish<T>(
-        &self,
-        broker: &Broker,
-        open: Identified,
-        result: Option<Result<T, PeerError>>,
-    ) -> Result<T, Reason> {
-        let result = result.map_or_else(
-            || Err(late()),
-            |result| {
-                result.map_err(|error| Attempt {
-                    step: error.step,
-                    failure: error.into(),
-                })
-            },
-        );
-        let value = result.map_err(|attempt| self.fail(broker, attempt))?;
+    /// Keeps a connection that has worked.
+    pub(super) fn keep(&self, to: &Target, open: Identified) {
         let mut lines = lock(&self.lines);
         // A broker gets further connections only while each other broker can have one.
         let idle = lines.values().map(|line| line.idle.len());
         let has_slot = idle.sum::<usize>() < self.idle_max;
         let share = (self.idle_max / lines.len().max(1)).clamp(1, IDLE_PER_BROKER);
-        if let Some(line) = lines
-            .get_mut(&broker.id)
-            .filter(|line| line.state == (broker.epoch, broker.fenced))
-        {
+        if let Some(line) = lines.get_mut(&to.id).filter(|line| line.state == to.state) {
             (line.pause, line.failure) = Default::default();
             line.idle
                 .extend((has_slot && line.idle.len() < share).then_some(open));
         }
+    }
+
+    fn finish<T>(
+        &self,
+        to: &Target,
+        open: Identified,
+        result: Result<T, PeerError>,
+    ) -> Result<T, Reason> {
+        let value = result.map_err(|error| self.fail(to, error.into()))?;
+        self.keep(to, open);
         Ok(value)
     }
 }
 
-fn late() -> Attempt {
-    Attempt {
-        step: CallStep::Request,
-        failure: QueryFailure::Failed("no response in time".to_owned()),
+/// `None` without the right for the broker's own settings.
+async fn describe(
+    connection: &mut Connection,
+    id: NodeId,
+    question: &Question,
+    hides_settings: bool,
+) -> Result<Option<Description>, PeerError> {
+    let mut found = Description {
+        offset: connection.describe_features().await?.epoch,
+        ..Description::default()
+    };
+    if !question.topics.is_empty() {
+        found.topics = connection.list_topic_settings(question).await?;
+        return Ok(Some(found));
+    }
+    if hides_settings {
+        return Ok(None);
+    }
+    let name = id.to_string();
+    let mut all = connection
+        .list_settings(configs::BROKER, std::slice::from_ref(&name), question)
+        .await?;
+    match all.remove(&name).unwrap_or(Err(ErrorCode::InvalidRequest)) {
+        Ok(broker) => Ok(Some(Description { broker, ..found })),
+        Err(ErrorCode::ClusterAuthorizationFailed) => Ok(None),
+        Err(code) => Err(Garbage(format!("DescribeConfigs failed with {code}")).into()),
     }
 }

@@ -1,34 +1,31 @@
-//! Sends the queries of an [`OutsideWatch`], over one connection to each broker.
+//! Sends the queries of an [`OutsideWatch`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kraftd_core::controller::safeguards::{OutsideWatch, Reaction};
 use kraftd_core::image::{Broker, Image};
-use kraftd_core::records::Endpoint;
 use kraftd_core::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
+use kraftd_core::types::reason::{CallStep, Reason, Right};
 use kraftd_core::types::{self, BrokerEpoch, Diagnosis, NodeId};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use super::log_ends::{Identified, Recipient, metadata_offset, query_over};
-use crate::config::HostPort;
-use crate::server::peer::shared::PeerSettings;
+use super::log_ends::{Attempt, Recipient, metadata_offset, query_over};
+use super::pool::{Pool, Target};
 
-/// A broker without an answer for this time is silent.
+/// A broker without an answer for this time is silent. The timeout of the pool is longer, and would
+/// look like a failure.
 const SILENCE: Duration = Duration::from_secs(3);
-/// The pause after a refused login, which the broker logs.
-const REFUSED: Duration = Duration::from_secs(60);
 /// Enough for a fetch of each follower, and for a no-op record.
 const FIRST_PAUSE: Duration = Duration::from_millis(600);
 
-type Registration = (NodeId, BrokerEpoch);
-
 /// The result of one round at one broker.
 struct Visit {
-    broker: Registration,
-    connection: Option<Identified>,
+    broker: NodeId,
+    epoch: BrokerEpoch,
     reaction: Reaction,
     failure: Option<QueryFailure>,
     answers: Vec<LogAnswer>,
@@ -36,40 +33,28 @@ struct Visit {
 
 pub struct Rounds {
     watch: OutsideWatch,
-    settings: PeerSettings,
-    cluster_id: String,
-    /// Without a name, the first listener with the protocol of `settings`.
-    listener: Option<String>,
+    pool: Arc<Pool>,
     start: Instant,
     next: Option<Instant>,
     visits: JoinSet<Visit>,
     busy: BTreeSet<NodeId>,
-    connections: BTreeMap<Registration, Identified>,
-    refused: BTreeMap<NodeId, (Instant, String)>,
-    obstacle: Option<String>,
+    obstacle: Option<Reason>,
+}
+
+fn at_broker(id: NodeId, why: &impl std::fmt::Display) -> Reason {
+    Reason::Other(format!("cannot query broker {id}: {why}"))
 }
 
 impl Rounds {
     /// Samples about so many `partitions`.
-    pub fn new(
-        mut settings: PeerSettings,
-        cluster_id: String,
-        listener: Option<String>,
-        partitions: usize,
-    ) -> Self {
-        // An earlier timeout would look like a failure, not like silence.
-        settings.request_timeout = settings.request_timeout.max(2 * SILENCE);
+    pub fn new(pool: Arc<Pool>, partitions: usize) -> Self {
         Self {
             watch: OutsideWatch::new(partitions),
-            settings,
-            cluster_id,
-            listener,
+            pool,
             start: Instant::now(),
             next: None,
             visits: JoinSet::new(),
             busy: BTreeSet::new(),
-            connections: BTreeMap::new(),
-            refused: BTreeMap::new(),
             obstacle: None,
         }
     }
@@ -85,8 +70,13 @@ impl Rounds {
         is_awaited || self.watch.has_suspicion(image)
     }
 
+    /// See [`OutsideWatch::stalled`].
+    pub fn stalled(&self) -> BTreeSet<i32> {
+        self.watch.stalled(self.now())
+    }
+
     /// Why some broker could not be sampled since the last call.
-    pub const fn take_obstacle(&mut self) -> Option<String> {
+    pub const fn take_obstacle(&mut self) -> Option<Reason> {
         self.obstacle.take()
     }
 
@@ -107,88 +97,71 @@ impl Rounds {
         self.watch.diagnoses(image, self.now())
     }
 
-    fn endpoint<'a>(&self, broker: &'a Broker) -> Option<&'a Endpoint> {
-        let name = self.listener.as_ref();
-        broker.endpoints.iter().find(|it| {
-            it.security_protocol == self.settings.protocol().id()
-                && name.is_none_or(|name| it.name.eq_ignore_ascii_case(name))
-        })
-    }
-
     fn send(&mut self, image: &Image) {
-        self.refused.retain(|_, (at, _)| at.elapsed() < REFUSED);
-        if let Some((_, why)) = self.refused.values().next() {
-            self.obstacle = Some(why.clone());
-        }
         let mut targets = BTreeMap::new();
-        for it in image.brokers().values().filter(|it| it.is_active()) {
-            let Some(endpoint) = self.endpoint(it) else {
-                let (id, protocol) = (it.id, self.settings.protocol().name());
-                self.obstacle = Some(format!("broker {id} has no matching {protocol} listener"));
-                continue;
-            };
-            if !self.refused.contains_key(&it.id) && self.busy.insert(it.id) {
-                targets.insert((it.id, it.epoch), endpoint);
+        for broker in image.brokers().values().filter(|own| own.is_active()) {
+            let target = self.pool.target(broker);
+            // Each other failure can be a sign of sickness, so it gets no pause here.
+            let refusal = self.pool.failure(&target).filter(Reason::is_refusal);
+            match refusal.map_or_else(|| self.pool.recipient(&target), Err) {
+                Err(why) => self.obstacle = Some(at_broker(broker.id, &why)),
+                Ok(to) if self.busy.insert(broker.id) => {
+                    targets.insert(broker.id, (broker.epoch, target, to));
+                }
+                Ok(_) => {}
             }
         }
-        let listener = |it: &Broker| targets.get(&(it.id, it.epoch)).copied();
-        let mut queries = self.watch.round(image, self.now(), listener);
-        let mut connections = std::mem::take(&mut self.connections);
-        for (broker, endpoint) in targets {
+        let (now, pool) = (self.now(), &self.pool);
+        let mut queries = self.watch.round(image, now, |broker: &Broker| {
+            pool.endpoint(broker)
+                .filter(|_| targets.contains_key(&broker.id))
+        });
+        for (broker, (epoch, target, to)) in targets {
             let visit = Visit {
                 broker,
-                connection: connections.remove(&broker),
+                epoch,
                 reaction: Reaction::Failed,
                 failure: None,
                 answers: Vec::new(),
             };
-            let (host, port) = (endpoint.host.clone(), endpoint.port);
-            let own = queries.extract_if(.., |it| it.broker == broker.0).collect();
-            let to = Recipient {
-                cluster_id: self.cluster_id.clone(),
-                broker: broker.0,
-                address: HostPort { host, port },
-            };
-            let work = visit.run(self.settings.clone(), to, own);
+            let own = queries.extract_if(.., |query| query.broker == broker);
+            let work = visit.run(Arc::clone(pool), target, to, own.collect());
             self.visits.spawn(Box::pin(work));
         }
     }
 
     fn receive(&mut self, image: &Image, visit: Visit) {
-        let id = visit.broker.0;
+        let id = visit.broker;
         self.busy.remove(&id);
-        if image.broker(id).is_none_or(|it| it.epoch != visit.broker.1) {
+        if image.broker(id).is_none_or(|own| own.epoch != visit.epoch) {
             return;
         }
-        self.connections
-            .extend(visit.connection.map(|it| (visit.broker, it)));
         self.watch.reacted(id, visit.reaction);
         for answer in &visit.answers {
             self.watch.answered(image, answer, self.now());
-            if answer
-                .ends
-                .iter()
-                .flatten()
-                .any(|it| *it == Err(NoLogEnd::Denied))
-            {
-                self.obstacle = Some("the user lacks DESCRIBE on some topics".to_owned());
+            let mut ends = answer.ends.iter().flatten();
+            if ends.any(|end| *end == Err(NoLogEnd::Denied)) {
+                self.obstacle = Some(Reason::Denied(Right::DescribeTopics));
             }
         }
         if let Some(why) = visit.failure {
-            let text = format!("cannot query broker {id}: {why}");
-            if why.is_refusal() {
-                self.refused.insert(id, (Instant::now(), text.clone()));
-            }
-            self.obstacle = Some(text);
+            self.obstacle = Some(at_broker(id, &why));
         }
     }
 }
 
 impl Visit {
-    async fn run(mut self, settings: PeerSettings, to: Recipient, queries: Vec<LogQuery>) -> Self {
+    async fn run(
+        mut self,
+        pool: Arc<Pool>,
+        target: Target,
+        to: Recipient,
+        queries: Vec<LogQuery>,
+    ) -> Self {
         let late = || QueryFailure::Failed("no response in time".to_owned());
-        let (kept, address) = (&mut self.connection, (&*to.address.host, to.address.port));
-        match timeout(SILENCE, metadata_offset(kept, &settings, &to)).await {
+        let (mut kept, settings) = (pool.idle(&target), pool.settings());
+        let address = (&*to.address.host, to.address.port);
+        match timeout(SILENCE, metadata_offset(&mut kept, settings, &to)).await {
             Ok(Ok(offset)) if offset >= 0 => self.reaction = Reaction::Applied(offset),
             Ok(result) => self.failure = result.err(),
             Err(_) => match timeout(SILENCE, TcpStream::connect(address)).await {
@@ -197,11 +170,17 @@ impl Visit {
             },
         }
         for query in queries {
+            let (wanted, partitions) = (query.wanted, &query.partitions);
             let ends = match kept {
-                Some(_) => query_over(kept, &settings, &to, query.wanted, &query.partitions).await,
+                Some(_) => query_over(&mut kept, settings, &to, wanted, partitions).await,
                 None => Err(late()),
             };
             self.answers.push(LogAnswer { query, ends });
+        }
+        if let Some(open) = kept {
+            pool.keep(&target, open);
+        } else if let Some(refusal) = self.failure.clone().filter(QueryFailure::is_refusal) {
+            pool.fail(&target, Attempt::new(CallStep::Login, refusal));
         }
         self
     }

@@ -99,7 +99,7 @@ fn copy_access(source: &Path, from: &Metadata, to: &Path) -> Result<()> {
     fs::set_mode(to, from.mode() & 0o777).context("change the mode of", to)?;
     for name in LABELS {
         if let Some(value) = attribute(source, name) {
-            // Many file systems show a value that nobody may set.
+            // Many file systems show a value that no user may set.
             let _ = setxattr(to, name, &value, XattrFlags::empty());
         }
     }
@@ -126,13 +126,13 @@ mod tests {
 
     /// The owner may read and write, the user who runs the test may read, and the group may not.
     fn acl() -> Vec<u8> {
-        let (user, nobody) = (rustix::process::geteuid().as_raw(), u32::MAX);
+        let (user, no_id) = (rustix::process::geteuid().as_raw(), u32::MAX);
         let entries: [(u8, u8, u32); 5] = [
-            (0x01, 6, nobody),
+            (0x01, 6, no_id),
             (0x02, 4, user),
-            (0x04, 0, nobody),
-            (0x10, 4, nobody),
-            (0x20, 0, nobody),
+            (0x04, 0, no_id),
+            (0x10, 4, no_id),
+            (0x20, 0, no_id),
         ];
         let mut bytes = vec![2, 0, 0, 0];
         for (tag, rights, id) in entries {

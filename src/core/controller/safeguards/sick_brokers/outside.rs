@@ -66,6 +66,18 @@ impl OutsideWatch {
             || (!self.silent.is_empty() && self.newest >= 0)
     }
 
+    /// The followers that are in sync, and have stood still behind their leader for two samples.
+    /// A diagnosis takes a whole session.
+    #[must_use]
+    pub fn stalled(&self, now: Instant) -> BTreeSet<i32> {
+        let (times, tracks) = (self.watch.times, self.watch.sample.tracks.values());
+        let stalls = tracks.flat_map(|track| track.stalls());
+        let begun = stalls.filter(|(follower, stall)| {
+            follower.is_in_sync && !follower.is_unaware && stall.is_sampled(times, times.short, now)
+        });
+        begun.map(|(follower, _)| follower.id.0).collect()
+    }
+
     /// As [`Watch::round`]. Partitions that lack a running replica enter the sample first.
     pub fn round<'a>(
         &mut self,

@@ -5,6 +5,7 @@
 
 use bytes::BytesMut;
 use kraftd_core::image::Broker;
+use kraftd_core::records::Endpoint;
 use kraftd_core::records::rpc::{self, Message as _};
 use kraftd_core::types::cleanup::{BROKER_KEYS, Cleanup};
 use kraftd_core::types::log_end::{QueryFailure, Responder};
@@ -26,18 +27,27 @@ pub struct Recipient {
     pub address: HostPort,
 }
 
+/// The named listener, or else the first one. It must have the protocol of `settings`.
+pub(in crate::server::brokers) fn endpoint<'a>(
+    broker: &'a Broker,
+    settings: &PeerSettings,
+    listener: Option<&str>,
+) -> Option<&'a Endpoint> {
+    broker.endpoints.iter().find(|endpoint| {
+        endpoint.security_protocol == settings.protocol().id()
+            && listener.is_none_or(|name| endpoint.name.eq_ignore_ascii_case(name))
+    })
+}
+
 impl Recipient {
-    /// At the named listener, or else at the first one. It must have the protocol of `settings`.
+    /// At its [`endpoint`].
     pub(in crate::server) fn of(
         broker: &Broker,
         settings: &PeerSettings,
         cluster_id: &str,
         listener: Option<&str>,
     ) -> Option<Self> {
-        let endpoint = broker.endpoints.iter().find(|endpoint| {
-            endpoint.security_protocol == settings.protocol().id()
-                && listener.is_none_or(|name| endpoint.name.eq_ignore_ascii_case(name))
-        })?;
+        let endpoint = endpoint(broker, settings, listener)?;
         let (host, port) = (endpoint.host.clone(), endpoint.port);
         Some(Self {
             cluster_id: cluster_id.to_owned(),
@@ -56,6 +66,18 @@ pub struct Identified {
 }
 
 impl Identified {
+    /// Without a proof, for queries on which no election depends.
+    pub(in crate::server::brokers) const fn assumed(
+        connection: Connection,
+        broker: NodeId,
+    ) -> Self {
+        Self {
+            connection,
+            broker,
+            defaults: None,
+        }
+    }
+
     /// A broker of Kafka 4.4 checks its id in ApiVersions. An older one describes the configuration
     /// only for its own id, which needs a right. The inner error says why there is no proof.
     pub(super) async fn check(

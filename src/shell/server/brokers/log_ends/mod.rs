@@ -8,14 +8,13 @@ use std::time::Duration;
 
 use kraftd_core::raft::CallFault;
 use kraftd_core::types::certificate::Handshake;
-use kraftd_core::types::layers::Layers;
 use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use kraftd_core::types::quote;
-use kraftd_core::types::reason::CHANGE_PROTOCOL;
 use kraftd_core::types::reason::{CallStep, FailedCall, Reason, Right};
 use tokio::time::Instant;
 
 pub(super) use self::extents::{read, sample};
+pub(super) use self::identity::endpoint;
 pub use self::identity::{Identified, Recipient};
 use crate::config::HostPort;
 use crate::server::peer::Port;
@@ -28,6 +27,8 @@ use crate::wire::log_ends::Edge;
 const BATCH_MAX: usize = 2_000;
 /// For each step. A busy broker must not look like one that clients cannot use.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
+/// Ends the error for a listener with another protocol than that of the client.
+const UNLIKE_CLIENT: &str = ", unlike security.protocol in the client's file";
 /// A peer chooses parts of an error.
 const ERROR_CHARS_MAX: usize = 200;
 /// Enough for a batch of topics with the longest names.
@@ -46,28 +47,14 @@ pub async fn query(
     query_over(&mut None, settings, to, Wanted::Extents, partitions).await
 }
 
-/// Reads the settings of a broker over a new connection, as its clients would open one.
-///
-/// # Errors
-/// The step that has failed, or the missing right.
-pub async fn read_settings(settings: &PeerSettings, to: &Recipient) -> Result<Layers, Reason> {
-    let opened = attempt(settings, to, RESPONSE_BYTES_MAX).await;
-    let broker = opened.map_err(|attempt| attempt.into_reason(to.address.to_string()))?;
-    let found = broker
-        .connection
-        .allowing_slow_responses()
-        .list_own_settings(to.broker)
-        .await;
-    found
-        .map_err(|error| error.into_reason(&to.address))?
-        .ok_or(Reason::Denied(Right::DescribeConfigs))
-}
-
 /// Whether a client can connect and log in at the address of a broker.
 ///
 /// # Errors
 /// The step that has failed.
-pub async fn try_connection(settings: &PeerSettings, to: &Recipient) -> Result<Handshake, Reason> {
+pub(super) async fn try_connection(
+    settings: &PeerSettings,
+    to: &Recipient,
+) -> Result<Handshake, Reason> {
     let patient = PeerSettings {
         request_timeout: CONNECT_TIMEOUT,
         ..settings.clone()
@@ -89,9 +76,28 @@ pub async fn try_connection(settings: &PeerSettings, to: &Recipient) -> Result<H
 pub(super) struct Attempt {
     pub(super) step: CallStep,
     pub(super) failure: QueryFailure,
+    is_expired: bool,
+}
+
+impl From<PeerError> for Attempt {
+    fn from(error: PeerError) -> Self {
+        Self {
+            step: error.step,
+            is_expired: error.is_expired,
+            failure: error.into(),
+        }
+    }
 }
 
 impl Attempt {
+    pub(super) const fn new(step: CallStep, failure: QueryFailure) -> Self {
+        Self {
+            step,
+            failure,
+            is_expired: false,
+        }
+    }
+
     pub(super) fn into_reason(self, address: String) -> Reason {
         match self.failure {
             QueryFailure::Unidentified => Reason::Denied(Right::DescribeConfigs),
@@ -100,6 +106,7 @@ impl Attempt {
                     step: self.step,
                     error: error.chars().take(ERROR_CHARS_MAX).collect(),
                     address,
+                    is_expired: self.is_expired,
                 })
             }
         }
@@ -132,14 +139,14 @@ pub(super) async fn attempt(
                 },
             },
             Err(error) if error.is_rejection || Instant::now() >= deadline => {
-                (error.step, error.into())
+                return Err(error.into());
             }
             Err(error) => match tls_mismatch(settings, address).await {
                 Some(failure) => (CallStep::Tls, failure),
-                None => (error.step, error.into()),
+                None => return Err(error.into()),
             },
         };
-    Err(Attempt { step, failure })
+    Err(Attempt::new(step, failure))
 }
 
 async fn kept_or_new(
@@ -225,7 +232,7 @@ async fn tls_mismatch(settings: &PeerSettings, to: &HostPort) -> Option<QueryFai
     let tls = settings.security.outgoing.tls.as_ref();
     let port = Port::examine(to, tls, settings.request_timeout).await?;
     let verb = if port.has_tls { "needs" } else { "has no" };
-    let text = format!("the listener {verb} TLS{CHANGE_PROTOCOL}");
+    let text = format!("the listener {verb} TLS{UNLIKE_CLIENT}");
     (port.has_tls != tls.is_some()).then_some(QueryFailure::Rejected(text))
 }
 
@@ -238,7 +245,7 @@ async fn missing_login(settings: &PeerSettings, to: &HostPort) -> Option<QueryFa
     let offered = tokio::time::timeout(settings.request_timeout, connection.ok()?.mechanisms());
     let offered = offered.await.ok()?.ok().filter(|it| !it.is_empty())?;
     Some(QueryFailure::Rejected(format!(
-        "the listener needs a SASL login with {}{CHANGE_PROTOCOL}",
+        "the listener needs a SASL login with {}{UNLIKE_CLIENT}",
         quote(&offered.join(" or "))
     )))
 }

@@ -1,23 +1,24 @@
 //! Watches the brokers for `status` and `can-stop`, where the active controller does not.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_core::controller::safeguards::{Action, Policy};
 use kraftd_core::image::Image;
 use kraftd_core::types::reason::Reason;
 use kraftd_core::types::{BrokerEpoch, Diagnosis, Failure};
-use kraftd_diagnosis::ClusterFacts;
-use kraftd_diagnosis::Fact;
 use kraftd_diagnosis::facts::broker::{BrokerFacts, Brokers, WATCH_MS};
-use kraftd_diagnosis::facts::meter::Meter;
-use kraftd_diagnosis::facts::meter::job::Pace;
-use kraftd_shell::server::brokers::Rounds;
+use kraftd_diagnosis::facts::meter::job::{Pace, Plan};
+use kraftd_diagnosis::facts::meter::{Meter, Wait};
+use kraftd_diagnosis::{ClusterFacts, Fact, Suspects};
+use kraftd_shell::server::brokers::{Pool, Rounds};
 use tokio::time::Instant;
 
-use super::remote::RemoteArgs;
-use super::{network, report};
+use crate::cli::remote::Remote;
+use crate::cli::{network, report};
 use crate::observer::clients::replica_logs::Listener;
+use crate::observer::metadata::observation::Observation;
 use crate::runtime::{Client, Measurement};
 
 /// Blocked producers leave a gap in few partitions, so the sample is large.
@@ -36,7 +37,7 @@ pub(super) struct Watched {
     diagnoses: Vec<(BrokerEpoch, Diagnosis)>,
     measured: Brokers,
     entrances: Brokers,
-    sampling: Fact<()>,
+    sampling: Fact<Suspects>,
     /// The caller must look at the cluster again.
     pub(super) took_long: bool,
 }
@@ -59,25 +60,48 @@ impl Watched {
 }
 
 /// What a command wants to know.
-#[derive(Clone, Copy)]
-pub(super) struct Extent {
-    /// Needs the metadata log.
-    pub(super) sick_brokers: bool,
-    pub(super) log_ends: bool,
-    pub(super) disks: bool,
+#[derive(Default)]
+pub(in crate::cli) struct Extent<'a> {
+    /// Also look for stalled followers if the leader does: its verdict takes a whole session.
+    pub(in crate::cli) new_stalls: bool,
+    pub(in crate::cli) log_ends: bool,
+    pub(in crate::cli) disks: bool,
+    pub(in crate::cli) settings: bool,
     /// Whether clients can connect to each broker.
-    pub(super) entrances: bool,
+    pub(in crate::cli) entrances: bool,
+    /// The only topic that interests the user.
+    pub(in crate::cli) topic: Option<&'a str>,
+}
+
+impl Extent<'_> {
+    fn examines(&self, facts: &ClusterFacts, image: &Image) -> bool {
+        let is_on = Policy::resolve(image, &facts.quorum).sick_action() != Action::Off;
+        let is_own_task = self.new_stalls
+            || facts.quorum.leader.is_none()
+            || facts.quorum.needs_outside_watch(image);
+        is_on && is_own_task && image.brokers().len() > 1
+    }
+
+    fn plan(&self) -> Plan {
+        Plan {
+            pace: Pace::Quick,
+            reads_disks: self.disks,
+            reads_log_ends: self.log_ends,
+            reads_settings: self.settings,
+            topic: self.topic.map(str::to_owned),
+            ..Plan::default()
+        }
+    }
 }
 
 /// Does nothing without `--bootstrap-server`.
 pub(super) fn watch(
-    remote: &RemoteArgs,
-    facts: &ClusterFacts,
-    image: &Image,
-    extent: Extent,
+    remote: &Remote,
+    seen: &Observation,
+    extent: &Extent<'_>,
 ) -> Result<Watched, Failure> {
-    let examines = extent.sick_brokers && facts.quorum.needs_outside_watch(image);
-    let measures = extent.log_ends || extent.disks;
+    let (image, examines) = (seen.image(), extent.examines(&seen.cluster, seen.image()));
+    let measures = extent.log_ends || extent.disks || extent.settings;
     let Some(brokers) = remote.brokers()?.filter(|_| examines || measures) else {
         return Ok(Watched::default());
     };
@@ -89,29 +113,21 @@ pub(super) fn watch(
         });
     };
     network::with_client(remote.broker_client()?, None, async |client: &Client| {
-        let (settings, id, name) = (
-            &client.settings,
-            &brokers.cluster_id,
-            Some(listener.to_owned()),
-        );
-        let hidden: BTreeSet<_> = brokers.hidden_topics(settings, image).await;
-        let mut rounds = Rounds::new(settings.clone(), id.clone(), name.clone(), PARTITIONS);
+        let (settings, id) = (&client.settings, brokers.cluster_id.clone());
+        let pool = Arc::new(Pool::new(settings.clone(), id, Some(listener.to_owned())));
+        let hidden = brokers.hidden_topics(settings, image).await;
+        let mut rounds = Rounds::new(Arc::clone(&pool), PARTITIONS);
         rounds.leave_out(&hidden);
-        let meter = Meter::new(Pace::Quick, hidden)
-            .reading_disks(extent.disks)
-            .reading_log_ends(extent.log_ends);
-        let measurement = Measurement::new(meter, settings.clone(), id.clone(), name);
-        let wait = Wait {
+        let measurement = Measurement::new(Meter::new(extent.plan(), hidden), Arc::clone(&pool));
+        let clock = Clock {
             start: Instant::now(),
             is_announced: Cell::new(false),
         };
+        let has_tls = settings.protocol().has_tls();
         let (examined, measured, entrances) = tokio::join!(
-            only_if(examines, wait.until_clear(rounds, image)),
-            only_if(measures, wait.measure(measurement, facts, image)),
-            only_if(
-                extent.entrances,
-                brokers.entrances(settings, image, listener)
-            ),
+            only_if(examines, clock.until_clear(rounds, image)),
+            only_if(measures, clock.measure(measurement, seen)),
+            only_if(extent.entrances, brokers.entrances(&pool, image, has_tls)),
         );
         let (diagnoses, sampling) = examined;
         Watched {
@@ -119,7 +135,7 @@ pub(super) fn watch(
             diagnoses,
             measured,
             sampling,
-            took_long: wait.start.elapsed() > QUICK,
+            took_long: clock.start.elapsed() > QUICK,
         }
     })
 }
@@ -128,12 +144,12 @@ async fn only_if<T: Default>(is_wanted: bool, work: impl Future<Output = T>) -> 
     if is_wanted { work.await } else { T::default() }
 }
 
-struct Wait {
+struct Clock {
     start: Instant,
     is_announced: Cell<bool>,
 }
 
-impl Wait {
+impl Clock {
     fn announce(&self, after: Duration, state: &str) {
         if self.start.elapsed() > after && !self.is_announced.replace(true) {
             let limit = LIMIT.as_secs();
@@ -143,28 +159,20 @@ impl Wait {
         }
     }
 
-    async fn measure(
-        &self,
-        mut running: Measurement,
-        facts: &ClusterFacts,
-        image: &Image,
-    ) -> Brokers {
+    async fn measure(&self, mut running: Measurement, seen: &Observation) -> Brokers {
+        let (image, facts) = (seen.image(), &seen.cluster);
         let is_measured = facts.all_active(image, BrokerFacts::is_replication_measured);
-        let level = facts.quorum.disk_warn_percent(image);
+        let (offset, level) = (facts.source.offset, facts.quorum.disk_warn_percent(image));
         loop {
-            running.start_jobs(image, level);
-            running.collect().await;
-            let limit = if (running.meter.has_suspicion(running.now()) && !is_measured)
-                || running.meter.doubts_coordinator()
-            {
-                LIMIT
-            } else if running.meter.needs_time() {
-                SECOND_LOOK
-            } else {
-                FIRST_LOOK
+            running.tick(running.present(image, offset, level)).await;
+            let present = running.present(image, offset, level);
+            let limit = match running.meter.wait(present, is_measured) {
+                Wait::Long => LIMIT,
+                Wait::Briefly => SECOND_LOOK,
+                Wait::No => FIRST_LOOK,
             };
             if self.start.elapsed() > limit {
-                return running.meter.facts(image, running.now());
+                return running.meter.facts(present);
             }
             self.announce(SECOND_LOOK, "slow or stuck");
         }
@@ -174,7 +182,7 @@ impl Wait {
         &self,
         mut rounds: Rounds,
         image: &Image,
-    ) -> (Vec<(BrokerEpoch, Diagnosis)>, Fact<()>) {
+    ) -> (Vec<(BrokerEpoch, Diagnosis)>, Fact<Suspects>) {
         let found = loop {
             let found = rounds.next(image).await;
             let is_clear =
@@ -184,7 +192,11 @@ impl Wait {
             }
             self.announce(QUICK, "sick");
         };
-        let sampling = Fact::new((), rounds.take_obstacle().map(Reason::Other));
+        let suspects = Suspects {
+            brokers: rounds.stalled(),
+            has_ended: true,
+        };
+        let sampling = Fact::new(suspects, rounds.take_obstacle());
         let with_epoch = |known: Diagnosis| Some((image.broker(known.broker)?.epoch, known));
         (found.into_iter().filter_map(with_epoch).collect(), sampling)
     }

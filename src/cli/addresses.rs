@@ -1,0 +1,65 @@
+//! The options that name a cluster or its files. `Remote` does the IO that they describe.
+
+use std::path::{Path, PathBuf};
+
+use clap::{ArgGroup, Args};
+
+use super::path;
+
+/// How to reach a cluster.
+#[derive(Clone, Debug, Default, Args)]
+#[command(group(ArgGroup::new("address").multiple(true)))]
+pub(super) struct RemoteArgs {
+    /// Controllers of a running cluster, separated by commas.
+    #[arg(long, value_name = "HOST:PORT", group = "address")]
+    pub(super) bootstrap_controller: Option<String>,
+    /// Brokers of a running cluster, separated by commas. The command asks them where the
+    /// controllers are. Without access to the controllers, most commands use what the brokers know.
+    #[arg(long, value_name = "HOST:PORT", group = "address")]
+    pub(super) bootstrap_server: Option<String>,
+    /// A client's properties file with security.protocol, ssl.*, sasl.* and timeouts.
+    #[arg(long, value_name = "FILE", requires = "address")]
+    #[arg(value_parser = path::parser())]
+    pub(super) command_config: Option<PathBuf>,
+    /// A second client's file, for the connections to brokers. Use this option if brokers need
+    /// another protocol or login than controllers. It is not a broker's server.properties.
+    #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
+    #[arg(value_parser = path::parser())]
+    pub(super) broker_config: Option<PathBuf>,
+    /// Connect as this saved profile says, instead of the current one; see `kraftd profile`.
+    #[arg(long, value_name = "NAME", requires = "address")]
+    profile: Option<String>,
+}
+
+impl RemoteArgs {
+    pub(super) const fn is_given(&self) -> bool {
+        self.bootstrap_controller.is_some() || self.bootstrap_server.is_some()
+    }
+}
+
+/// How to fetch the log of a cluster.
+#[derive(Clone, Debug, Default, Args)]
+pub(super) struct FetchArgs {
+    #[command(flatten)]
+    pub(super) remote: RemoteArgs,
+    /// The id of the running cluster, for users who may not request it (ALTER on the cluster).
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    pub(super) cluster_id: Option<String>,
+}
+
+/// Files or a running cluster.
+#[derive(Clone, Debug, Args)]
+pub(super) struct SourceArgs {
+    /// A log directory of a controller, a broker or an observer, or a backup.
+    #[arg(value_name = "SOURCE", required_unless_present = "address")]
+    #[arg(conflicts_with = "address", value_parser = path::parser())]
+    source: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) fetch: FetchArgs,
+}
+
+impl SourceArgs {
+    pub(super) fn path(&self) -> Option<&Path> {
+        self.source.as_deref()
+    }
+}

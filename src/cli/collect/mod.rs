@@ -1,0 +1,283 @@
+//! The one way in which a command looks at a cluster. It reads the metadata log if it can, and else
+//! what the brokers tell.
+
+mod proof;
+mod session;
+mod watch;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use kraftd_core::image::Image;
+use kraftd_core::types::{Failure, FailureKind};
+use kraftd_diagnosis::checks::quorum::{self, lacks_leader};
+use kraftd_diagnosis::checks::source::of_obstacle;
+use kraftd_diagnosis::facts::source::{Source, SourceKind};
+use kraftd_diagnosis::{Check, ClusterFacts, Finding};
+use kraftd_shell::net::wall_clock;
+use kraftd_shell::storage::strays;
+
+use self::proof::Reports;
+pub(super) use self::proof::{now, sleep};
+pub(super) use self::session::BrokerSession;
+pub(super) use self::watch::Extent;
+use super::addresses::SourceArgs;
+use super::past::Past;
+use super::progress;
+use super::remote::{self, Remote};
+use crate::observer::metadata::observation::{Metadata, Observation};
+
+/// What a command needs besides the present metadata and the answers of the controllers.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Wanted {
+    pub(super) history: bool,
+    /// The proof that each node has run since the question.
+    pub(super) proof: bool,
+    /// The value of `--min-isr`.
+    pub(super) min_isr: Option<u16>,
+}
+
+/// Why the log could not be read.
+#[derive(Clone, Default)]
+struct Detour {
+    /// `None` if no leader responds.
+    obstacle: Option<Failure>,
+    /// The leader reports to this process itself.
+    has_leader: bool,
+}
+
+pub(super) struct Collector<'a> {
+    pub(super) remote: Remote,
+    path: Option<&'a Path>,
+    wanted: Wanted,
+    session: Option<BrokerSession>,
+    /// Set while the brokers know more than the controllers. They then serve the next look, too.
+    detour: Option<Detour>,
+}
+
+pub(super) fn findings_of_quorum(facts: &ClusterFacts) -> Vec<Finding> {
+    quorum::findings(facts, wall_clock())
+}
+
+/// The finding that the user may not read the leader's report.
+pub(super) fn denial(facts: &ClusterFacts) -> Option<Finding> {
+    let mut findings = findings_of_quorum(facts).into_iter();
+    findings.find(|found| found.check == Check::Denied)
+}
+
+impl<'a> Collector<'a> {
+    pub(super) fn new(source: &'a SourceArgs, wanted: Wanted) -> Self {
+        Self {
+            remote: Remote::new(&source.fetch),
+            path: source.path(),
+            wanted,
+            session: None,
+            detour: None,
+        }
+    }
+
+    /// Fails only if the command itself is at fault. An observation can lack the metadata.
+    pub(super) fn observe(&mut self) -> Result<Observation, Failure> {
+        let mut reports = Reports::new(self.wanted.proof);
+        let mut seen = match self.detour.take() {
+            Some(detour) if detour.has_leader => {
+                let facts = reports.before(|| self.remote.controller_facts())?;
+                self.at_brokers(facts, detour.obstacle, reports)?
+            }
+            Some(detour) => {
+                self.at_brokers(self.remote.facts_of(Vec::new()), detour.obstacle, reports)?
+            }
+            None => self.at_log(reports)?,
+        };
+        if let Some(failure) = self.remote.broker_failure() {
+            seen.cluster.source.broker_failure = Some(failure.clone());
+        }
+        if let Some(id) = seen.cluster.controllers().cluster_id {
+            seen.cluster_id = Some(id.to_owned());
+        }
+        Ok(seen)
+    }
+
+    /// For a command that has no answer without the metadata.
+    pub(super) fn observe_metadata(&mut self) -> Result<Observation, Failure> {
+        let seen = self.observe()?;
+        let source = &seen.cluster.source;
+        if source.has_metadata() {
+            return Ok(seen);
+        }
+        if let Some(failure) = &source.broker_failure {
+            super::report::note(&failure.text);
+        }
+        Err(source.obstacle.clone().unwrap_or_else(|| {
+            let texts = findings_of_quorum(&seen.cluster).into_iter();
+            let texts = String::from_iter(texts.map(|found| found.text + " "));
+            FailureKind::Unreachable
+                .with(texts + "Only a leader serves the metadata: see `kraftd quorum`")
+        }))
+    }
+
+    /// Adds what only a watch of the brokers shows. After a long watch, looks at the cluster again.
+    pub(super) fn watch(
+        &mut self,
+        mut seen: Observation,
+        extent: &Extent<'_>,
+    ) -> Result<Observation, Failure> {
+        if !matches!(
+            seen.cluster.source.kind,
+            SourceKind::Log | SourceKind::Brokers(_)
+        ) {
+            return Ok(seen);
+        }
+        let watched = watch::watch(&self.remote, &seen, extent)?;
+        if watched.took_long {
+            drop(seen);
+            seen = self.observe()?;
+        }
+        watched.add_to(&mut seen.cluster, &seen.metadata.image);
+        seen.now = wall_clock();
+        Ok(seen)
+    }
+
+    fn observation(&self, metadata: Metadata, cluster: ClusterFacts) -> Observation {
+        Observation {
+            metadata,
+            cluster,
+            cluster_id: None,
+            stated_min_isr: self.wanted.min_isr.map(usize::from),
+            status: None,
+            now: wall_clock(),
+        }
+    }
+
+    fn at_log(&mut self, mut reports: Reports) -> Result<Observation, Failure> {
+        let facts = match reports.before(|| self.remote.controller_facts()) {
+            Ok(facts) if lacks_leader(&facts) => return self.at_brokers(facts, None, reports),
+            Ok(facts) => facts,
+            Err(failure) => {
+                return self.at_brokers(self.remote.facts_of(Vec::new()), Some(failure), reports);
+            }
+        };
+        // The login at the brokers may have the right to the report.
+        if let Some(found) = denial(&facts).filter(|_| self.wanted.proof)
+            && self
+                .session()?
+                .is_some_and(|session| session.report().is_some())
+        {
+            return self.at_brokers(facts, Some(FailureKind::Denied.with(found.text)), reports);
+        }
+        progress::restart();
+        let history = self.wanted.history;
+        let origin = self.remote.open_source(self.path, history);
+        match origin.and_then(|origin| remote::load(&origin, history)) {
+            Ok(past) => {
+                let facts = reports.after(facts, || self.remote.controller_facts())?;
+                self.of_log(facts, past)
+            }
+            // The wait for the log has outdated the answers of the controllers.
+            Err(why) if why.kind == FailureKind::Unreachable && facts.quorum.leader.is_some() => {
+                self.at_brokers(self.remote.controller_facts()?, Some(why), reports)
+            }
+            Err(why) => self.at_brokers(facts, Some(why), reports),
+        }
+    }
+
+    fn of_log(&self, mut facts: ClusterFacts, past: Past) -> Result<Observation, Failure> {
+        facts.source.lacks_records = past.lacks_records;
+        facts.source.unknown_level = past.unknown_level;
+        facts.source.offset = Some(past.provenance.offset);
+        if let Some(path) = self.path {
+            facts.source.kind = SourceKind::Files {
+                end: past.provenance.applied(),
+                strays: strays::list(path)?,
+            };
+        }
+        let metadata = Metadata {
+            provenance: past.provenance,
+            timeline: Arc::new(past.timeline),
+            ..Metadata::of(past.image)
+        };
+        Ok(Observation {
+            cluster_id: past.cluster,
+            ..self.observation(metadata, facts)
+        })
+    }
+
+    fn session(&mut self) -> Result<Option<&mut BrokerSession>, Failure> {
+        if self.session.is_none() {
+            self.session = BrokerSession::open(&self.remote)?;
+        }
+        Ok(self.session.as_mut())
+    }
+
+    /// Takes what the brokers tell. `direct` has the answers of the controllers.
+    fn at_brokers(
+        &mut self,
+        mut direct: ClusterFacts,
+        mut obstacle: Option<Failure>,
+        reports: Reports,
+    ) -> Result<Observation, Failure> {
+        if let Some(failure) = obstacle.take_if(|failure| of_obstacle(failure).is_none()) {
+            return Err(failure);
+        }
+        let has_leader = direct.quorum.leader.is_some();
+        let read = self.read_brokers(&direct, reports);
+        let (Ok(Some(mut facts)), Some(session)) = (read.clone(), &self.session) else {
+            direct.source = Source {
+                kind: SourceKind::Nothing,
+                obstacle,
+                broker_failure: read.err(),
+                ..Source::default()
+            };
+            return Ok(self.observation(Metadata::of(Image::empty()), direct));
+        };
+        let view = &session.view;
+        if !has_leader && facts.quorum.leader.is_some() {
+            let last = findings_of_quorum(&direct).pop();
+            obstacle = obstacle.or_else(|| Some(FailureKind::Unreachable.with(last?.text)));
+        }
+        self.detour = view.limits.is_current.then(|| Detour {
+            obstacle: obstacle.clone(),
+            has_leader,
+        });
+        facts.source = Source {
+            obstacle,
+            ..Source::of_brokers(view.limits.clone())
+        };
+        Ok(Observation {
+            cluster_id: Some(view.cluster_id.clone()),
+            ..self.observation(Metadata::of(view.image.clone()), facts)
+        })
+    }
+
+    /// Renews the view of the session, and returns the facts of the quorum: with the leader's
+    /// report from a broker, unless `direct` has one. `None` without brokers.
+    fn read_brokers(
+        &mut self,
+        direct: &ClusterFacts,
+        mut reports: Reports,
+    ) -> Result<Option<ClusterFacts>, Failure> {
+        self.session()?;
+        let (remote, Some(session)) = (&self.remote, &mut self.session) else {
+            return Ok(None);
+        };
+        if direct.quorum.leader.is_some() {
+            session.renew()?;
+            return reports
+                .after(direct.clone(), || remote.controller_facts())
+                .map(Some);
+        }
+        let mut reports = Reports::new(self.wanted.proof);
+        let forwarded =
+            |session: &mut BrokerSession| Ok(remote.facts_of(Vec::from_iter(session.report())));
+        if self.wanted.proof {
+            reports.before(|| forwarded(session))?;
+        }
+        session.renew()?;
+        let Some(report) = session.view.limits.leader() else {
+            return Ok(Some(direct.clone()));
+        };
+        reports
+            .after(remote.facts_of(vec![report]), || forwarded(session))
+            .map(Some)
+    }
+}

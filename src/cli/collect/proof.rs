@@ -1,0 +1,73 @@
+//! The proof that nodes run: the leader's reports since the question.
+
+use std::time::{Duration, Instant};
+
+use kraftd_core::types::Failure;
+use kraftd_diagnosis::ClusterFacts;
+use kraftd_diagnosis::stop::Proof;
+
+/// The pause between two reports for a proof, and its limit while leaders change.
+const POLL: Duration = Duration::from_millis(80);
+const PROOF_MS_MAX: u64 = 10_000;
+
+pub(super) struct Reports {
+    start: Instant,
+    /// `None` if the command needs no proof.
+    proof: Option<Proof>,
+}
+
+impl Reports {
+    pub(super) fn new(needs_proof: bool) -> Self {
+        Self {
+            start: now(),
+            proof: needs_proof.then(Proof::default),
+        }
+    }
+
+    /// Also returns whether the proof has ended.
+    fn next(
+        &mut self,
+        query: impl FnOnce() -> Result<ClusterFacts, Failure>,
+    ) -> Result<(ClusterFacts, bool), Failure> {
+        let elapsed_ms = || u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let (requested_ms, mut facts) = (elapsed_ms(), query()?);
+        let times = requested_ms..=elapsed_ms();
+        let is_proven = (self.proof.as_mut()).is_none_or(|own| own.judge(&mut facts.quorum, times));
+        Ok((facts, is_proven || requested_ms > PROOF_MS_MAX))
+    }
+
+    /// The last report before the metadata is read.
+    pub(super) fn before(
+        &mut self,
+        mut query: impl FnMut() -> Result<ClusterFacts, Failure>,
+    ) -> Result<ClusterFacts, Failure> {
+        loop {
+            if let (facts, true) = self.next(&mut query)? {
+                return Ok(facts);
+            }
+            sleep(POLL);
+        }
+    }
+
+    /// A node may have died while the metadata was read, so a proof needs a further report.
+    pub(super) fn after(
+        &mut self,
+        before: ClusterFacts,
+        query: impl FnOnce() -> Result<ClusterFacts, Failure>,
+    ) -> Result<ClusterFacts, Failure> {
+        match self.proof {
+            Some(_) => self.next(query).map(|(facts, _)| facts),
+            None => Ok(before),
+        }
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
+pub(in crate::cli) fn now() -> Instant {
+    Instant::now()
+}
+
+#[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
+pub(in crate::cli) fn sleep(time: Duration) {
+    std::thread::sleep(time);
+}

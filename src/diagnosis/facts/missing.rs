@@ -1,0 +1,111 @@
+//! Where the facts of one kind are missing, and why.
+
+use std::collections::BTreeMap;
+
+use kraftd_core::controller::safeguards::Action;
+use kraftd_core::types::reason::{Reason, Right};
+
+use super::broker::BrokerFacts;
+use super::subject::Subject;
+use super::survey::Scope;
+use super::voter::VoterFacts;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Place {
+    Cluster,
+    Brokers(Vec<i32>),
+    Controllers(Vec<i32>),
+}
+
+pub(super) type Missing = Vec<(Reason, Place)>;
+
+pub(super) fn everywhere(reason: Option<Reason>) -> Missing {
+    Vec::from_iter(reason.map(|reason| (reason, Place::Cluster)))
+}
+
+pub(super) fn because(is_missing: bool, clause: &str) -> Missing {
+    everywhere(is_missing.then(|| Reason::Other(clause.to_owned())))
+}
+
+/// Failures at different addresses count as one if their errors are equal.
+fn grouped(nodes: impl Iterator<Item = (i32, Reason)>, place: fn(Vec<i32>) -> Place) -> Missing {
+    let mut groups = BTreeMap::<String, (Reason, Vec<i32>)>::new();
+    for (id, reason) in nodes {
+        let (_, ids) = groups
+            .entry(reason.to_string())
+            .or_insert((reason, Vec::new()));
+        ids.push(id);
+    }
+    Vec::from_iter(groups.into_values().map(|(reason, ids)| match reason {
+        Reason::NotAsked | Reason::TurnedOff => (reason, Place::Cluster),
+        _ => (reason, place(ids)),
+    }))
+}
+
+pub(super) fn log(subject: &Subject<'_>) -> Missing {
+    let source = &subject.facts.source;
+    let obstacle = source.obstacle.as_ref();
+    let why = obstacle.map(|why| format!(". {}", why.text.trim_end_matches('.')));
+    let clause = format!(
+        "this view has only what the brokers tell{}",
+        why.unwrap_or_default()
+    );
+    because(source.broker_view().is_some(), &clause)
+}
+
+impl Subject<'_> {
+    /// An only broker has no follower.
+    pub(super) fn has_followers(&self) -> bool {
+        self.image().partition_count() > 0 && self.image().brokers().len() > 1
+    }
+
+    /// A node does not ask the brokers if a key forbids that.
+    pub(super) fn explained(&self, reason: &Reason) -> Reason {
+        let policy = self.policy();
+        let is_off = self.facts.node.as_ref().is_some_and(|node| {
+            policy.sick_action() == Action::Off
+                || (!policy.sends_queries() && !node.status.only_observes)
+        });
+        match reason {
+            Reason::NotAsked if is_off => Reason::TurnedOff,
+            _ => reason.clone(),
+        }
+    }
+
+    pub(super) fn at_brokers(&self, gap: fn(&BrokerFacts) -> Option<&Reason>) -> Missing {
+        let active = self.image().brokers().values().filter(|broker| {
+            broker.is_active() && !matches!(self.scope, Scope::Broker(id) if id != broker.id.0)
+        });
+        let missing = active.filter_map(|broker| {
+            let reason = self
+                .facts
+                .brokers
+                .get(&broker.id.0)
+                .map_or(Some(&Reason::NotAsked), gap)?;
+            Some((broker.id.0, self.explained(reason)))
+        });
+        grouped(missing, Place::Brokers)
+    }
+
+    pub(super) fn at_voters(&self, gap: fn(&VoterFacts) -> Option<Reason>) -> Missing {
+        let quorum = self.facts.controllers();
+        if self.facts.source.broker_view().is_some() && quorum.leader_address().is_none() {
+            return log(self);
+        }
+        let missing = self.quorum().voter_ids().filter_map(|id| {
+            let member = quorum.members.iter().find(|member| member.id == id);
+            let reason = match member.and_then(|member| member.view) {
+                Some(view) if view.implementation().is_none() => {
+                    Reason::Denied(Right::DescribeCluster)
+                }
+                Some(view) => gap(view)?,
+                None => {
+                    let error = member.and_then(|member| member.answer?.view.as_ref().err());
+                    error.cloned().unwrap_or(Reason::Unanswered)
+                }
+            };
+            Some((id.0, reason))
+        });
+        grouped(missing, Place::Controllers)
+    }
+}

@@ -1,0 +1,47 @@
+//! Whether the login may describe every possible topic. That evidence replaces the list of a broker
+//! that cannot give one.
+
+use std::collections::BTreeSet;
+
+use kraftd_core::image::Image;
+use kraftd_shell::server::peer::{Connection, PeerError};
+
+/// No topic has this character, so no ACL for a real name or a longer prefix matches it.
+const INVALID: char = '?';
+/// In Kafka's protocol.
+const TOPIC: i8 = 2;
+const PREFIXED: i8 = 4;
+const BATCH_MAX: usize = 500;
+
+/// Asks about `names` until the broker denies one. It logs each denial, so the requests grow from
+/// one name. Returns the names that the login may describe, and whether that is true of all.
+pub(super) async fn allowed(
+    connection: &mut Connection,
+    mut names: &[String],
+) -> Result<(Vec<String>, bool), PeerError> {
+    let (mut allowed, mut size) = (Vec::new(), 1);
+    while !names.is_empty() {
+        let (some, rest) = names.split_at(size.min(names.len()));
+        let denied = connection.list_denied(some).await?;
+        allowed.extend(some.iter().filter(|name| !denied.contains(name)).cloned());
+        if !denied.is_empty() {
+            return Ok((allowed, false));
+        }
+        (names, size) = (rest, (8 * size).min(BATCH_MAX));
+    }
+    Ok((allowed, true))
+}
+
+/// An authorizer treats all names alike that match the same ACLs. So one name stands for each
+/// prefix, and one for the names without any. The visible topics need no question.
+pub(super) fn samples(image: &Image) -> Vec<String> {
+    let acls = image.acls().by_id().iter().map(|(id, acl)| acl.record(*id));
+    let names = acls.filter(|acl| acl.resource_type == TOPIC).map(|acl| {
+        match acl.pattern_type == PREFIXED {
+            true => format!("{}{INVALID}", acl.resource_name),
+            false => acl.resource_name,
+        }
+    });
+    let unseen = names.filter(|name| name != "*" && image.topic_by_name(name).is_none());
+    Vec::from_iter(BTreeSet::from_iter(unseen.chain([INVALID.to_string()])))
+}

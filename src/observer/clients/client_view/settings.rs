@@ -1,0 +1,158 @@
+//! Reads the settings of topics into a draft, each at the place where the brokers say it is set.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use kraftd_core::image::ConfigResource;
+use kraftd_core::types::layers::{Layers, Place, Question};
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{ErrorCode, Failure};
+use kraftd_diagnosis::Fact;
+use kraftd_shell::server::brokers::Pool;
+use kraftd_shell::server::peer::Connection;
+use tokio::time::timeout;
+
+use super::draft::Draft;
+use super::listing::failed;
+use crate::observer::clients::brokers::{MIN_ISR, at_each};
+
+/// The topics in one request. Each has about 35 keys.
+const BATCH: usize = 100;
+
+#[derive(Clone, Default)]
+pub(super) struct Settings {
+    /// The topics on which the login lacks DESCRIBE_CONFIGS.
+    pub(super) closed: BTreeSet<String>,
+    /// See [`kraftd_diagnosis::facts::broker_view::BrokerView::min_isr`].
+    pub(super) min_isr: Fact<usize>,
+    /// The cluster and the brokers whose dynamic values were read before.
+    known: BTreeSet<ConfigResource>,
+    /// The image has got values that no reading could see before.
+    pub(super) has_revealed: bool,
+}
+
+fn set_at(place: Place, described: &Layers) -> BTreeMap<String, Option<String>> {
+    let layers = described.values().flatten();
+    let own = layers.filter(|layer| layer.place == place);
+    own.map(|layer| (layer.key.clone(), Some(layer.value.clone())))
+        .collect()
+}
+
+fn min_isr_in_file(described: &Layers) -> Option<usize> {
+    let mut layers = described.get(MIN_ISR)?.iter();
+    let line = layers.find(|layer| matches!(layer.place, Place::File | Place::Default));
+    line?.value.parse().ok()
+}
+
+impl Settings {
+    /// Reads what is set on these topics themselves.
+    pub(super) async fn read_topics(
+        &mut self,
+        connection: &mut Connection,
+        draft: &mut Draft,
+        topics: &[String],
+    ) -> Result<(), Failure> {
+        for some in topics.chunks(BATCH) {
+            let question = Question {
+                topics: some.to_vec(),
+                keys: None,
+                with_synonyms: false,
+            };
+            let found = connection.list_topic_settings(&question).await;
+            let mut found = found.map_err(failed)?;
+            for topic in some {
+                match found.remove(topic) {
+                    // The topic was deleted after the listing.
+                    Some(Err(ErrorCode::UnknownTopicOrPartition)) => draft.remove_named(topic)?,
+                    Some(Ok(described)) => {
+                        let own = set_at(Place::Topic, &described);
+                        let has_changed = draft.set_settings(&ConfigResource::topic(topic), own)?;
+                        self.has_revealed |= self.closed.remove(topic) && has_changed;
+                    }
+                    Some(Err(_)) | None => drop(self.closed.insert(topic.clone())),
+                }
+            }
+        }
+        self.closed
+            .retain(|name| draft.image().topic_by_name(name).is_some());
+        Ok(())
+    }
+
+    /// Reads what topics inherit. A broker describes any topic with the values of the cluster, and
+    /// with its own.
+    pub(super) async fn read_defaults(
+        &mut self,
+        connection: &mut Connection,
+        pool: &Arc<Pool>,
+        draft: &mut Draft,
+        limit: Duration,
+    ) -> Result<(), Failure> {
+        let image = draft.image().clone();
+        let names = image.topics_unordered().map(|topic| topic.name());
+        // A single topic may be deleted meanwhile.
+        let open = names.filter(|name| !self.closed.contains(*name)).take(3);
+        let question = Question {
+            topics: open.map(str::to_owned).collect(),
+            keys: None,
+            with_synonyms: true,
+        };
+        if question.topics.is_empty() {
+            return Ok(());
+        }
+        let found = connection.list_topic_settings(&question).await;
+        let Some(described) = found.map_err(failed)?.into_values().flatten().next() else {
+            return Ok(());
+        };
+        self.set(
+            draft,
+            ConfigResource::all_brokers(),
+            set_at(Place::Cluster, &described),
+        )?;
+        let active = image.brokers().values().filter(|broker| !broker.fenced);
+        let answers = at_each(active.map(|broker| pool.target(broker)).collect(), |to| {
+            let (pool, question) = (Arc::clone(pool), question.clone());
+            async move {
+                let found = timeout(limit, pool.describe(&to, &question)).await;
+                let topics = found.unwrap_or(Err(Reason::Unanswered))?.topics;
+                topics
+                    .into_values()
+                    .flatten()
+                    .next()
+                    .ok_or(Reason::Unanswered)
+            }
+        });
+        let (mut highest, mut gap) = (min_isr_in_file(&described), None);
+        for (id, answer) in answers.await {
+            match answer {
+                Ok(own) => {
+                    highest = highest.max(min_isr_in_file(&own));
+                    self.set(
+                        draft,
+                        ConfigResource::broker(id),
+                        set_at(Place::Broker, &own),
+                    )?;
+                }
+                Err(why) => gap = Some(why),
+            }
+        }
+        // The silent broker may be the one that had the highest value.
+        let last = self.min_isr.value().copied().filter(|_| gap.is_some());
+        self.min_isr = match highest.max(last) {
+            Some(highest) => Fact::new(highest, gap),
+            None => Fact::Missing(gap.unwrap_or(Reason::Unanswered)),
+        };
+        Ok(())
+    }
+
+    fn set(
+        &mut self,
+        draft: &mut Draft,
+        resource: ConfigResource,
+        values: BTreeMap<String, Option<String>>,
+    ) -> Result<(), Failure> {
+        let has_changed = draft.set_settings(&resource, values)?;
+        self.has_revealed |= self.known.insert(resource) && has_changed;
+        Ok(())
+    }
+}

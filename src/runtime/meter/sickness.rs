@@ -1,0 +1,42 @@
+//! An observer looks for sick brokers while the active controller does not.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use kraftd_core::controller::safeguards::Watch;
+use kraftd_diagnosis::Fact;
+use kraftd_shell::server::brokers::{Pool, Rounds};
+use tokio::time::{Instant, sleep};
+
+use crate::observer::metadata::live::{Live, Sampled};
+
+const PAUSE: Duration = Duration::from_secs(1);
+/// The time between two warnings about brokers that cannot be queried.
+const WARN_PAUSE: Duration = Duration::from_secs(3_600);
+
+/// Ends with the node.
+pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<Pool>) {
+    let (mut rounds, mut next_warning) = (None, Instant::now());
+    while let Some(live) = live.upgrade() {
+        let (published, quorum) = (live.published(), live.quorum_facts(&live.status()).quorum);
+        if !published.is_current || !quorum.needs_outside_watch(&published.image) {
+            drop((published, rounds.take()));
+            live.set_sampled(Fact::default());
+            sleep(PAUSE).await;
+            continue;
+        }
+        let rounds = rounds.get_or_insert_with(|| Rounds::new(pool(&live), Watch::PARTITIONS));
+        let found = Sampled {
+            diagnoses: rounds.next(&published.image).await,
+            stalled: rounds.stalled(),
+        };
+        let obstacle = rounds.take_obstacle();
+        if let Some(why) = obstacle.as_ref().filter(|_| next_warning <= Instant::now()) {
+            next_warning = Instant::now() + WARN_PAUSE;
+            tracing::warn!(
+                "Sick brokers may go unnoticed: {why}; see docs/observer.md#sick-brokers"
+            );
+        }
+        live.set_sampled(Fact::new(found, obstacle));
+    }
+}
