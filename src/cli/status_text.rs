@@ -93,8 +93,7 @@ impl Report<'_> {
             ),
             Severity::Unknown if subject.is_some() => {
                 let overview = lowercase(verdict.overview());
-                self.out
-                    .prose(0, &format!("No problem was found. In all: {overview}"));
+                self.out.prose(0, &format!("As far as known: {overview}"));
             }
             _ if subject.is_none() => self.out.prose(0, verdict.overview()),
             _ => {}
@@ -125,14 +124,14 @@ impl Report<'_> {
         }
     }
 
-    /// An answer without a problem says what it is about. A healthy one is short.
+    /// A healthy answer says what it is about, and is short.
     fn coverage(&mut self) {
         let (verdict, out) = (self.verdict, &mut self.out);
         let lists_all = self.subject.is_some_and(|subject| subject.lists_all);
         let is_of_topic = self
             .subject
             .is_some_and(|own| matches!(own.scope, Scope::Topic(_)));
-        let is_calm = verdict.severity() >= Severity::Unknown;
+        let is_calm = verdict.severity() == Severity::Healthy;
         let checked = verdict.checked_line().filter(|_| is_calm || is_of_topic);
         checked.iter().for_each(|line| out.prose(0, line));
         if verdict.severity() == Severity::Healthy && !lists_all {

@@ -5,7 +5,7 @@ use super::facts::subject::Subject;
 
 /// kraftd observes the quorum, the brokers and the replicas. It is no client of an application.
 pub const BORDER: &str =
-    "Not covered: applications' logins, quotas, consumer offsets and messages.";
+    "Not covered: applications' logins, ACLs, quotas, consumer offsets and messages.";
 
 /// Each word with the facts behind it.
 const AREAS: [(&str, &[Need]); 6] = [
@@ -14,7 +14,7 @@ const AREAS: [(&str, &[Need]); 6] = [
     ("replicas", &[Need::Metadata]),
     ("listeners", &[Need::Entrance]),
     ("disks", &[Need::Disks]),
-    ("settings", &[Need::Settings, Need::TopicSettings]),
+    ("some settings", &[Need::Settings, Need::TopicSettings]),
 ];
 
 pub(super) struct Coverage {

@@ -72,13 +72,15 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
 }
 
 /// Of equally bad problems, those of the quorum stay first, because they make the others stale.
-/// Then come observed causes, the others by their worst effect, and last the guesses.
+/// Then come observed causes, the others by their worst effect, and last the guesses. A lack of
+/// evidence follows the findings that may explain it.
 fn rank(finding: &Finding) -> impl Ord + use<> {
     let (check, worst) = (finding.check, finding.effects.first());
     let is_of_metadata = worst.is_some() || (finding.is_problem() && !finding.brokers.is_empty());
     let effect = worst.map(|worst| (worst.condition as usize, Reverse(worst.partitions.count)));
     (
         finding.severity,
+        check == Check::PartialView,
         if check.has(Trait::Loss) {
             check as usize
         } else {

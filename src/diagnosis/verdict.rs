@@ -51,10 +51,11 @@ impl Verdict {
         &self.headline
     }
 
-    /// `None` without metadata.
+    /// `None` without metadata, and while a doubt remains.
     pub fn checked_line(&self) -> Option<String> {
         let words = &self.coverage.checked;
-        (!words.is_empty()).then(|| format!("Checked: {}.", list(words)))
+        (!words.is_empty() && self.severity != Severity::Unknown)
+            .then(|| format!("Checked: {}.", list(words)))
     }
 
     /// The first missing facts that fit into so many characters, without a full stop.

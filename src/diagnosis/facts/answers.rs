@@ -1,10 +1,11 @@
-//! Turns the answers of the controllers into the facts of their cluster.
+//! Turns the answers of the controllers and the brokers into the facts of their cluster.
 
+use super::broker::Brokers;
 use super::cluster::ClusterFacts;
 use super::members::Quorum;
 use super::node::{OwnNode, quorum_view};
-use super::report;
 use super::voter::Answer;
+use super::{meter, report};
 
 impl ClusterFacts {
     /// What the controllers know, with the leader's report on the brokers.
@@ -29,6 +30,14 @@ impl ClusterFacts {
             answers,
             node,
             ..Self::default()
+        }
+    }
+
+    /// Adds what this process has measured to what the leader has reported.
+    pub fn merge(&mut self, measured: Brokers) {
+        for (id, mut own) in measured {
+            meter::merge(&mut own, &mut self.brokers.remove(&id).unwrap_or_default());
+            self.brokers.insert(id, own);
         }
     }
 }

@@ -70,10 +70,4 @@ impl BrokerFacts {
     pub const fn is_replication_measured(&self) -> bool {
         self.watched_ms >= WATCH_MS && self.replication.gap().is_none()
     }
-
-    /// Adds the leader's report to the facts of this process.
-    pub(super) fn add_reported(&mut self, mut reported: Self) {
-        super::meter::merge(self, &mut reported);
-        self.watched_ms = self.watched_ms.max(reported.watched_ms);
-    }
 }

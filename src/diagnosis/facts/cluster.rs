@@ -47,14 +47,6 @@ impl ClusterFacts {
         Quorum::new(&self.answers)
     }
 
-    /// Adds what this process has measured to what the leader has reported.
-    pub fn merge(&mut self, measured: Brokers) {
-        for (id, mut own) in measured {
-            own.add_reported(self.brokers.remove(&id).unwrap_or_default());
-            self.brokers.insert(id, own);
-        }
-    }
-
     /// Whether each active broker has facts that pass the test.
     pub fn all_active(&self, image: &Image, test: fn(&BrokerFacts) -> bool) -> bool {
         let mut active = image.brokers().values().filter(|broker| broker.is_active());

@@ -74,8 +74,19 @@ impl Question<'_> {
     /// # Errors
     /// A sentence if a node or the rack does not exist.
     pub fn answer(&self, evidence: Evidence<'_>) -> Result<Answer, Failure> {
-        let (image, ids) = (evidence.image, self.ids(evidence));
+        let ids = self.ids(evidence);
+        // The brokers do not know the controllers, so only the leader's report rules an id out.
+        let lacks_voters =
+            evidence.facts.source.broker_view().is_some() && evidence.quorum().voters.is_empty();
+        if let Some(doubt) = evidence.doubt.filter(|_| ids.is_err() && lacks_voters) {
+            return Ok(Answer::unknown(vec![doubt.to_owned()]));
+        }
         let nodes = ids.map_err(|why| FailureKind::NotFound.with(why))?;
+        Ok(self.answer_for(nodes, evidence))
+    }
+
+    fn answer_for(&self, nodes: BTreeSet<i32>, evidence: Evidence<'_>) -> Answer {
+        let image = evidence.image;
         let defaults = Defaults::new(
             image,
             self.min_isr.or_else(|| evidence.facts.min_isr(image)),
@@ -139,7 +150,7 @@ impl Question<'_> {
             answer.lines = self.yes(evidence, &answer, &starting);
         }
         answer.add_doubt(evidence);
-        Ok(answer)
+        answer
     }
 
     fn yes(

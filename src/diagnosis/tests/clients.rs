@@ -34,6 +34,10 @@ const CALM: Model = Model {
     certificate_ends: None,
 };
 
+fn is_warning(found: &Finding) -> bool {
+    (found.check, found.severity) == (Check::BrokerCertificate, Severity::Degraded)
+}
+
 impl Model {
     fn answer(&self, task: &Task, second: u64) -> Outcome {
         match task {
@@ -130,7 +134,8 @@ impl Model {
                 meter.learn(job, outcome, cluster.present(now));
             }
             cluster.facts.brokers = meter.facts(cluster.present(now));
-            let first = cluster.verdict(Scope::Cluster).problems().next()?.check;
+            let verdict = cluster.verdict(Scope::Cluster);
+            let first = verdict.problems().find(|found| !is_warning(found))?.check;
             (second >= self.outage_ends).then_some((second, first))
         })
     }

@@ -248,7 +248,8 @@ fn wrong_advertised_port() {
         is_incomplete: true,
         ..CALM
     };
-    scene.play();
+    let status = scene.play().document(View::ClientCommand, "status", "");
+    assert_eq!(status["findings"][0]["check"], "listener-unreachable");
 }
 
 #[test]

@@ -70,9 +70,11 @@ macro_rules! gauges {
             $(<$gauge>::decode(entry, facts);)*
         }
 
+        /// Adds the leader's report to the facts of this process.
         pub(super) fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
             Replicas::merge(own, reported);
             $(<$gauge>::merge(own, reported);)*
+            own.watched_ms = own.watched_ms.max(reported.watched_ms);
         }
     };
 }
