@@ -59,7 +59,7 @@ const GRANT: &str = "The login needs DESCRIBE and DESCRIBE_CONFIGS on the cluste
     topics, and no ACL that denies them: see docs/clients-port.md.";
 const START: &str = "Start or repair that broker, or ask with --bootstrap-controller. The brokers \
     do not list their ACLs, so the login's rights cannot settle the question.";
-const USE_LOG: &str = "Until that changes, only the controllers' log can tell.";
+const USE_LOG: &str = "Look again in a minute. Until then, only the controllers' log can tell.";
 
 impl Lack {
     const fn of_right(text: String) -> Self {

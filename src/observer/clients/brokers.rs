@@ -20,6 +20,8 @@ use kraftd_shell::server::brokers::{Pool, Target};
 use kraftd_shell::server::peer::{Connection, PeerError, explain_broker};
 use tokio::task::JoinSet;
 
+use super::rights;
+
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 /// A broker opens its port a moment after it has become active.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -266,21 +268,25 @@ impl Brokers {
         if image.acls().by_id().is_empty() {
             return BTreeSet::new();
         }
-        let listed = async {
-            Connection::open(settings, &self.entrance)
-                .await?
-                .list_topics()
-                .await
+        let unlisted = async {
+            let mut connection = Connection::open(settings, &self.entrance).await.ok()?;
+            let listed = connection.list_topics().await.ok()??;
+            let listed = BTreeSet::from_iter(listed.map(|topic| topic.name));
+            let names = image.topics_unordered().map(|topic| topic.name());
+            let unlisted = names.filter(|name| !listed.contains(*name));
+            let unlisted = Vec::from_iter(unlisted.map(str::to_owned));
+            // The list also lacks a topic that was just created or deleted.
+            let allowed = rights::allowed(&mut connection, &unlisted).await;
+            let mut hidden = BTreeSet::from_iter(unlisted);
+            for name in allowed.map(|(names, _)| names).unwrap_or_default() {
+                hidden.remove(&name);
+            }
+            Some(hidden)
         };
-        let visible = listed
-            .await
-            .ok()
-            .flatten()
-            .map(|topics| BTreeSet::from_iter(topics.map(|topic| topic.name)));
-        let is_hidden = |name: &str| visible.as_ref().is_some_and(|names| !names.contains(name));
+        let hidden = unlisted.await.unwrap_or_default();
         image
             .topics_unordered()
-            .filter(|topic| is_hidden(topic.name()))
+            .filter(|topic| hidden.contains(topic.name()))
             .map(|topic| topic.id())
             .collect()
     }

@@ -4,3 +4,4 @@ pub(crate) mod brokers;
 pub(crate) mod client_view;
 pub(crate) mod quorum;
 pub(crate) mod replica_logs;
+mod rights;

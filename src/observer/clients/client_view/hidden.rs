@@ -15,6 +15,8 @@ use kraftd_shell::server::peer::{Connection, PeerError};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
+use crate::observer::clients::rights;
+
 const PERIOD: Duration = Duration::from_secs(60);
 /// After a change: a broker deletes a topic a moment after the metadata has.
 const SHORT_PERIOD: Duration = Duration::from_secs(5);
@@ -93,7 +95,7 @@ impl HiddenTopics {
         let lists = self.brokers.values().flat_map(|entry| &entry.hidden);
         let mut names = BTreeSet::from_iter(lists.flatten().cloned());
         let new = Vec::from_iter(names.difference(&self.denied).cloned());
-        let (allowed, _) = super::rights::allowed(connection, &new).await?;
+        let (allowed, _) = rights::allowed(connection, &new).await?;
         for name in &allowed {
             names.remove(name);
         }

@@ -8,7 +8,6 @@ mod draft;
 mod hidden;
 mod listing;
 mod reports;
-mod rights;
 mod settings;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -33,6 +32,7 @@ use self::hidden::HiddenTopics;
 use self::listing::{Listing, failed};
 use self::reports::Reports;
 use self::settings::Settings;
+use super::rights;
 
 /// A broker learns of a commit with its next fetch, which can wait for 500 ms.
 const CATCH_UP_TIME: Duration = Duration::from_millis(1_500);

@@ -249,7 +249,7 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
                 @if graph.is_some() {
                     span.wide { " · click for a moment, drag to zoom" }
                 } @else {
-                    ": the log shows no broker down and no partition in trouble."
+                    ": the history shows no broker down and no partition in trouble."
                 }
             }
             span { (page.choices("period", choices.chain(LENGTHS.map(|it| (it.0, it.1))))) }

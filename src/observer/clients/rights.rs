@@ -1,5 +1,5 @@
-//! Whether the login may describe every possible topic. That evidence replaces the list of a broker
-//! that cannot give one.
+//! Which topics the login may describe. That evidence tells a hidden topic from a deleted one, and
+//! replaces the list of a broker that cannot give one.
 
 use std::collections::BTreeSet;
 
