@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use super::merge::merge_unshared;
 use super::store::ordered::OrderedMap;
 use crate::records::AccessControlEntryRecord;
 
@@ -146,6 +147,13 @@ impl Acls {
         &self.by_id
     }
 
+    /// The entries that only one of both has. Skips shared memory.
+    pub fn changed<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = &'a Acl> {
+        let changes = merge_unshared(&self.by_id, &later.by_id, |old, new| old == new);
+        let entries = changes.flat_map(|change| [change.before, change.after]);
+        entries.flatten().map(|acl| &**acl)
+    }
+
     /// Whether there is an equal entry with any id.
     #[must_use]
     pub fn contains(&self, acl: &Acl) -> bool {
@@ -172,7 +180,7 @@ impl Acls {
         &'a self,
         resource_type: i8,
         name: &'a str,
-        principals: Option<[&'a str; 2]>,
+        principals: Option<[&str; 2]>,
     ) -> impl Iterator<Item = &'a Acl> {
         let named = move |name| self.named_for(resource_type, name, principals);
         let names = Names {
@@ -197,7 +205,7 @@ impl Acls {
         &'a self,
         resource_type: i8,
         name: &'a str,
-        principals: Option<[&'a str; 2]>,
+        principals: Option<[&str; 2]>,
     ) -> impl Iterator<Item = &'a Acl> {
         let wanted = (resource_type, name);
         let place = self.by_name.locate(|known| known.resource() < wanted);

@@ -3,7 +3,8 @@
 //! They hold between batches. Replay is as lenient as Java, so a log could break invariants 2 and
 //! 4, but controllers do not write such logs.
 
-use super::{Image, Partition, TopicRef, configs};
+use super::tallies::Tallies;
+use super::{Image, Partition, TopicRef, configs, topics};
 use crate::types::NodeId;
 
 impl Image {
@@ -14,8 +15,6 @@ impl Image {
     pub fn check(&self) -> Result<(), String> {
         let mut topics = 0;
         let mut partitions = 0;
-        let mut leaderless = 0;
-        let mut unpreferred = 0;
         for topic in self.topics_unordered() {
             self.check_lookups(topic)?;
             if topic.config() != self.topic_config(topic.name()) {
@@ -25,8 +24,6 @@ impl Image {
                 check_partition(partition)
                     .map_err(|fault| format!("{} partition {id}: {fault}", topic.name()))?;
                 partitions += 1;
-                leaderless += usize::from(partition.leader() == NodeId::NONE.0);
-                unpreferred += usize::from(!partition.led_by_preferred());
             }
             topics += 1;
         }
@@ -37,13 +34,7 @@ impl Image {
                 self.partition_count()
             ));
         }
-        let kept = (self.leaderless_count(), self.not_led_by_preferred_count());
-        if kept != (leaderless, unpreferred) {
-            return Err(format!(
-                "counted {leaderless} partitions without a leader and {unpreferred} without their \
-                 preferred one, kept {kept:?}"
-            ));
-        }
+        self.check_tallies()?;
         self.topics.check_pools()?;
         self.check_filters()?;
         self.check_configs()?;
@@ -55,6 +46,21 @@ impl Image {
         match self.quotas().iter().find(|(_, values)| values.is_empty()) {
             Some((entity, _)) => Err(format!("quota entity {entity:?} has no quota")),
             None => Ok(()),
+        }
+    }
+
+    fn check_tallies(&self) -> Result<(), String> {
+        let (mut fresh, mut sum) = (Tallies::default(), 0_i64);
+        for (slot, topic) in self.topics_in_slots() {
+            fresh.count(slot, topic.partitions().map(|(_, state)| state), 1);
+            sum = sum.wrapping_add(topics::summand(topic.id()));
+        }
+        let kept = &self.topics.tallies;
+        match (&fresh, sum) == (kept, self.topic_id_sum()) {
+            true => Ok(()),
+            false => Err(format!(
+                "counted {fresh:?} and the sum {sum}, kept {kept:?}"
+            )),
         }
     }
 

@@ -168,13 +168,36 @@ impl PartialEq for Configs {
 
 impl Configs {
     pub(super) fn get(&self, kind: i8, name: &str) -> Option<&ConfigMap> {
-        self.resources.get(&kind)?.get(name)
+        let resources = self.resources.get(&kind)?;
+        if !name.is_empty() {
+            return resources.get(name);
+        }
+        // Each heartbeat reads the defaults of all brokers several times. They come first.
+        let (first, map) = resources.iter().next()?;
+        first.is_empty().then_some(map)
     }
 
     /// All resources in order of type and name.
     pub(super) fn iter(&self) -> impl Iterator<Item = (i8, &str, &ConfigMap)> {
         let kinds = self.resources.iter();
         kinds.flat_map(|(kind, maps)| maps.iter().map(|(name, map)| (*kind, &**name, map)))
+    }
+
+    /// Most clusters configure no single node, and then need no name.
+    pub(super) fn of_node(&self, id: NodeId) -> Option<&ConfigMap> {
+        let nodes = self.resources.get(&BROKER)?;
+        nodes.keys().find(|name| !name.is_empty())?;
+        nodes.get(id.to_string().as_str())
+    }
+
+    /// The resources of one type in order of their names.
+    pub(super) fn of_kind(&self, kind: i8) -> impl Iterator<Item = (&str, &ConfigMap)> {
+        let maps = self
+            .resources
+            .get(&kind)
+            .into_iter()
+            .flat_map(Resources::iter);
+        maps.map(|(name, map)| (&**name, map))
     }
 
     /// Sets a key, or removes it if `value` is `None`. Takes the keys that the resource has, and

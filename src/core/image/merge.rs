@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use crate::image::OrderedMap;
+use super::store::ordered::OrderedMap;
 
 /// The entries that only one map has or for which `same` is false, in order of keys.
 pub(super) fn merge<'a, K: Ord, V>(

@@ -36,10 +36,12 @@ mod replay;
 mod replay_topics;
 pub mod replayer;
 mod replicas;
+mod rows;
 mod scan;
 mod scram;
 mod store;
 mod sweep;
+mod tallies;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -128,6 +130,12 @@ impl TopicSet {
     pub fn is_same(&self, later: &Self) -> bool {
         self.0.is_same(&later.0)
     }
+
+    /// The slots whose topic was created or deleted since, some of them twice. Both sets must be of
+    /// one process. See [`Image::topic_in_slot`].
+    pub fn changed_slots<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = usize> {
+        self.0.only_here(&later.0).chain(later.0.only_here(&self.0))
+    }
 }
 
 impl Image {
@@ -204,27 +212,56 @@ impl Image {
     /// How many partitions have no leader.
     #[must_use]
     pub fn leaderless_count(&self) -> usize {
-        self.topics.leaderless_count()
+        self.topics.tallies.leaderless
     }
 
     /// How many partitions are not led by their first replica.
     #[must_use]
     pub fn not_led_by_preferred_count(&self) -> usize {
-        self.topics.unpreferred_count()
+        self.topics.tallies.unpreferred
+    }
+
+    /// The replicas of a broker, as if all reassignments had ended.
+    #[must_use]
+    pub fn kept_replicas(&self, broker: i32) -> usize {
+        self.topics.tallies.kept_replicas(broker)
+    }
+
+    /// A digest of the topics. Their ids are random, so the sum needs no hash. Controllers compare
+    /// it, so all releases must compute the same value.
+    #[must_use]
+    pub const fn topic_id_sum(&self) -> i64 {
+        self.topics.id_sum
+    }
+
+    /// A topic keeps its slot, a small number, in all later images of this replay.
+    #[must_use]
+    pub fn topic_in_slot(&self, slot: usize) -> Option<TopicRef<'_>> {
+        self.topics.slot(slot).map(|topic| self.view(topic))
+    }
+
+    /// The slot of the topic with this name.
+    #[must_use]
+    pub fn slot_of(&self, name: &str) -> Option<usize> {
+        self.topics.find_name(name)
+    }
+
+    /// All topics with their slots, in that order.
+    pub fn topics_in_slots(&self) -> impl Iterator<Item = (usize, TopicRef<'_>)> + Clone {
+        let slots = self.topics.slot_range();
+        slots.filter_map(|slot| Some((slot, self.topic_in_slot(slot)?)))
     }
 
     /// The topic with this name.
     #[must_use]
     pub fn topic_by_name(&self, name: &str) -> Option<TopicRef<'_>> {
-        let at = self.topics.find_name(name)?;
-        self.topics.slot(at).map(|topic| self.view(topic))
+        self.topic_in_slot(self.slot_of(name)?)
     }
 
     /// The topic with this id.
     #[must_use]
     pub fn topic_by_id(&self, id: Uuid) -> Option<TopicRef<'_>> {
-        let at = self.topics.find_id(id)?;
-        self.topics.slot(at).map(|topic| self.view(topic))
+        self.topic_in_slot(self.topics.find_id(id)?)
     }
 
     /// All topics in order of their names (sorts; O(n log n)).
@@ -255,6 +292,12 @@ impl Image {
         self.configs.get(resource.kind, &resource.name)
     }
 
+    /// The own configuration of one node; `None` if no key is set.
+    #[must_use]
+    pub fn node_config(&self, id: NodeId) -> Option<&ConfigMap> {
+        self.configs.of_node(id)
+    }
+
     /// The configuration of a topic; `None` if no key is set.
     #[must_use]
     pub fn topic_config(&self, topic: &str) -> Option<&ConfigMap> {
@@ -268,8 +311,7 @@ impl Image {
 
     /// The configured resources of one type, in order of their names.
     pub fn configs_of(&self, kind: i8) -> impl Iterator<Item = (&str, &ConfigMap)> {
-        let all = self.configs.iter().filter(move |(it, ..)| *it == kind);
-        all.map(|(_, name, map)| (name, map))
+        self.configs.of_kind(kind)
     }
 
     /// All client quotas.
@@ -302,6 +344,18 @@ impl Image {
         &self.scram
     }
 
+    /// The SCRAM credentials of one user, by mechanism.
+    pub fn scram_of<'a>(
+        &'a self,
+        user: &'a str,
+    ) -> impl Iterator<Item = (i8, &'a ScramCredential)> {
+        let first = self.scram.locate(|(name, _)| name.as_str() < user);
+        let own = self.scram.iter_at(first);
+        own.map_while(move |((name, mechanism), credential)| {
+            (name == user).then_some((*mechanism, credential))
+        })
+    }
+
     /// All delegation tokens.
     #[must_use]
     pub const fn tokens(&self) -> &OrderedMap<String, Arc<DelegationToken>> {
@@ -329,7 +383,7 @@ impl Image {
         }
     }
 
-    fn view<'a>(&'a self, topic: &'a topics::Topic) -> TopicRef<'a> {
+    fn view<'a>(&'a self, topic: &'a rows::Topic) -> TopicRef<'a> {
         TopicRef {
             topic,
             pools: &self.topics.pools,

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use uuid::Uuid;
 
 use super::filters::BrokerBits;
-use super::topics::{AS_REPLICAS, BrokerList, PartitionRow, Pools, Rest, Topics};
+use super::rows::{AS_REPLICAS, BrokerList, PartitionRow, Pools, Rest};
+use super::topics::Topics;
 use super::{Image, Partition, ReplayFault};
 use crate::records::{
     PartitionChangeRecord, PartitionRecord, Record, TopicRecord, VersionedRecord,

@@ -10,7 +10,9 @@ use std::ops::Range;
 use smallvec::SmallVec;
 use uuid::Uuid;
 
-use super::topics::{PartitionRow, Topic, Topics};
+use super::rows::{PartitionRow, Topic};
+use super::tallies::Marked;
+use super::topics::Topics;
 use super::{Image, Partition, TopicRef};
 use crate::types::{NodeId, PartitionId};
 
@@ -358,9 +360,21 @@ impl Image {
             .filter(lies_in(broker, directories))
     }
 
-    /// The partitions with a reassignment.
+    /// The partitions with a reassignment. Reads only their topics.
     pub fn partitions_reassigning(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(Among::All, Partition::reassigning)
+        let all = self.partitions_of(&self.topics.tallies.reassigning);
+        all.filter(|found| found.state.reassigning())
+    }
+
+    /// The partitions for which [`Partition::is_whole`] is false. Reads only their topics.
+    pub fn partitions_not_whole(&self) -> impl Iterator<Item = FoundPartition<'_>> {
+        let all = self.partitions_of(&self.topics.tallies.not_whole);
+        all.filter(|found| !found.state.is_whole())
+    }
+
+    fn partitions_of<'a>(&'a self, marked: &'a Marked) -> impl Iterator<Item = FoundPartition<'a>> {
+        let topics = marked.slots().filter_map(|slot| self.topic_in_slot(slot));
+        topics.flat_map(TopicRef::found_partitions)
     }
 
     fn scan_around<'a>(

@@ -12,7 +12,8 @@
 //! image keep their values and their own progress of the sweep.
 
 use super::directories::Place;
-use super::topics::{AS_REPLICAS, PartitionRow, Pools, Rest, Sweep, Topic, Topics};
+use super::rows::{AS_REPLICAS, PartitionRow, Pools, Rest, Topic};
+use super::topics::{Sweep, Topics};
 
 /// The number of rows to mark per record. The last topic is always completed.
 const ROWS: usize = 64;

@@ -4,7 +4,7 @@ use uuid::Uuid;
 
 use super::configs::ConfigMap;
 use super::directories::Directories;
-use super::topics::{AS_REPLICAS, PartitionRow, Pools, Rest, Topic};
+use super::rows::{AS_REPLICAS, PartitionRow, Pools, Rest, Topic};
 use crate::types::PartitionId;
 
 /// A topic of an image.
@@ -168,6 +168,13 @@ impl<'a> Partition<'a> {
     #[inline]
     pub fn removing(self) -> &'a [i32] {
         self.pools.list(self.rest().removing)
+    }
+
+    /// The replicas that stay after a reassignment.
+    #[inline]
+    pub fn kept_replicas(self) -> impl Iterator<Item = i32> {
+        let (all, removing) = (self.replicas().iter().copied(), self.removing());
+        all.filter(move |id| !removing.contains(id))
     }
 
     /// Eligible leader replicas (KIP-966).

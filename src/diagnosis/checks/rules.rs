@@ -7,7 +7,7 @@ use kraftd_core::controller::partitions::rules::Rules;
 use kraftd_core::controller::safeguards::{self, BrokerList, Policy};
 use kraftd_core::image::FoundPartition;
 use kraftd_core::keys::{
-    self, BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
+    BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
     CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION, TRUSTED_DISKS,
 };
 use kraftd_core::types::format::{examples, form, list, number};
@@ -204,12 +204,8 @@ fn demoted(subject: &Subject<'_>) -> Option<Finding> {
 
 /// A pattern such as `prod-*` is valid, but protects no topic `prod-orders`.
 fn unused_patterns(subject: &Subject<'_>) -> Option<Finding> {
-    let mut patterns = keys::split_list(subject.setting(PROTECTED_TOPICS)?);
-    patterns.retain(|text| {
-        let mut topics = subject.image().topics_unordered();
-        keys::pattern::whole(text)
-            .is_ok_and(|pattern| !topics.any(|it| pattern.is_match(it.name())))
-    });
+    let setting = subject.setting(PROTECTED_TOPICS)?;
+    let patterns = subject.counts.matches.unused(subject.image(), setting);
     let unused = examples(
         &Vec::from_iter(patterns.iter().map(|it| quote(it))),
         patterns.len(),

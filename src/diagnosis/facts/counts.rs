@@ -15,6 +15,7 @@ use super::by_shape::SHAPES_MAX;
 use super::condition::{ByCondition, Condition};
 use super::layout::{Layout, Weakness, Weaknesses};
 use super::listed::LISTED_MAX;
+use super::matches::Matches;
 use super::survey::{Scope, Survey};
 
 /// The counts of one image.
@@ -30,8 +31,9 @@ pub struct Counts {
     layout: Layout,
     /// The topics with each weakness that occurs.
     pub(crate) weaknesses: BTreeMap<Weakness, BTreeSet<Arc<str>>>,
-    /// Computed on demand, and kept until a topic or a broker changes.
+    /// Computed on demand, and kept until a broker or a topic that needs attention changes.
     survey: OnceLock<Survey>,
+    pub(crate) matches: Matches,
 }
 
 /// The partitions of a broker.
@@ -114,7 +116,9 @@ impl Counts {
                     limit,
                 );
             }
-            Scope::Cluster => image.topics_unordered().collect(),
+            Scope::Cluster => {
+                return Survey::of(image, image.partitions_not_whole(), defaults, scope, limit);
+            }
         };
         let partitions = topics.into_iter().flat_map(TopicRef::found_partitions);
         Survey::of(image, partitions, defaults, scope, limit)
@@ -137,7 +141,7 @@ impl Counts {
     pub fn update(&mut self, image: &Image, default_min_isr: Defaults) {
         let layout = Layout::new(image);
         if default_min_isr != self.default_min_isr
-            || layout != self.layout
+            || !layout.is_alike(&self.layout, self.brokers.keys())
             || self.image.topic_count() == 0
         {
             *self = Self {
@@ -149,11 +153,16 @@ impl Counts {
             return self.count(image.topics_unordered(), 1);
         }
         let before = std::mem::replace(&mut self.image, image.clone());
+        self.layout = layout;
         let diff = before.diff_unordered(image);
         let keys = diff.configs.iter().map(|change| change.key);
         let configured = keys.filter(|it| it.kind == configs::TOPIC);
         let mut whole: BTreeSet<&str> = configured.map(|it| it.name).collect();
-        if !whole.is_empty() || !diff.topics.is_empty() || before.brokers() != image.brokers() {
+        self.matches.update(&diff);
+        let names = diff.topics.iter().map(|change| change.name);
+        let names = Vec::from_iter(names.chain(whole.iter().copied()));
+        self.forget_survey_of(&before, &names);
+        if !diff.brokers.is_empty() {
             self.survey.take();
         }
         let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
@@ -166,11 +175,20 @@ impl Counts {
         for (image, sign) in [(&before, -1), (image, 1)] {
             self.count(whole.iter().filter_map(|it| image.topic_by_name(it)), sign);
         }
+        self.forget_survey_of(image, &names);
         self.weaknesses.retain(|_, topics| !topics.is_empty());
         self.brokers.retain(|_, load| {
             load.by_directory.retain(|_, replicas| *replicas > 0);
             !load.by_directory.is_empty()
         });
+    }
+
+    /// The survey has only the topics that need attention.
+    fn forget_survey_of(&mut self, image: &Image, changed: &[&str]) {
+        let mut topics = changed.iter().filter_map(|name| image.topic_by_name(name));
+        if self.survey.get().is_some() && topics.any(|topic| self.of_topic(topic).is_some()) {
+            self.survey.take();
+        }
     }
 
     /// Counts only the changed partitions of a topic, unless its weaknesses can have changed too.
@@ -411,6 +429,7 @@ mod tests {
             assert_eq!(counts.brokers.get(&1).map_or(0, |it| it.leaders), leaders);
             let mut fresh = Counts::default();
             fresh.update(&image, Defaults::new(&image, Some(2)));
+            assert_eq!(counts.cached_survey(), fresh.cached_survey(), "{record:?}");
             assert_eq!(counts, fresh);
         }
     }

@@ -1,6 +1,6 @@
 //! Keeps the digest of a node's committed topics, with the offsets for which it holds.
 
-use kraftd_core::image::{Image, TopicSet};
+use kraftd_core::image::TopicSet;
 use kraftd_core::node::Published;
 use kraftd_core::types::report::TopicDigest;
 
@@ -20,7 +20,7 @@ impl Digester {
                 *last = Some((
                     image.topic_set(),
                     TopicDigest {
-                        sum: sum(image),
+                        sum: image.topic_id_sum(),
                         from: end,
                         to: end,
                     },
@@ -29,14 +29,4 @@ impl Digester {
         }
         self.last.as_ref().map(|(_, digest)| *digest)
     }
-}
-
-/// Topic ids are random, so their sum needs no hash. All releases must compute the same value.
-fn sum(image: &Image) -> i64 {
-    let halves = image
-        .topics_unordered()
-        .map(|topic| topic.id().as_u64_pair());
-    halves
-        .map(|(high, low)| (high ^ low).cast_signed())
-        .fold(0, i64::wrapping_add)
 }

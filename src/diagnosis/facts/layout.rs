@@ -115,6 +115,16 @@ impl Layout {
         }
     }
 
+    /// Whether the topics on these brokers have the same weaknesses with both.
+    pub(super) fn is_alike<'a>(
+        &self,
+        other: &Self,
+        mut ids: impl Iterator<Item = &'a i32>,
+    ) -> bool {
+        (self.rack_count, self.allows_unclean) == (other.rack_count, other.allows_unclean)
+            && ids.all(|id| self.racks.get(id) == other.racks.get(id))
+    }
+
     pub(super) fn of_settings(&self, topic: TopicRef<'_>) -> Weaknesses {
         let mut found = Weaknesses::default();
         let mut add = |weakness, applies| found.add(weakness, applies);

@@ -14,6 +14,7 @@ pub(super) mod fact;
 pub(super) mod isr_order;
 pub(super) mod layout;
 pub mod listed;
+mod matches;
 pub mod members;
 pub mod meter;
 pub(super) mod missing;

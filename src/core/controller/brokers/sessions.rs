@@ -204,6 +204,12 @@ impl Sessions {
         self.states.get(&id)?.shutdown_offset
     }
 
+    /// The brokers that have a [`Self::shutdown_offset`], by id.
+    pub fn stopping(&self) -> impl Iterator<Item = NodeId> {
+        let states = self.states.iter();
+        states.filter_map(|(id, state)| state.shutdown_offset.map(|_| *id))
+    }
+
     /// The lowest metadata offset that any active broker has applied; `i64::MAX` without one.
     #[must_use]
     pub fn lowest_active_offset(&self, image: &Image) -> i64 {

@@ -90,7 +90,7 @@ impl<'a> Layers<'a> {
     pub fn stored(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
             image,
-            node: image.config(&ConfigResource::broker(settings.node_id)),
+            node: image.node_config(settings.node_id),
             cluster: image.config(&ConfigResource::all_brokers()),
             file: &settings.static_configs,
             skips_invalid: false,
@@ -114,7 +114,7 @@ impl<'a> Layers<'a> {
         static NO_FILE: BTreeMap<String, String> = BTreeMap::new();
         Self {
             image,
-            node: broker.and_then(|id| image.config(&ConfigResource::broker(id))),
+            node: broker.and_then(|id| image.node_config(id)),
             cluster: image.config(&ConfigResource::all_brokers()),
             file: &NO_FILE,
             skips_invalid: true,

@@ -134,7 +134,7 @@ fn alter<'a>(
     (topic, config): (TopicRef<'a>, ElectionConfig),
     wanted: &ReassignablePartition,
     any_factor: bool,
-    (limits, drained): (&mut Limits, &[i32]),
+    (limits, drained): (&mut Limits<'_>, &[i32]),
 ) -> Result<Change<'a>, ApiError> {
     let id = PartitionId(wanted.partition_index);
     let Some(old) = topic.partition(id) else {

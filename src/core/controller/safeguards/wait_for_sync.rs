@@ -7,7 +7,7 @@ use crate::controller::View;
 use crate::image::FoundPartition;
 use crate::types::{Instant, NodeId};
 
-/// The time between two checks while a broker catches up. Each reads all partitions.
+/// The time between two checks while a broker catches up.
 const PERIOD_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
@@ -47,10 +47,9 @@ impl Readiness {
         let (image, now) = (view.image, view.now.instant);
         // Of each broker: the replicas that could be in sync, and are not.
         let mut lagging = BTreeMap::<i32, u64>::new();
-        for FoundPartition { state: it, .. } in view
-            .image
-            .partitions()
-            .filter(|it| !it.state.is_whole() && it.state.leader() >= 0)
+        for FoundPartition { state: it, .. } in image
+            .partitions_not_whole()
+            .filter(|found| found.state.leader() >= 0)
         {
             let lags = |id: &&i32| {
                 !it.isr().contains(id) && !it.adding().contains(id) && image.may_lead(it, **id)

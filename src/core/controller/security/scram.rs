@@ -1,7 +1,5 @@
 //! AlterUserScramCredentials and DescribeUserScramCredentials (KIP-554, KIP-900).
 
-use std::collections::BTreeMap;
-
 use indexmap::IndexMap;
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::describe_user_scram_credentials_response::{
@@ -158,18 +156,11 @@ pub fn describe(
     image: &Image,
     request: &DescribeUserScramCredentialsRequest,
 ) -> Result<DescribeUserScramCredentialsResponse, ApiError> {
-    let mut credentials: BTreeMap<&str, Vec<CredentialInfo>> = BTreeMap::new();
-    for ((name, mechanism), credential) in image.scram().iter() {
-        let info = CredentialInfo::default()
-            .with_mechanism(*mechanism)
-            .with_iterations(credential.iterations);
-        credentials.entry(name).or_default().push(info);
-    }
     let requested = request.users.as_deref().unwrap_or_default();
     // `None` for users that the request names twice.
     let mut users = unique_items(requested.iter().map(|user| (user.name.as_str(), ())));
     if requested.is_empty() {
-        users.extend(credentials.keys().map(|name| (*name, Some(()))));
+        users.extend(image.scram().keys().map(|(name, _)| (&**name, Some(()))));
     }
     let mut size = ResponseSize::default();
     let results = users.into_iter().map(|(name, once)| {
@@ -179,13 +170,18 @@ pub fn describe(
             let message = text(&format!("{message}: {name}"));
             (code.code(), Some(message), Vec::new())
         };
-        let (code, message, infos) = match credentials.get(name) {
+        let infos = Vec::from_iter(image.scram_of(name).map(|(mechanism, credential)| {
+            CredentialInfo::default()
+                .with_mechanism(mechanism)
+                .with_iterations(credential.iterations)
+        }));
+        let (code, message, infos) = match infos.is_empty() {
             _ if once.is_none() => failed(
                 ErrorCode::DuplicateResource,
                 "Cannot describe SCRAM credentials for the same user twice in a single request",
             ),
-            Some(infos) => (0, None, infos.clone()),
-            None => failed(
+            false => (0, None, infos),
+            true => failed(
                 ErrorCode::ResourceNotFound,
                 "Attempt to describe a user credential that does not exist",
             ),

@@ -113,7 +113,7 @@ fn check_total<'a>(
 fn create(
     view: &View<'_>,
     soft: &mut SoftState,
-    (meter, limits): (&mut Meter, &mut Limits),
+    (meter, limits): (&mut Meter, &mut Limits<'_>),
     requested: &CreatePartitionsTopic,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let topic = view.image.topic_by_name(&requested.name);

@@ -161,7 +161,7 @@ fn create(
     view: &View<'_>,
     soft: &mut SoftState,
     context: &Context,
-    (meter, limits): (&mut Meter, &mut Limits),
+    (meter, limits): (&mut Meter, &mut Limits<'_>),
     topic: &CreatableTopic,
 ) -> Result<(Vec<VersionedRecord>, CreatableTopicResult), ApiError> {
     let name = topic.name.as_str();

@@ -77,28 +77,29 @@ impl Bucket {
     }
 }
 
-/// Which kinds of entities have such a quota.
+/// How many entities of each kind have such a quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Kinds {
-    users: bool,
-    client_ids: bool,
-    pairs: bool,
+    users: isize,
+    client_ids: isize,
+    pairs: isize,
 }
 
 impl Kinds {
-    fn of(quotas: &Quotas) -> Self {
-        let mut kinds = Self::default();
-        for (entity, values) in quotas.iter() {
-            if values.contains_key(MUTATION_RATE) && !entity.contains_key(IP) {
-                match (entity.contains_key(USER), entity.contains_key(CLIENT_ID)) {
-                    (true, true) => kinds.pairs = true,
-                    (true, false) => kinds.users = true,
-                    (false, true) => kinds.client_ids = true,
-                    (false, false) => {}
+    /// Reads only the entities that the two maps do not share.
+    fn update(&mut self, old: &Quotas, new: &Quotas) {
+        for (quotas, other, sign) in [(old, new, -1), (new, old, 1)] {
+            for (entity, values) in quotas.unshared(other) {
+                if values.contains_key(MUTATION_RATE) && !entity.contains_key(IP) {
+                    match (entity.contains_key(USER), entity.contains_key(CLIENT_ID)) {
+                        (true, true) => self.pairs += sign,
+                        (true, false) => self.users += sign,
+                        (false, true) => self.client_ids += sign,
+                        (false, false) => {}
+                    }
                 }
             }
         }
-        kinds
     }
 
     /// The owner of the bucket that a request of `user` with `client_id` uses; `None` without
@@ -110,7 +111,7 @@ impl Kinds {
             ..both
         };
         let only_client = Owner { user: "", ..both };
-        match (self.users, self.client_ids, self.pairs) {
+        match (self.users > 0, self.client_ids > 0, self.pairs > 0) {
             (false, false, false) => return None,
             (true, false, false) => return Some(only_user),
             (false, true, false) => return Some(only_client),
@@ -169,8 +170,8 @@ impl Buckets {
     fn kinds(&mut self, image: &Image) -> Kinds {
         let (quotas, kinds) = &mut self.kinds;
         if !quotas.is_same(image.quotas()) {
+            kinds.update(quotas, image.quotas());
             *quotas = image.quotas().clone();
-            *kinds = Kinds::of(quotas);
         }
         *kinds
     }

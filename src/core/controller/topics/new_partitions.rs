@@ -80,19 +80,21 @@ pub(in crate::controller) fn place(
     replicas: usize,
 ) -> Result<Option<Vec<NewPartition>>, String> {
     let image = view.image;
-    let usable: Vec<UsableBroker<'_>> = image
+    let stopping = Vec::from_iter(soft.brokers.stopping());
+    let mut usable = Vec::with_capacity(image.brokers().len());
+    let candidates = image
         .brokers()
         .values()
         .filter(|broker| is_valid(broker.id) && broker.has_uncordoned_dir())
         // As in Java, a broker that registered again during its shutdown is used until it repeats
         // the request to shut down.
-        .filter(|broker| soft.brokers.shutdown_offset(broker.id).is_none())
+        .filter(|broker| stopping.binary_search(&broker.id).is_err())
         .map(|broker| UsableBroker {
             id: broker.id.0,
             rack: broker.rack.as_deref(),
             fenced: broker.fenced,
-        })
-        .collect();
+        });
+    usable.extend(candidates);
     let mut placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
     if let Some(topic) = topic {
         growth(Rules::new(Policy::of(view)), topic, &usable).fit(&mut placed);

@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 
 use crate::types::SplitMix;
 
+/// The brokers of a rack for which one allocation suffices.
+const RESERVED_MAX: usize = 64;
+
 /// A broker that can get replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct UsableBroker<'a> {
@@ -115,6 +118,9 @@ impl Racks {
             } else {
                 &mut rack.unfenced
             };
+            if circle.ids.is_empty() {
+                circle.ids.reserve(brokers.len().min(RESERVED_MAX));
+            }
             circle.ids.push(broker.id);
         }
         let mut racks: Vec<Rack> = by_name.into_values().collect();

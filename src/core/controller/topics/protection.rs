@@ -8,7 +8,7 @@ use regex::Regex;
 use crate::controller::View;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::Policy;
-use crate::image::Partition;
+use crate::image::{Image, Partition};
 use crate::keys::{self, BROKER_PARTITIONS_MAX, PARTITIONS_MAX, PROTECTED_TOPICS};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
@@ -49,43 +49,32 @@ impl Protected {
 }
 
 /// The counts during one request. A reassignment counts as done.
-pub(in crate::controller) struct Limits {
+pub(in crate::controller) struct Limits<'a> {
+    image: &'a Image,
     partitions: usize,
     partitions_max: Option<usize>,
-    /// Empty without their limit, which costs a scan of all partitions.
+    /// The brokers whose count the request has changed.
     replicas: BTreeMap<i32, usize>,
     replicas_max: Option<usize>,
 }
 
-fn kept(partition: Partition<'_>) -> impl Iterator<Item = i32> {
-    partition
-        .replicas()
-        .iter()
-        .copied()
-        .filter(move |id| !partition.removing().contains(id))
-}
-
-impl Limits {
-    pub(in crate::controller) fn new(view: &View<'_>) -> Self {
+impl<'a> Limits<'a> {
+    pub(in crate::controller) fn new(view: &View<'a>) -> Self {
         let limit = |key| Policy::of(view).value(key)?.parse().ok();
-        let (replicas_max, mut replicas) = (limit(BROKER_PARTITIONS_MAX), BTreeMap::new());
-        if replicas_max.is_some() {
-            let ids = view.image.partitions().flat_map(|it| kept(it.state));
-            ids.for_each(|id| *replicas.entry(id).or_default() += 1);
-        }
         Self {
+            image: view.image,
             partitions: view.image.partition_count(),
             partitions_max: limit(PARTITIONS_MAX),
-            replicas,
-            replicas_max,
+            replicas: BTreeMap::new(),
+            replicas_max: limit(BROKER_PARTITIONS_MAX),
         }
     }
 
     /// Counts new partitions with these replicas, unless they exceed a limit.
-    pub(super) fn add<'a>(
+    pub(super) fn add<'b>(
         &mut self,
         topic: &str,
-        lists: impl ExactSizeIterator<Item = &'a [i32]>,
+        lists: impl ExactSizeIterator<Item = &'b [i32]>,
     ) -> Result<(), ApiError> {
         let (total, is_exempt) = (self.partitions + lists.len(), INTERNAL.contains(&topic));
         if let Some(max) = self.partitions_max.filter(|max| total > *max && !is_exempt) {
@@ -118,19 +107,20 @@ impl Limits {
     }
 
     fn count(&self, id: i32) -> usize {
-        self.replicas.get(&id).copied().unwrap_or(0)
+        let changed = self.replicas.get(&id).copied();
+        changed.unwrap_or_else(|| self.image.kept_replicas(id))
     }
 
     /// The brokers that a request drains: it takes all their replicas, or they are down, cordoned
     /// or demoted. `moves` has each partition with its target.
-    pub(in crate::controller) fn drained<'a>(
+    pub(in crate::controller) fn drained(
         &self,
         view: &View<'a>,
         moves: impl Iterator<Item = (Partition<'a>, Vec<i32>)>,
     ) -> Vec<i32> {
         let (mut removed, rules) = (BTreeMap::<i32, usize>::new(), Rules::new(Policy::of(view)));
         for (old, target) in moves.take_while(|_| self.replicas_max.is_some()) {
-            kept(old)
+            old.kept_replicas()
                 .filter(|id| !target.contains(id))
                 .for_each(|id| *removed.entry(id).or_default() += 1);
         }
@@ -157,15 +147,13 @@ impl Limits {
             target
                 .iter()
                 .copied()
-                .filter(|id| !kept(old).any(|it| it == *id))
+                .filter(|id| !old.kept_replicas().any(|it| it == *id))
         };
-        let removed = || kept(old).filter(|id| !target.contains(id));
+        let removed = || old.kept_replicas().filter(|id| !target.contains(id));
         let is_drain = added().count() <= removed().filter(|id| drained.contains(id)).count();
         self.add_replicas(added(), is_drain || INTERNAL.contains(&topic))?;
         for id in removed() {
-            self.replicas
-                .entry(id)
-                .and_modify(|it| *it = it.saturating_sub(1));
+            self.replicas.insert(id, self.count(id).saturating_sub(1));
         }
         Ok(())
     }

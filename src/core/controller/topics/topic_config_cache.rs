@@ -31,9 +31,9 @@ impl TopicConfigCache {
         if !own.is_empty() {
             return all(view, own);
         }
-        let node = ConfigResource::broker(view.settings.node_id);
-        let layers = [node, ConfigResource::all_brokers()];
-        let layers = layers.map(|layer| view.image.config(&layer).cloned());
+        let node = view.image.node_config(view.settings.node_id);
+        let cluster = view.image.config(&ConfigResource::all_brokers());
+        let layers = [node.cloned(), cluster.cloned()];
         match &self.cached {
             Some((cached, entries)) if *cached == layers => entries.clone(),
             _ => {

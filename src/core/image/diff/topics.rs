@@ -3,7 +3,7 @@
 use smallvec::SmallVec;
 
 use super::super::merge::Change;
-use super::super::topics::Topic;
+use super::super::rows::Topic;
 use super::super::{Image, Partition, TopicRef};
 use crate::types::PartitionId;
 

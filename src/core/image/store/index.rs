@@ -58,6 +58,25 @@ impl Index {
         self.shard(hash).positions(tag_of(hash))
     }
 
+    /// The positions that `other` lacks, or has for another hash. Skips shared memory.
+    pub(in crate::image) fn only_here<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> impl Iterator<Item = usize> {
+        let groups = self.groups.iter().zip(&*other.groups);
+        let groups = groups.filter(|(ours, theirs)| !Arc::ptr_eq(ours, theirs));
+        let shards = groups.flat_map(|(ours, theirs)| ours.iter().zip(&**theirs));
+        let shards = shards.filter(|(ours, theirs)| !Arc::ptr_eq(ours, theirs));
+        shards.flat_map(|(ours, theirs)| {
+            let used = ours.slots.iter().filter(|entry| entry.position != 0);
+            used.filter_map(|entry| {
+                let own = entry.position as usize - 1;
+                let mut candidates = theirs.positions(entry.tag);
+                candidates.all(|position| position != own).then_some(own)
+            })
+        })
+    }
+
     /// Loads the first entry for this hash into the processor's cache.
     #[inline]
     pub(in crate::image) fn preload(&self, hash: u64) {

@@ -7,7 +7,6 @@
 //! Invariants: no chunk is empty or has more than [`CHUNK`] entries, and all keys are ascending.
 
 use std::borrow::Borrow;
-use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -98,17 +97,21 @@ impl<K, V> OrderedMap<K, V> {
 
     /// The entries in chunks that `other` does not share, in order of keys. They include all
     /// entries that differ from `other`.
-    pub fn unshared<'a>(
-        &'a self,
-        other: &Self,
-    ) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V> {
+    pub fn unshared<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (&'a K, &'a V)>
+    where
+        K: Ord,
+    {
         let ours = (!self.is_same(other)).then_some(&*self.chunks);
-        let theirs: BTreeSet<_> = match ours {
-            Some(_) => other.chunks.iter().map(Arc::as_ptr).collect(),
-            None => BTreeSet::new(),
-        };
-        let chunks = ours.into_iter().flatten();
-        let chunks = chunks.filter(move |chunk| !theirs.contains(&Arc::as_ptr(chunk)));
+        let mut theirs = other.chunks.iter().peekable();
+        let first_key = |chunk: &'a Chunk<K, V>| chunk.first().map(|(key, _)| key);
+        // Both lists ascend, so one pass over them meets each shared chunk.
+        let chunks = ours.into_iter().flatten().filter(move |own| {
+            let is_passed = |chunk: &&'a Chunk<K, V>| {
+                !Arc::ptr_eq(chunk, own) && first_key(chunk) <= first_key(own)
+            };
+            while theirs.next_if(is_passed).is_some() {}
+            theirs.next_if(|chunk| Arc::ptr_eq(chunk, own)).is_none()
+        });
         chunks.flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value)))
     }
 

@@ -80,17 +80,29 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
 
     /// The positions in unshared memory of either table, ascending.
     pub(in crate::image) fn differing(&self, other: &Self) -> impl Iterator<Item = usize> {
-        let chunks = 0..self.chunk_count().max(other.chunk_count());
-        let chunks = chunks.map(|at| (at, self.chunk(at), other.chunk(at)));
-        chunks.flat_map(|(at, ours, theirs)| {
-            let length = match (ours, theirs) {
-                (Some(ours), Some(theirs)) if std::ptr::eq(ours, theirs) => 0,
-                _ => ours
-                    .map_or(0, |chunk| chunk.len())
-                    .max(theirs.map_or(0, |chunk| chunk.len())),
-            };
-            at * CHUNK..at * CHUNK + length
-        })
+        let count = self.chunk_count().max(other.chunk_count());
+        let (ours, theirs) = (self.branches(), other.branches());
+        let is_shared = move |at: &usize| {
+            let both = ours.get(*at).zip(theirs.get(*at));
+            both.is_some_and(|(ours, theirs)| Arc::ptr_eq(ours, theirs))
+        };
+        let branches = (0..count.div_ceil(FAN)).filter(move |at| !is_shared(at));
+        let chunks = branches.flat_map(move |at| at * FAN..count.min((at + 1) * FAN));
+        let differing = chunks.filter_map(|at| match (self.chunk(at), other.chunk(at)) {
+            (Some(ours), Some(theirs)) if std::ptr::eq(ours, theirs) => None,
+            (ours, theirs) => {
+                let length = ours.map(<[T]>::len).max(theirs.map(<[T]>::len))?;
+                Some(at * CHUNK..at * CHUNK + length)
+            }
+        });
+        differing.flatten()
+    }
+
+    fn branches(&self) -> &[Branch<T>] {
+        match &self.chunks {
+            Chunks::One(_) => &[],
+            Chunks::Many(branches) => branches,
+        }
     }
 
     fn chunk_count(&self) -> usize {

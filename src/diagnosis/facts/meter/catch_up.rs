@@ -95,7 +95,7 @@ impl CatchUp {
         for group in self.groups.values_mut() {
             (group.others, group.is_throttled) = (0, false);
         }
-        let partitions = image.partitions().filter(|found| !found.state.is_whole());
+        let partitions = image.partitions_not_whole();
         for found in partitions.filter(|found| !hidden.contains(&found.topic.id())) {
             for &id in found
                 .state

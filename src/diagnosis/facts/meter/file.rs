@@ -1,11 +1,11 @@
 //! The settings of one registration of a broker: read at its start, and after each dynamic change.
 //! For a fenced broker, the same query shows whether its process still runs.
 
-use kraftd_core::image::{BrokerPhase, ConfigMap, ConfigResource};
+use kraftd_core::image::{BrokerPhase, ConfigMap};
 use kraftd_core::records::readings::{CutOff, Settings};
+use kraftd_core::types::Instant;
 use kraftd_core::types::layers::Question;
 use kraftd_core::types::reason::Reason;
-use kraftd_core::types::{Instant, NodeId};
 
 use super::gauge::{Gauge, Moment, Reported};
 use super::job::{Outcome, Pace, Task};
@@ -56,11 +56,7 @@ impl BrokerFacts {
 impl Gauge for File {
     /// A dynamic change outdates the last answer.
     fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
-        let owners = [
-            ConfigResource::all_brokers(),
-            ConfigResource::broker(NodeId(at.broker)),
-        ];
-        let present = owners.map(|owner| at.image.config(&owner).cloned());
+        let present = at.dynamic_settings();
         if self.dynamic.as_ref().is_some_and(|last| *last != present) {
             self.pause_ms = Some(SETTLE_MS);
             self.next = self.next.min(at.now.plus_ms(SETTLE_MS));

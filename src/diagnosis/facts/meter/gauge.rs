@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::image::{BrokerPhase, Image};
-use kraftd_core::types::{Instant, Offset, Uuid};
+use kraftd_core::image::{BrokerPhase, ConfigMap, ConfigResource, Image};
+use kraftd_core::types::{Instant, NodeId, Offset, Uuid};
 
 use super::job::{Outcome, Plan, Task};
 use crate::facts::broker::BrokerFacts;
@@ -51,6 +51,13 @@ pub(super) struct Moment<'a> {
 impl Moment<'_> {
     pub(super) fn is_active(&self) -> bool {
         self.phase == BrokerPhase::Active
+    }
+
+    /// The defaults of all brokers, and this broker's own settings.
+    pub(super) fn dynamic_settings(&self) -> [Option<ConfigMap>; 2] {
+        let defaults = self.image.config(&ConfigResource::all_brokers());
+        let own = self.image.node_config(NodeId(self.broker));
+        [defaults.cloned(), own.cloned()]
     }
 
     pub(super) fn reads_offsets(&self) -> bool {

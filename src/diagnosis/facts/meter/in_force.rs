@@ -268,11 +268,7 @@ impl InForce {
 impl Gauge for InForce {
     /// A suspect and the broker's own settings come before the sweeps of all brokers.
     fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
-        let owners = [
-            ConfigResource::all_brokers(),
-            ConfigResource::broker(NodeId(at.broker)),
-        ];
-        let present = owners.map(|owner| at.image.config(&owner).cloned());
+        let present = at.dynamic_settings();
         if present != self.dynamic {
             self.dynamic = present;
             self.next_own = self.next_own.min(at.now.plus_ms(SETTLE_MS));

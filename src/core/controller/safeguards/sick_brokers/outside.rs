@@ -89,9 +89,7 @@ impl OutsideWatch {
         self.silent.retain(|id| runs(*id));
         if self.next_scan <= now {
             self.next_scan = now.plus_ms(Self::SESSION_MS);
-            for found @ FoundPartition { state: it, .. } in
-                image.partitions().filter(|it| !it.state.is_whole())
-            {
+            for found @ FoundPartition { state: it, .. } in image.partitions_not_whole() {
                 let lags = |id: &i32| !it.isr().contains(id) && runs(NodeId(*id));
                 if it.leader() >= 0 && it.replicas().iter().any(lags) {
                     self.watch.include(image, found, now);

@@ -1,5 +1,6 @@
 //! Who is sick. One stalled follower never shows that; the pattern of all stalls does.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::applied_offset::AppliedOffset;
@@ -36,6 +37,13 @@ impl Watch {
     }
 }
 
+/// The metadata offsets of the active brokers.
+struct Offsets {
+    active: usize,
+    /// Of those that apply the metadata well; ascending.
+    of_well: Vec<i64>,
+}
+
 /// All stalls at one time.
 pub(super) struct Pattern<'a> {
     watch: &'a Watch,
@@ -43,6 +51,11 @@ pub(super) struct Pattern<'a> {
     times: Times,
     now: Instant,
     pairs: Vec<Pair<'a>>,
+    /// The indexes of the pairs of each follower, and of each leader.
+    by_follower: BTreeMap<NodeId, Vec<usize>>,
+    by_leader: BTreeMap<NodeId, Vec<usize>>,
+    /// Computed for the first broker whose metadata stands still.
+    offsets: OnceCell<Offsets>,
     /// For each follower, the leaders behind which a stall has at least begun.
     slow_behind: BTreeMap<NodeId, BTreeSet<NodeId>>,
 }
@@ -55,6 +68,9 @@ impl<'a> Pattern<'a> {
             times: watch.times,
             now,
             pairs: Vec::new(),
+            by_follower: BTreeMap::new(),
+            by_leader: BTreeMap::new(),
+            offsets: OnceCell::new(),
             slow_behind: BTreeMap::new(),
         };
         for (&key, track) in &watch.sample.tracks {
@@ -69,6 +85,9 @@ impl<'a> Pattern<'a> {
                 }
                 if stall.counts(all.times, now) {
                     let others = all.others(track, follower, stall);
+                    let at = all.pairs.len();
+                    all.by_follower.entry(follower.id).or_default().push(at);
+                    all.by_leader.entry(leader).or_default().push(at);
                     all.pairs.push(Pair {
                         key,
                         leader,
@@ -117,12 +136,14 @@ impl<'a> Pattern<'a> {
 
     /// The stalls of this follower.
     pub(super) fn of(&self, id: NodeId) -> impl Iterator<Item = &Pair<'a>> + Clone {
-        self.pairs.iter().filter(move |it| it.follower.id == id)
+        let own = self.by_follower.get(&id).into_iter().flatten();
+        own.map(|at| &self.pairs[*at])
     }
 
     /// The stalls behind this leader.
     pub(super) fn behind(&self, id: NodeId) -> impl Iterator<Item = &Pair<'a>> + Clone {
-        self.pairs.iter().filter(move |it| it.leader == id)
+        let own = self.by_leader.get(&id).into_iter().flatten();
+        own.map(|at| &self.pairs[*at])
     }
 
     fn active(&self) -> impl Iterator<Item = NodeId> + Clone {
@@ -161,11 +182,21 @@ impl<'a> Pattern<'a> {
         let own = self.watch.applied_offset(id);
         let own = own.filter(|it| it.is_present(self.times, self.now) && it.still_ms() >= ms);
         own.is_some_and(|own| {
-            let pulses = self.active().filter_map(|it| self.watch.applied_offset(it));
-            let ahead =
-                pulses.filter(|it| it.is_well(self.times, self.now) && it.offset > own.offset);
-            2 * ahead.count() >= self.active().count().max(2) - 1
+            let Offsets { active, of_well } = self.offsets.get_or_init(|| self.offsets());
+            let ahead = of_well.len() - of_well.partition_point(|offset| *offset <= own.offset);
+            2 * ahead >= (*active).max(2) - 1
         })
+    }
+
+    fn offsets(&self) -> Offsets {
+        let pulses = self.active().filter_map(|id| self.watch.applied_offset(id));
+        let well = pulses.filter(|pulse| pulse.is_well(self.times, self.now));
+        let mut of_well = Vec::from_iter(well.map(|pulse| pulse.offset));
+        of_well.sort_unstable();
+        Offsets {
+            active: self.active().count(),
+            of_well,
+        }
     }
 
     fn is_hung(&self, id: NodeId) -> bool {
@@ -255,7 +286,7 @@ impl<'a> Pattern<'a> {
             BTreeMap::from_iter(self.active().filter_map(|id| Some((id, self.illness(id)?))));
         let is_grave = |it: &Illness| matches!(it, Illness::Hung | Illness::Unreachable);
         let grave = ids(all.iter().filter(|it| is_grave(it.1)).map(|it| *it.0));
-        let is_explained = |it: &Pair<'_>| grave.contains(&it.leader);
+        let is_explained = |it: &Pair<'_>| grave.binary_search(&it.leader).is_ok();
         all.retain(|id, it| *it != Illness::Lagging || !self.of(*id).all(is_explained));
         let sick = Vec::from_iter(all.values_mut().filter(|it| **it != Illness::Outdated));
         if sick.len() > limit(self.image) {

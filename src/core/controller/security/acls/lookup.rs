@@ -31,6 +31,15 @@ pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>
     }
 }
 
+/// The matching entries by resource type and name.
+pub(super) fn in_order<'a>(acls: &'a Acls, filter: &Filter<'a>) -> impl Iterator<Item = &'a Acl> {
+    let named = filter.resource().map(|(kind, name)| acls.named(kind, name));
+    let all = named.is_none().then(|| acls.in_order());
+    let named = named.into_iter().flatten().map(|(_, acl)| &**acl);
+    let candidates = named.chain(all.into_iter().flatten());
+    candidates.filter(|acl| filter.matches(acl))
+}
+
 /// Rejects filters that would check too many entries.
 ///
 /// # Errors

@@ -269,7 +269,7 @@ pub fn describe(
     let filter = Filter::from(request);
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
     let mut size = ResponseSize::default();
-    for acl in image.acls().in_order().filter(|acl| filter.matches(acl)) {
+    for acl in lookup::in_order(image.acls(), &filter) {
         let entry = AclDescription::default()
             .with_principal(text(&acl.principal))
             .with_host(text(&acl.host))
