@@ -8,17 +8,18 @@ use std::time::Duration;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::safeguards::{Action, Policy};
 use kraftd_core::image::{Broker, Image, ScanPosition};
-use kraftd_core::types::protection::{Standing, Trial};
+use kraftd_core::types::protection::{Sample, Standing, Trial};
 use kraftd_core::types::{BrokerEpoch, NodeId, Offset};
+use kraftd_diagnosis::protections::doubts::Doubts;
 use kraftd_diagnosis::protections::exemption::Exemption;
 use kraftd_diagnosis::protections::judge::{Means, without_directory_ids};
-use kraftd_diagnosis::protections::rights::{Doubts, doubts, sample, untried};
+use kraftd_diagnosis::protections::rights::{PATTERNS_TRIED, sample};
 use kraftd_shell::config::Config;
 use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::server::brokers::Trier;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::logins::Logins;
 use super::parts;
@@ -47,31 +48,48 @@ fn user(login: &PeerSettings) -> Option<&str> {
     login.security.outgoing.login.as_ref()?.user()
 }
 
-/// The trials keep no image, because they can take long. `offset` is the last one of the image.
-fn start<'a>(
+/// The trial keeps no image, because it can take long.
+fn trial(
+    trier: &Trier,
+    broker: &Arc<Broker>,
+    sample: Sample,
+    earlier: Option<&Trial>,
+) -> impl Future<Output = (Arc<Broker>, Trial)> + use<> {
+    let (broker, has_hung) = (
+        Arc::clone(broker),
+        earlier.is_some_and(|last| last.has_hung),
+    );
+    let trier = Trier {
+        reads_disks: trier.reads_disks && !has_hung,
+        ..trier.clone()
+    };
+    async move {
+        let mut trial = Box::pin(trier.run(&broker, &sample)).await;
+        trial.has_hung |= has_hung;
+        (broker, trial)
+    }
+}
+
+/// `offset` is the last one of the image.
+fn whole_sample(
     trier: &Trier,
     image: &Image,
     offset: Offset,
-    brokers: impl Iterator<Item = &'a Arc<Broker>>,
-    earlier: &BTreeMap<i32, Trial>,
-) -> JoinSet<(Arc<Broker>, Trial)> {
-    JoinSet::from_iter(brokers.map(|broker| {
-        let passed = earlier.get(&broker.id.0).map(|last| last.passed.clone());
-        let passed = passed.unwrap_or_default();
-        let sample = sample(image, offset, broker, user(&trier.settings), &passed);
-        let (trier, broker) = (trier.clone(), Arc::clone(broker));
-        let has_hung = earlier.get(&broker.id.0).is_some_and(|last| last.has_hung);
-        let trier = Trier {
-            reads_disks: trier.reads_disks && !has_hung,
-            ..trier
-        };
-        async move {
-            let mut trial = Box::pin(trier.run(&broker, &sample)).await;
-            trial.has_hung |= has_hung;
-            trial.passed.extend(passed);
-            (broker, trial)
-        }
-    }))
+    broker: &Broker,
+    earlier: Option<&Trial>,
+) -> Sample {
+    let none = BTreeSet::new();
+    let passed = earlier.map_or(&none, |last| &last.passed);
+    sample(image, offset, broker, user(&trier.settings), passed)
+}
+
+/// The terms that an earlier trial has passed still count.
+fn keep(results: &mut BTreeMap<i32, Trial>, broker: &Broker, mut trial: Trial) {
+    if let Some(mut earlier) = results.remove(&broker.id.0) {
+        earlier.passed.extend(trial.passed);
+        trial.passed = earlier.passed;
+    }
+    results.insert(broker.id.0, trial);
 }
 
 /// The protections that a controller with this file would have, tried from this machine.
@@ -94,22 +112,22 @@ pub async fn try_file(
     let settings = parts::settings(config, cluster_id);
     let (policy, mut trials) = (Policy::resolve(image, &settings), BTreeMap::new());
     let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
-    let (doubts, mut open) = (&doubts(image, user(&login)), usize::MAX);
+    let (doubts, mut open) = (&Doubts::of(image, user(&login)), usize::MAX);
+    let trier = trier(policy, &login, cluster_id);
     // One trial reads a limited number of topics.
-    while let left @ 1.. = untried(doubts, &trials).count()
+    while let left @ 1.. = doubts.untried(&trials).count()
         && left < std::mem::replace(&mut open, left)
         && trials.values().all(|trial| trial.obstacle.is_none())
     {
         for some in active.chunks(PARALLEL) {
-            let running = start(
-                &trier(policy, &login, cluster_id),
-                image,
-                offset,
-                some.iter().copied(),
-                &trials,
-            );
-            let results = running.join_all().await.into_iter();
-            trials.extend(results.map(|(broker, trial)| (broker.id.0, trial)));
+            let running = JoinSet::from_iter(some.iter().map(|broker| {
+                let earlier = trials.get(&broker.id.0);
+                let sample = whole_sample(&trier, image, offset, broker, earlier);
+                trial(&trier, broker, sample, earlier)
+            }));
+            for (broker, trial) in running.join_all().await {
+                keep(&mut trials, &broker, trial);
+            }
         }
     }
     let without_ids = &without_directory_ids(image);
@@ -131,7 +149,7 @@ pub(super) fn rights_of(image: &Image) -> impl Fn(&Image) -> bool + use<> {
     move |later| !acls.is_same(later.acls().by_id()) || !users.is_same(later.scram())
 }
 
-/// When a broker was last tried.
+/// When a broker had its last whole trial.
 struct Attempt {
     epoch: BrokerEpoch,
     at: Instant,
@@ -141,12 +159,20 @@ struct Attempt {
     has_failed: bool,
     /// The refused trials in a row.
     refusals: u32,
+    /// When a short trial is due, for the doubts that this broker can end.
+    pursuit: Option<Instant>,
+    /// The running trial is a short one.
+    is_short: bool,
 }
 
 #[derive(Default)]
 struct Trials {
     attempts: BTreeMap<i32, Attempt>,
     results: BTreeMap<i32, Trial>,
+    doubts: Doubts,
+    running: JoinSet<(Arc<Broker>, Trial)>,
+    /// The last trials had no space for all doubts.
+    has_backlog: bool,
 }
 
 impl Trials {
@@ -155,9 +181,56 @@ impl Trials {
             let broker = image.broker(NodeId(*id));
             broker.is_some_and(|broker| broker.is_active() && broker.epoch == attempt.epoch)
         });
+        let before = self.results.len();
         self.results.retain(|id, _| self.attempts.contains_key(id));
+        if self.results.len() < before {
+            self.doubts.compare_with(&self.results);
+        }
     }
 
+    /// Starts the trials that are due. `offset` is the last one of the image.
+    fn start(&mut self, trier: &Trier, image: &Image, offset: Offset) {
+        let mut taken = BTreeSet::new();
+        for broker in image.brokers().values() {
+            if self.running.len() == PARALLEL {
+                break;
+            }
+            let (is_whole, earlier) = (self.is_due(image, broker), self.results.get(&broker.id.0));
+            let attempt = self.attempts.get_mut(&broker.id.0);
+            let is_short = attempt.is_some_and(|last| {
+                last.is_short = !is_whole && last.pursuit.is_some_and(|at| at <= Instant::now());
+                last.is_short
+            });
+            let sample = match (is_whole, is_short) {
+                (true, _) => whole_sample(trier, image, offset, broker, earlier),
+                (_, true) => {
+                    (self.doubts).sample(image, offset, broker, user(&trier.settings), &mut taken)
+                }
+                _ => continue,
+            };
+            self.running.spawn(trial(trier, broker, sample, earlier));
+        }
+        self.has_backlog = taken.len() >= PATTERNS_TRIED;
+    }
+
+    /// Waits for the next round, and takes the results. A backlog needs no pause.
+    async fn wait(&mut self) {
+        let end = Instant::now() + PAUSE;
+        while self.has_backlog
+            && let Ok(Some(Ok((broker, trial)))) = timeout_at(end, self.running.join_next()).await
+        {
+            self.learn(&broker, trial);
+            if self.running.is_empty() {
+                return;
+            }
+        }
+        sleep_until(end).await;
+        while let Some(Ok((broker, trial))) = self.running.try_join_next() {
+            self.learn(&broker, trial);
+        }
+    }
+
+    /// Whether a whole trial is due.
     fn is_due(&self, image: &Image, broker: &Broker) -> bool {
         broker.is_active()
             && self.attempts.get(&broker.id.0).is_none_or(|last| {
@@ -169,7 +242,7 @@ impl Trials {
     }
 
     /// A failure that a crash could explain counts only when it repeats.
-    fn learn(&mut self, broker: &Broker, trial: Trial) {
+    fn learn(&mut self, broker: &Broker, mut trial: Trial) {
         let is_open =
             trial.may_be_passing() || trial.has_read == Some(false) && trial.obstacle.is_none();
         let before = self
@@ -177,7 +250,9 @@ impl Trials {
             .get(&broker.id.0)
             .map_or(0, |last| last.refusals);
         let is_refused = trial.obstacle.is_some() || trial.denies_cluster();
-        let attempt = Attempt {
+        let mut attempt = Attempt {
+            pursuit: None,
+            is_short: false,
             refusals: if is_refused { before + 1 } else { 0 },
             epoch: broker.epoch,
             at: Instant::now(),
@@ -185,16 +260,23 @@ impl Trials {
             has_failed: trial.may_be_passing(),
             lacks_topic: trial.lacks_topic,
         };
+        if let Some(last) = self.attempts.get(&broker.id.0)
+            && last.is_short
+            && !(is_open || is_refused)
+        {
+            (attempt.at, attempt.pause) = (last.at, last.pause);
+        }
         let last = self.attempts.insert(broker.id.0, attempt);
         if !trial.may_be_passing() || last.is_some_and(|last| last.pause == RETRY) {
-            self.results.insert(broker.id.0, trial);
+            self.doubts.learn(&mut trial);
+            keep(&mut self.results, broker, trial);
         }
     }
 
     /// The brokers that can end a doubt are tried soon, unless they have refused.
-    fn pursue(&mut self, image: &Image, doubts: &Doubts) {
+    fn pursue(&mut self, image: &Image) {
         let mut wanted = BTreeSet::new();
-        for example in untried(doubts, &self.results) {
+        for example in self.doubts.untried(&self.results) {
             match example.and_then(|name| image.topic_by_name(name)) {
                 Some(topic) => wanted.extend(topic.partitions().map(|(_, state)| state.leader())),
                 None => wanted.extend(self.results.keys()),
@@ -205,12 +287,12 @@ impl Trials {
             // After a failure, `learn` relies on the whole pause.
             if let Some(last) = last.filter(|last| last.obstacle.is_none() && !attempt.has_failed) {
                 // A broker applies the ACLs a moment after it reports their offset.
-                let wait = if last.is_complete {
-                    PAUSE
-                } else {
-                    RIGHTS_PAUSE
+                let wait = match last.is_complete {
+                    true if self.has_backlog => Duration::ZERO,
+                    true => PAUSE,
+                    false => RIGHTS_PAUSE,
                 };
-                attempt.pause = attempt.pause.min(attempt.at.elapsed() + wait);
+                attempt.pursuit.get_or_insert_with(|| Instant::now() + wait);
             }
         }
     }
@@ -228,39 +310,19 @@ impl Trials {
     }
 }
 
-/// The results of reading all topics and all partitions.
+/// The last search for replicas without a directory id, which reads all partitions.
 #[derive(Default)]
-struct Scan {
-    doubts: Doubts,
+struct DirectoryScan {
     without_ids: Vec<i32>,
-    /// The sum of the topics' random ids.
-    topics: u128,
     at: Option<Instant>,
 }
 
-impl Scan {
-    /// Returns whether the doubts have changed.
-    fn renew(&mut self, image: &Image, user: Option<&str>, has_other_rights: bool) -> bool {
-        let is_old = self.at.is_none_or(|at| at.elapsed() > 4 * RETRY);
-        if is_old {
+impl DirectoryScan {
+    fn renewed(&mut self, image: &Image) -> &[i32] {
+        if self.at.is_none_or(|at| at.elapsed() > 4 * RETRY) {
             (self.without_ids, self.at) = (without_directory_ids(image), Some(Instant::now()));
         }
-        // Without ACLs, all topics have the same terms.
-        let count = if image.acls().by_id().is_empty() {
-            1
-        } else {
-            usize::MAX
-        };
-        let ids = image
-            .topics_unordered()
-            .take(count)
-            .map(|topic| topic.id().as_u128());
-        let topics = ids.fold(0, u128::wrapping_add);
-        if std::mem::replace(&mut self.topics, topics) == topics && !is_old && !has_other_rights {
-            return false;
-        }
-        let old = std::mem::replace(&mut self.doubts, doubts(image, user));
-        old.keys().ne(self.doubts.keys())
+        &self.without_ids
     }
 }
 
@@ -286,10 +348,10 @@ impl ExemptionScan {
 /// Runs until the node ends. A slow broker delays further trials, but not the verdicts.
 pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &PeerSettings) {
     let (mut trials, mut rights, mut switches) = (Trials::default(), None, None);
-    let (mut scan, mut running) = (Scan::default(), JoinSet::<(Arc<Broker>, Trial)>::new());
+    let mut directories = DirectoryScan::default();
     let (mut is_outdated, mut exempt) = (false, ExemptionScan::default());
     loop {
-        sleep(PAUSE).await;
+        trials.wait().await;
         let Some(live) = live.upgrade() else { return };
         let published = live.published();
         if !published.is_current {
@@ -302,41 +364,33 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         let trier = trier(policy, login, &settings.cluster_id);
         let wanted = [trier.probes_ports, trier.sends_queries, trier.reads_disks];
         if switches.replace(wanted) != Some(wanted) {
-            (trials, running) = (Trials::default(), JoinSet::new());
-        }
-        while let Some(Ok((broker, trial))) = running.try_join_next() {
-            trials.learn(&broker, trial);
+            trials = Trials::default();
         }
         let before = rights.replace(rights_of(image));
         let has_other_rights = before.is_some_and(|have_changed| have_changed(image));
-        is_outdated |= scan.renew(image, user(login), has_other_rights) || has_other_rights;
+        is_outdated |= trials
+            .doubts
+            .update(image, user(login), &mut trials.results)
+            || has_other_rights;
         if is_outdated {
             trials.hurry();
-            for trial in trials.results.values_mut() {
-                trial.passed.retain(|terms| scan.doubts.contains_key(terms));
-            }
             // The running trials began before the change.
-            is_outdated = !running.is_empty();
+            is_outdated = !trials.running.is_empty();
         }
         trials.forget_stopped(image);
-        trials.pursue(image, &scan.doubts);
+        trials.pursue(image);
         let means = Means {
             policy,
             user: user(login),
             authorizer: settings.authorizer.as_ref(),
             trials: &trials.results,
-            doubts: &scan.doubts,
-            without_ids: &scan.without_ids,
+            doubts: &trials.doubts,
+            without_ids: directories.renewed(image),
             exemption: exempt.renewed(image, settings),
         };
         live.set_protections(means.standings(), image);
-        let due = image
-            .brokers()
-            .values()
-            .filter(|broker| trials.is_due(image, broker));
-        let offset = Offset(published.end.0 - 1);
-        if running.is_empty() {
-            running = start(&trier, image, offset, due.take(PARALLEL), &trials.results);
+        if trials.running.is_empty() {
+            trials.start(&trier, image, Offset(published.end.0 - 1));
         }
     }
 }

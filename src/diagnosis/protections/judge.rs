@@ -17,8 +17,9 @@ use kraftd_core::types::log_end::QueryFailure;
 use kraftd_core::types::protection::{Force, Obstacle, Protection, Standing, Trial};
 use kraftd_core::types::quote;
 
+use super::doubts::Doubts;
 use super::exemption::Exemption;
-use super::rights::{self, Doubts, Rights};
+use super::rights::{self, Rights};
 use crate::facts::subject;
 
 /// The brokers with replicas whose disk the controller could not recognize. Reads all partitions.
@@ -268,7 +269,7 @@ impl Means<'_> {
     }
 
     fn check_doubts(&self) -> Checked {
-        let what = match rights::untried(self.doubts, self.trials).max() {
+        let what = match self.doubts.untried(self.trials).max() {
             None => return Ok(()),
             Some(None) => "its login".to_owned(),
             Some(Some(topic)) => format!("the topic {topic}"),

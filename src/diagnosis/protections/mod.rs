@@ -1,5 +1,6 @@
 //! Which protections are in force at each voter. Any of them can lead after a failover.
 
+pub mod doubts;
 pub mod exemption;
 pub mod judge;
 pub(crate) mod mode;

@@ -6,13 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::Arc;
 
 use kraftd_core::controller::safeguards::queried;
 use kraftd_core::controller::security::authorize::{
     ALLOW, AuthorizerRules, Operation, Reason, Resource, WILDCARD, decide,
 };
-use kraftd_core::image::{Acl, Acls, Broker, Image, ScanPosition};
+use kraftd_core::image::{Acl, Acls, Broker, FoundPartition, Image, ScanPosition};
 use kraftd_core::types::log_end::Question;
 use kraftd_core::types::protection::{Sample, Terms, Trial};
 use kraftd_core::types::shell::word;
@@ -24,7 +23,7 @@ use crate::access::describe;
 const TOPICS_TRIED: usize = 8;
 const PARTITIONS_SEEN: usize = 2_000;
 /// The further topics for their ACLs. All fit into one query.
-const PATTERNS_TRIED: usize = 1_000;
+pub const PATTERNS_TRIED: usize = 1_000;
 /// A broker checks the ACLs before it looks for the topic. No prefix matches two of these names.
 const PROBES: [&str; 3] = ["kraftd-probe", "probe-kraftd", "0-kraftd-probe"];
 /// The remedies of all protections must fit into a node's own view.
@@ -62,9 +61,11 @@ fn listed<'a>(
         ..Principal::default()
     };
     let may_apply = |acl: &Acl| acl.host == WILDCARD || acl.permission_type != ALLOW;
+    let (own, (kind, name)) = (principal.to_string(), resource.parts());
     let mut result = user.map_or(Listed::Nothing, |_| Listed::Allowed);
     for operation in operations {
-        let (rules, entries) = (AuthorizerRules::default(), about(acls, resource));
+        let rules = AuthorizerRules::default();
+        let entries = acls.about_for(kind, name, Some([&own, "User:*"]));
         match decide(&rules, entries, &principal, operation, may_apply) {
             Reason::Entry(acl) if acl.permission_type != ALLOW => return Listed::DeniedBy(acl),
             Reason::Entry(_) => {}
@@ -74,13 +75,68 @@ fn listed<'a>(
     result
 }
 
-fn terms_of_topic(acls: &Acls, name: &str) -> Terms {
-    let mut hasher = DefaultHasher::new();
-    about(acls, Resource::Topic(name)).for_each(|acl| acl.hash(&mut hasher));
-    Terms(hasher.finish())
+/// The topics whose terms an ACL is a part of.
+pub(super) enum Scope<'a> {
+    NoTopic,
+    Topic(&'a str),
+    ManyTopics,
 }
 
-fn terms_of_login(image: &Image, user: Option<&str>) -> Terms {
+impl<'a> Scope<'a> {
+    pub(super) fn of(acl: &'a Acl) -> Self {
+        let (kind, _) = Resource::Topic("").parts();
+        match Pattern::of(acl) {
+            _ if acl.resource_type != kind => Self::NoTopic,
+            Pattern::Literal(name) => Self::Topic(name),
+            Pattern::Prefixed(_) | Pattern::All => Self::ManyTopics,
+        }
+    }
+}
+
+/// Computes the terms of topics. Thousands of entries can have one wide pattern, so their hash is
+/// kept: use a new value after a change of such an entry.
+#[derive(Default)]
+pub(super) struct TopicTerms {
+    of_all: Option<u64>,
+    of_prefixes: BTreeMap<String, u64>,
+}
+
+impl TopicTerms {
+    /// `None` if the ACLs allow the user to read the topic.
+    pub(super) fn if_doubted(
+        &mut self,
+        acls: &Acls,
+        user: Option<&str>,
+        name: &str,
+    ) -> Option<Terms> {
+        let verdict = listed(acls, user, READING, Resource::Topic(name));
+        (!matches!(verdict, Listed::Allowed)).then(|| self.of(acls, name))
+    }
+
+    fn of(&mut self, acls: &Acls, topic: &str) -> Terms {
+        let (kind, _) = Resource::Topic(topic).parts();
+        let mut hasher = DefaultHasher::new();
+        for pattern in BTreeSet::from_iter(Pattern::matching(acls, topic)) {
+            let hash = |name| {
+                let (mut hasher, named) = (DefaultHasher::new(), acls.named(kind, name));
+                let own = named.filter(|(_, acl)| Pattern::of(acl) == pattern);
+                own.for_each(|(_, acl)| acl.hash(&mut hasher));
+                hasher.finish()
+            };
+            hasher.write_u64(match pattern {
+                Pattern::Literal(name) => hash(name),
+                Pattern::Prefixed(std::cmp::Reverse(name)) => {
+                    let known = self.of_prefixes.entry(name.to_owned());
+                    *known.or_insert_with(|| hash(name))
+                }
+                Pattern::All => *self.of_all.get_or_insert_with(|| hash(WILDCARD)),
+            });
+        }
+        Terms(hasher.finish())
+    }
+}
+
+pub(super) fn terms_of_login(image: &Image, user: Option<&str>) -> Terms {
     let (acls, mut hasher) = (image.acls(), DefaultHasher::new());
     let is_allowed = matches!(
         listed(acls, user, DESCRIBING, Resource::Cluster),
@@ -89,56 +145,13 @@ fn terms_of_login(image: &Image, user: Option<&str>) -> Terms {
     (!is_allowed)
         .then(|| Vec::from_iter(about(acls, Resource::Cluster)))
         .hash(&mut hasher);
-    let own = image
-        .scram()
-        .iter()
-        .filter(|((name, _), _)| Some(name.as_str()) == user);
+    let own = user.into_iter().flat_map(|name| image.scram_of(name));
     own.for_each(|(_, credential)| credential.salt.hash(&mut hasher));
     Terms(hasher.finish())
 }
 
-/// What only a broker can answer, each with one of its topics; the terms of the login have none.
-pub type Doubts = BTreeMap<Terms, Option<Arc<str>>>;
-
-/// The terms of the login, and of each topic whose ACLs may deny the user. Reads all topics.
-pub fn doubts(image: &Image, user: Option<&str>) -> Doubts {
-    let (acls, mut examples) = (image.acls(), BTreeMap::new());
-    for topic in image.topics_unordered() {
-        let narrowest = Pattern::narrowest(acls, topic.name());
-        let example = examples.entry(narrowest).or_insert(topic);
-        if example.partitions().all(|(_, state)| state.leader() < 0) {
-            *example = topic;
-        }
-    }
-    let doubted = examples.into_values().filter(|topic| {
-        !matches!(
-            listed(acls, user, READING, Resource::Topic(topic.name())),
-            Listed::Allowed
-        )
-    });
-    let of_topics = doubted.map(|topic| {
-        (
-            terms_of_topic(acls, topic.name()),
-            Some(topic.shared_name()),
-        )
-    });
-    of_topics
-        .chain([(terms_of_login(image, user), None)])
-        .collect()
-}
-
-/// The examples of the doubts that none of the trials has ended.
-pub fn untried<'a>(
-    doubts: &'a Doubts,
-    trials: &'a BTreeMap<i32, Trial>,
-) -> impl Iterator<Item = Option<&'a str>> {
-    let has_passed = |terms| trials.values().any(|trial| trial.passed.contains(terms));
-    let open = doubts.iter().filter(move |(terms, _)| !has_passed(*terms));
-    open.map(|(_, topic)| topic.as_deref())
-}
-
-/// What a trial of this broker reads: a few topics, and one for each pattern whose ACLs may deny
-/// the user, the `passed` ones last. `offset` is the last one of the image.
+/// What a whole trial of this broker reads: a few topics, and one for each pattern whose ACLs may
+/// deny the user, the `passed` ones last. `offset` is the last one of the image.
 pub fn sample(
     image: &Image,
     offset: Offset,
@@ -146,35 +159,59 @@ pub fn sample(
     user: Option<&str>,
     passed: &BTreeSet<Terms>,
 ) -> Sample {
-    let acls = image.acls();
-    let led = || {
-        let all = image.partitions_with_leader_from(broker.id, ScanPosition::default());
-        all.map(|(_, found)| found)
-    };
-    let mut first = Vec::from_iter(led().take(PARTITIONS_SEEN));
-    first.dedup_by_key(|found| found.topic.id());
-    let step = first.len().div_ceil(TOPICS_TRIED).max(1);
-    let spread = first.into_iter().step_by(step);
-    let mut chosen = BTreeMap::from_iter(spread.map(|found| (found.topic.name(), found)));
-    let (mut patterns, mut last_topic, mut doubted) = (BTreeSet::new(), None, Vec::new());
-    for found in led().take_while(|_| !acls.by_id().is_empty()) {
+    let (acls, mut terms, mut last_topic) = (image.acls(), TopicTerms::default(), None);
+    let (mut patterns, mut new, mut known) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for found in led_by(image, broker).take_while(|_| !acls.by_id().is_empty()) {
         if last_topic.replace(found.topic.id()) == Some(found.topic.id()) {
             continue;
         }
         // The topics with the same narrowest pattern have the same ACLs.
-        let (name, topic) = (found.topic.name(), Resource::Topic(found.topic.name()));
-        if patterns.insert(Pattern::narrowest(acls, name))
-            && !matches!(listed(acls, user, READING, topic), Listed::Allowed)
+        let name = found.topic.name();
+        if patterns.insert(Pattern::matching(acls, name).min())
+            && let Some(own) = terms.if_doubted(acls, user, name)
         {
-            doubted.push((name, found));
+            let list = if passed.contains(&own) {
+                &mut known
+            } else {
+                &mut new
+            };
+            list.push(found);
+        }
+        if new.len() == PATTERNS_TRIED {
+            break;
         }
     }
-    doubted.sort_by_cached_key(|(name, _)| passed.contains(&terms_of_topic(acls, name)));
-    chosen.extend(doubted.into_iter().take(PATTERNS_TRIED));
+    let doubted = new.into_iter().chain(known).take(PATTERNS_TRIED);
+    sample_with(image, offset, broker, user, doubted, &mut terms)
+}
+
+fn led_by<'a>(
+    image: &'a Image,
+    broker: &Broker,
+) -> impl Iterator<Item = FoundPartition<'a>> + use<'a> {
+    let all = image.partitions_with_leader_from(broker.id, ScanPosition::default());
+    all.map(|(_, found)| found)
+}
+
+/// A few topics that the broker leads, and the `doubted` partitions.
+pub(super) fn sample_with<'a>(
+    image: &'a Image,
+    offset: Offset,
+    broker: &Broker,
+    user: Option<&str>,
+    doubted: impl Iterator<Item = FoundPartition<'a>>,
+    terms: &mut TopicTerms,
+) -> Sample {
+    let acls = image.acls();
+    let mut first = Vec::from_iter(led_by(image, broker).take(PARTITIONS_SEEN));
+    first.dedup_by_key(|found| found.topic.id());
+    let step = first.len().div_ceil(TOPICS_TRIED).max(1);
+    let all = first.into_iter().step_by(step).chain(doubted);
+    let chosen = BTreeMap::from_iter(all.map(|found| (found.topic.name(), found)));
     let is_open = |name: &&str| is_unlisted(acls, Resource::Topic(name));
     let partitions = chosen.values();
     Sample {
-        terms: Vec::from_iter(chosen.keys().map(|name| terms_of_topic(acls, name))),
+        terms: Vec::from_iter(chosen.keys().map(|name| terms.of(acls, name))),
         login: terms_of_login(image, user),
         has_unlisted_topic: chosen.keys().any(is_open),
         is_cluster_unlisted: is_unlisted(acls, Resource::Cluster),
@@ -194,11 +231,9 @@ enum Pattern<'a> {
 
 impl<'a> Pattern<'a> {
     /// Reads only a few entries of each pattern: thousands of users may have one for all topics.
-    fn narrowest(acls: &'a Acls, topic: &'a str) -> Option<Self> {
+    fn matching(acls: &'a Acls, topic: &'a str) -> impl Iterator<Item = Self> {
         let ((kind, name), no_user) = (Resource::Topic(topic).parts(), [""; 2]);
-        acls.about_for(kind, name, Some(no_user))
-            .map(Self::of)
-            .min()
+        acls.about_for(kind, name, Some(no_user)).map(Self::of)
     }
 
     fn of(acl: &'a Acl) -> Self {
@@ -244,8 +279,9 @@ impl Rights<'_> {
     /// One command cannot name both prefixes and topics, so the widest kind comes first.
     pub(super) fn for_topics(&self, denied: &BTreeSet<&str>) -> String {
         let (mut patterns, mut obstacle) = (BTreeSet::new(), None);
-        for topic in denied.iter().map(|name| Resource::Topic(name)) {
-            let widest = about(self.acls, topic).map(Pattern::of).max();
+        for name in denied {
+            let topic = Resource::Topic(name);
+            let widest = Pattern::matching(self.acls, name).max();
             match (listed(self.acls, self.user, READING, topic), widest) {
                 (Listed::DeniedBy(acl), _) => obstacle = Some(denial(acl)),
                 (Listed::Allowed, _) => {}

@@ -13,6 +13,7 @@ use kraftd_core::types::protection::{Force, Obstacle, Standing, Trial};
 
 use super::*;
 use crate::protections::Table;
+use crate::protections::doubts::Doubts;
 use crate::protections::exemption::Exemption;
 use crate::protections::judge::Means;
 
@@ -34,7 +35,7 @@ fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
         user: None,
         authorizer: None,
         trials: &trials,
-        doubts: &BTreeMap::new(),
+        doubts: &Doubts::default(),
         without_ids: &[],
         exemption: Exemption::find(&cluster.image, &Settings::default()).as_ref(),
     }

@@ -1,18 +1,20 @@
 //! The ACLs that a denial leads to. `make runbooks T="secured_switch open_switch"` adds them at
 //! real brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::controller::safeguards::Policy;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::image::Acl;
 use kraftd_core::keys::BROKER_CLIENT_CONFIG;
+use kraftd_core::records::{RemoveAccessControlEntryRecord, RemoveTopicRecord, TopicRecord};
 use kraftd_core::types::protection::{Force, Obstacle, Protection, Trial};
-use kraftd_core::types::{BrokerNote, NoteKind};
+use kraftd_core::types::{BrokerNote, NoteKind, SplitMix};
 
 use super::*;
+use crate::protections::doubts::Doubts;
 use crate::protections::judge::Means;
-use crate::protections::rights::{doubts, sample};
+use crate::protections::rights::sample;
 
 /// Each entry is `USER+NAME` to allow everything, or `USER-NAME` to deny it. A name with a dot at
 /// its end is a prefix.
@@ -56,7 +58,7 @@ fn remedy(acls: &str, what: &str, keys: &str) -> String {
             ..AuthorizerRules::default()
         }),
         trials: &BTreeMap::from([(1, trial(keys[0])), (2, trial(keys[1]))]),
-        doubts: &BTreeMap::new(),
+        doubts: &Doubts::default(),
         without_ids: &[],
         exemption: None,
     };
@@ -152,7 +154,7 @@ fn best_copy(cluster: &Cluster, trial: &Trial) -> Force {
         user: Some("k"),
         authorizer: None,
         trials: &BTreeMap::from([(1, trial.clone()), (2, Trial::default())]),
-        doubts: &doubts(&cluster.image, Some("k")),
+        doubts: &Doubts::of(&cluster.image, Some("k")),
         without_ids: &[],
         exemption: None,
     };
@@ -215,5 +217,51 @@ fn broker_without_super_user_is_named_until_the_cluster_has_an_acl() {
         let note = BrokerNote::plain(NodeId(1), NoteKind::NoSuperUser, "User:b");
         cluster.facts.quorum.notes.push(note);
         assert_eq!(cluster.checks().contains(&"super-user-missing"), is_named);
+    }
+}
+
+/// The ACLs and topics come and go in a random order.
+#[test]
+fn updated_doubts_equal_fresh_ones() {
+    const TOPICS: [&str; 5] = ["a", "b", "t.a", "t.b", "u"];
+    let all = with_acls("k+a k-b x+a x+* k+t. x-t. k-t.a x+u k+kafka-cluster");
+    let acls = Vec::from_iter(all.image.acls().by_id().iter());
+    let (mut cluster, mut doubts) = (with_acls(""), Doubts::default());
+    let (mut rng, mut trials) = (SplitMix::new(1), BTreeMap::new());
+    for step in 0..3_000 {
+        let before = BTreeSet::from_iter(doubts.all());
+        for _ in 0..=rng.below(2) {
+            let (name, (id, acl)) = (TOPICS[rng.below(5) as usize], acls[rng.below(9) as usize]);
+            let topic = cluster.image.topic_by_name(name).map(|topic| topic.id());
+            match (rng.below(2), topic) {
+                (0, _) if cluster.image.acls().contains(acl) => {
+                    cluster.add(RemoveAccessControlEntryRecord {
+                        id: *id,
+                        ..Default::default()
+                    });
+                }
+                (0, _) => cluster.add(acl.record(*id)),
+                (_, Some(topic_id)) => cluster.add(RemoveTopicRecord {
+                    topic_id,
+                    ..Default::default()
+                }),
+                (_, None) => {
+                    let (name, topic_id) = (name.to_owned(), rng.uuid());
+                    cluster.add(TopicRecord {
+                        name,
+                        topic_id,
+                        ..Default::default()
+                    });
+                }
+            }
+        }
+        let has_changed = doubts.update(&cluster.image, Some("k"), &mut trials);
+        let fresh = BTreeSet::from_iter(Doubts::of(&cluster.image, Some("k")).all());
+        assert_eq!(BTreeSet::from_iter(doubts.all()), fresh, "step {step}");
+        assert_eq!(has_changed, fresh != before, "step {step}");
+        let examples = Vec::from_iter(doubts.untried(&trials).flatten());
+        assert_eq!(examples.len() + 1, fresh.len(), "step {step}");
+        let exists = |name: &&str| cluster.image.topic_by_name(name).is_some();
+        assert!(examples.iter().all(exists), "step {step}");
     }
 }
