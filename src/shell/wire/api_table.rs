@@ -138,6 +138,15 @@ pub(crate) fn find(key: i16) -> Option<&'static Api> {
     TABLE.get(at)
 }
 
+/// The name of each API that the listeners serve, by its place in the table.
+#[must_use]
+pub const fn served_api(at: usize) -> Option<&'static str> {
+    match at < TABLE.len() {
+        true => Some(TABLE[at].name),
+        false => None,
+    }
+}
+
 /// The name of an API for the log, also of those that only brokers serve.
 pub(crate) fn name(key: i16) -> String {
     match (find(key), m::ApiKey::try_from(key)) {

@@ -3,8 +3,8 @@
 //! `kafka-protocol` decodes only bodies whose shape was checked, so invalid input cannot allocate
 //! memory for false counts or panic. It closes the connection with one counted warning.
 //!
-//! A new API needs a shape in `shapes`, a rejection in `rejections`, a row in `api_table` and a
-//! name in `responses`.
+//! A new API needs a shape in `shapes`, a rejection in `rejections`, a row in `api_table`, a
+//! name in `responses`, and a row in `protocol-tests/growth/`.
 
 mod acls;
 pub(crate) mod api_table;
@@ -19,3 +19,5 @@ pub(crate) mod raft;
 mod rejections;
 pub(crate) mod responses;
 pub(crate) mod shapes;
+
+pub use api_table::served_api;

@@ -1,14 +1,31 @@
 //! Encodes the core's responses.
 
+use std::cell::RefCell;
+
 use bytes::BytesMut;
 use kafka_protocol::protocol::Encodable;
 use kraftd_core::controller::Reply;
 use kraftd_core::node::Answer;
-use kraftd_core::raft::Response;
+use kraftd_core::raft::{FetchResponse, Response};
 use kraftd_core::records::rpc::Message;
 
 use super::raft::responses as raft;
 use super::raft::voters;
+
+/// With more records, their copy takes longer than the encoding.
+const SHARED_RECORD_BYTES_MAX: usize = 16 << 10;
+
+/// A response to a fetch, with its body.
+struct Encoded {
+    response: FetchResponse,
+    version: i16,
+    body: Vec<u8>,
+}
+
+thread_local! {
+    /// A commit sends the same response to all brokers. An upgrade leaves them in two versions.
+    static FETCHED: RefCell<[Option<Encoded>; 2]> = const { RefCell::new([None, None]) };
+}
 
 /// Appends the body of a response. Errors are bugs: the response does not fit the version.
 pub(crate) fn encode(answer: Answer, version: i16, out: &mut BytesMut) -> anyhow::Result<()> {
@@ -26,13 +43,41 @@ fn encode_raft(response: Response, version: i16, out: &mut BytesMut) -> anyhow::
             raft::begin_quorum_epoch(&it, version).encode(out, version)
         }
         Response::EndQuorumEpoch(it) => raft::end_quorum_epoch(&it, version).encode(out, version),
-        Response::Fetch(it) => raft::fetch(&it, version).encode(out, version),
+        Response::Fetch(it) => encode_fetch(it, version, out),
         Response::FetchSnapshot(it) => raft::fetch_snapshot(&it, version).encode(out, version),
         Response::DescribeQuorum(it) => raft::describe_quorum(&it, version).encode(out, version),
         Response::AddVoter(it) => voters::add_response(&it).encode(out, version),
         Response::RemoveVoter(it) => voters::remove_response(&it).encode(out, version),
         Response::UpdateVoter(it) => voters::update_response(&it).encode(out, version),
     }
+}
+
+fn encode_fetch(
+    mut response: FetchResponse,
+    version: i16,
+    out: &mut BytesMut,
+) -> anyhow::Result<()> {
+    if response.records.len() > SHARED_RECORD_BYTES_MAX {
+        return raft::fetch(&response, version).encode(out, version);
+    }
+    FETCHED.with_borrow_mut(|newest_first| {
+        let mut known = newest_first.iter().flatten();
+        if let Some(same) = known.find(|old| old.version == version && old.response == response) {
+            out.extend_from_slice(&same.body);
+            return Ok(());
+        }
+        let start = out.len();
+        raft::fetch(&response, version).encode(out, version)?;
+        // The records may be a part of a much larger buffer.
+        response.records = response.records.to_vec().into();
+        newest_first.swap(0, 1);
+        newest_first[0] = Some(Encoded {
+            response,
+            version,
+            body: out[start..].to_vec(),
+        });
+        Ok(())
+    })
 }
 
 fn encode_reply(reply: Reply, version: i16, out: &mut BytesMut) -> anyhow::Result<()> {
@@ -57,4 +102,41 @@ fn encode_reply(reply: Reply, version: i16, out: &mut BytesMut) -> anyhow::Resul
         IncrementalAlterConfigs ListPartitionReassignments RenewDelegationToken UnregisterBroker
         UpdateFeatures
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use kraftd_core::raft::{LeaderHint, LeaderNote, RaftError};
+    use kraftd_core::types::Offset;
+
+    use super::*;
+
+    #[test]
+    fn shared_encoding_equals_the_own_one_of_each_fetch() {
+        let fetched = |high_watermark, records: &'static [u8]| FetchResponse {
+            error: RaftError::None,
+            hint: LeaderHint::default(),
+            high_watermark,
+            log_start: Offset(0),
+            diverging: None,
+            snapshot: None,
+            records: records.into(),
+            leader: LeaderNote::default(),
+        };
+        for (response, version) in [
+            (fetched(7, b"a"), 17),
+            (fetched(7, b"a"), 17),
+            (fetched(7, b"a"), 12),
+            (fetched(7, b"a"), 17),
+            (fetched(7, b"b"), 17),
+            (fetched(8, b"b"), 17),
+            (fetched(7, b"a"), 12),
+        ] {
+            let [mut own, mut shared] = [(); 2].map(|()| BytesMut::from(&b"header"[..]));
+            let message = raft::fetch(&response, version);
+            message.encode(&mut own, version).unwrap();
+            encode_fetch(response, version, &mut shared).unwrap();
+            assert_eq!(shared, own);
+        }
+    }
 }

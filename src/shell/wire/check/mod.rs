@@ -428,10 +428,11 @@ impl Walk {
             Kind::Struct(fields) => self.fields(cursor, fields),
             Kind::Str | Kind::Bytes => self.bytes(cursor, kind, null).map(|_| ()),
             Kind::Array(element) => {
-                let Some(count) = self.length(cursor, kind, null)? else {
+                let Some(count @ 1..) = self.length(cursor, kind, null)? else {
                     return Ok(());
                 };
-                if count > cursor.remaining() / self.bytes_min(*element) {
+                // A single element shows by itself whether it is truncated.
+                if count > 1 && count > cursor.remaining() / self.bytes_min(*element) {
                     return Err(ShapeFault::Truncated);
                 }
                 cursor.count(count, element.memory_bytes(), !element.is_number())?;
@@ -880,7 +881,7 @@ pub(crate) mod tests {
         ] {
             assert_eq!(check(shape, body, version), result, "{body:?}");
         }
-        let error = shapes::CREATE_TOPICS.check(&[2, 3, b'a'], 7).unwrap_err();
+        let error = shapes::CREATE_TOPICS.check(&[3, 3, b'a'], 7).unwrap_err();
         let text = "a value reaches beyond the end of the message (at field 'Topics')";
         assert_eq!(error.to_string(), text);
     }
