@@ -179,7 +179,7 @@ impl Node {
             effects.extend(queries.map(|it| Effect::Query(Box::new(it))));
             soft.safeguards.add_tally_to(&mut self.counters.comparisons);
         }
-        if !self.disk.is_writing() {
+        if !self.disk.is_writing() || self.raft.has_stream_of_writes(now.instant) {
             self.propose_after_linger(now, effects);
         }
     }

@@ -11,7 +11,7 @@ use super::output::Peer;
 use super::role_name::RoleName;
 use super::roles::Role;
 use super::voters::update::check_upgrade;
-use crate::types::{Epoch, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey};
+use crate::types::{Epoch, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey};
 
 impl Raft {
     /// The role in metrics and logs.
@@ -79,6 +79,12 @@ impl Raft {
     /// may it propose.
     pub fn active_epoch(&self) -> Option<Epoch> {
         self.leadership()?.is_announced().then_some(self.epoch)
+    }
+
+    /// Whether this node leads, and commits follow each other closely.
+    pub fn has_stream_of_writes(&self, now: Instant) -> bool {
+        let leader = self.leadership();
+        leader.is_some_and(|leader| leader.stream.end(now).is_some())
     }
 
     /// All records below it are committed.

@@ -310,7 +310,7 @@ pub struct SimpleResponse {
 }
 
 /// Fetch.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchResponse {
     pub error: RaftError,
     pub hint: LeaderHint,

@@ -195,8 +195,11 @@ impl Node {
 
     /// Gives the open batch to raft, unless the batch must still wait for more records.
     pub(in crate::node) fn propose_after_linger(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let writer = self.leading.writer();
-        if writer.is_some_and(|writer| !writer.lingers(now.instant)) {
+        let (writer, has_stream) = (
+            self.leading.writer(),
+            self.raft.has_stream_of_writes(now.instant),
+        );
+        if writer.is_some_and(|writer| !writer.lingers(now.instant, has_stream)) {
             self.propose(now, effects);
         }
     }

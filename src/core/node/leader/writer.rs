@@ -62,9 +62,11 @@ impl Writer {
         open.map_or(Instant::NEVER, |batch| batch.since.instant.plus_ms(wait_ms))
     }
 
-    /// Whether the configured linger keeps the batch open.
-    pub(super) fn lingers(&self, now: Instant) -> bool {
-        self.linger_ms > 0 && now < self.deadline()
+    /// Whether the configured linger keeps the batch open. During a stream of writes, a small batch
+    /// also waits for the commit of the last one: the voters fetch no further records before that.
+    pub(super) fn lingers(&self, now: Instant, has_stream: bool) -> bool {
+        let awaits_commit = has_stream && self.forks.end().is_some() && !self.has_large_batch();
+        (self.linger_ms > 0 || awaits_commit) && now < self.deadline()
     }
 
     /// Whether periodic work has to wait for a commit.

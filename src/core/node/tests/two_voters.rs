@@ -1,6 +1,7 @@
 //! A leader that needs another voter for each commit.
 
 use super::*;
+use crate::node::leader::writer::BATCH_WAIT_MS_MAX;
 use crate::raft::{
     CallFault, LeaderHint, OwnView, RaftError, Response, SimpleResponse, VoteResponse,
 };
@@ -238,4 +239,42 @@ fn commit_is_progress_even_if_more_records_wait() {
     bench.has(first_end);
     let progress = bench.node.status(bench.now()).last_progress;
     assert_eq!(progress, Some((bench.published.epoch, bench.now().wall)));
+}
+
+#[test]
+fn stream_of_writes_has_one_batch_for_each_commit() {
+    let mut bench = leading();
+    bench.ms += 1_000;
+    let mut ids = 100..;
+    let mut write = |bench: &mut Bench| {
+        let id = ids.next().unwrap();
+        let ticket = bench.register(id, id as u128);
+        bench.settle();
+        ticket
+    };
+    let batches = bench.log.len();
+    write(&mut bench);
+    write(&mut bench);
+    assert_eq!(bench.batches_since(batches), [1, 1], "no stream yet");
+    while !bench.node.raft().has_stream_of_writes(bench.now().instant) {
+        write(&mut bench);
+        bench.follow_all();
+    }
+    let batches = bench.log.len();
+    let tickets = [(); 3].map(|()| write(&mut bench));
+    assert_eq!(bench.batches_since(batches), [1]);
+    bench.has(bench.node.raft().log_end());
+    assert_eq!(
+        tickets.map(|own| bench.is_answered(own)),
+        [true, false, false]
+    );
+    bench.settle();
+    assert_eq!(bench.batches_since(batches), [1, 2]);
+
+    // A voter that falls silent does not keep the next batch from this node's disk.
+    write(&mut bench);
+    bench.ms += BATCH_WAIT_MS_MAX;
+    bench.step(Event::WakeUp);
+    bench.settle();
+    assert_eq!(bench.batches_since(batches), [1, 2, 1]);
 }

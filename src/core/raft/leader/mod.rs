@@ -7,6 +7,7 @@ mod progress;
 mod resign;
 pub(super) mod serve;
 pub(super) mod state;
+pub(super) mod stream;
 mod waiters;
 
 use bytes::Bytes;
@@ -120,7 +121,7 @@ impl AsLeader<'_> {
         if is_first {
             step.local.push(Output::BecameLeader { epoch: self.epoch });
         }
-        self.complete_waiting_fetches(step);
+        self.announce_commit(step);
         self.check_change_committed(step);
     }
 

@@ -17,7 +17,7 @@ use crate::raft::messages::{
 use crate::raft::output::Output;
 use crate::raft::recovery::state::Recovery;
 use crate::raft::step::Step;
-use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, Ticket};
+use crate::types::{Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket};
 
 /// Limit of the records or snapshot bytes in a response: the size of the largest batch (KIP-595).
 const RESPONSE_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -122,15 +122,18 @@ impl AsLeader<'_> {
             self.resign_with(Resignation::Handover(successor), step);
             return self.reject_fetch(waiter, step);
         }
-        if !matches!(result, Ok(Found::Nothing)) || !self.may_wait(&waiter.request) {
+        let deadline = self.deadline_of(&waiter.request, step.now.instant);
+        let Some(deadline) = deadline.filter(|_| matches!(result, Ok(Found::Nothing))) else {
             return self.respond_to_fetch(waiter, result, step);
-        }
-        let wait_ms = u64::try_from(waiter.request.max_wait_ms).unwrap_or(0);
-        let deadline = step.now.instant.plus_ms(wait_ms.min(WAIT_MS_MAX));
+        };
         if self.has_resigned() {
             // The fetch committed the removal of this node from the voters.
             return self.reject_fetch(waiter, step);
         }
+        self.hold(deadline, waiter, step);
+    }
+
+    fn hold(&mut self, deadline: Instant, waiter: Waiter, step: &mut Step) {
         if let Err(waiter) = self.state.waiters.add(deadline, waiter) {
             self.respond_to_fetch(waiter, Ok(Found::Nothing), step);
         }
@@ -167,11 +170,19 @@ impl AsLeader<'_> {
         }
     }
 
-    /// A replica that does not know the high watermark gets it at once (KIP-1166).
-    fn may_wait(&self, request: &FetchRequest) -> bool {
+    /// Until when a fetch without records waits. A replica that does not know the high watermark
+    /// gets it at once (KIP-1166), except for a voter during a stream of writes.
+    fn deadline_of(&self, request: &FetchRequest, now: Instant) -> Option<Instant> {
+        let wait_ms = u64::try_from(request.max_wait_ms)
+            .ok()
+            .filter(|ms| *ms > 0)?;
+        let own = now.plus_ms(wait_ms.min(WAIT_MS_MAX));
         let known = self.committed_in_epoch();
-        let is_outdated = known.is_some_and(|offset| offset.0 > request.high_watermark);
-        request.max_wait_ms > 0 && !is_outdated
+        if known.is_none_or(|offset| offset.0 <= request.high_watermark) {
+            return Some(own);
+        }
+        self.voters.find(request.replica)?;
+        Some(own.min(self.state.stream.end(now)?))
     }
 
     fn acknowledge(&mut self, request: &FetchRequest, step: &mut Step) {
@@ -218,6 +229,23 @@ impl AsLeader<'_> {
             Ok(Found::Nothing) | Err(_) => {}
         }
         step.reply(ticket, Response::Fetch(response));
+    }
+
+    /// The high watermark has risen.
+    pub(super) fn announce_commit(&mut self, step: &mut Step) {
+        self.state.stream.note_commit(step.now.instant);
+        let Some(end) = self.state.stream.end(step.now.instant) else {
+            return self.complete_waiting_fetches(step);
+        };
+        let (mut waiters, log_end) = (self.state.waiters.take_all(), self.log.end());
+        let can_wait = |waiter: &mut Waiter| {
+            waiter.request.fetch_offset == log_end.0
+                && self.voters.find(waiter.request.replica).is_some()
+        };
+        for waiter in Vec::from_iter(waiters.extract_if(.., can_wait)) {
+            self.hold(end, waiter, step);
+        }
+        self.complete_fetches(waiters, step);
     }
 
     /// The log end or the high watermark has changed.

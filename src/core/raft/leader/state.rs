@@ -3,6 +3,7 @@
 use super::claims::Identities;
 use super::contact::Contact;
 use super::progress::Progress;
+use super::stream::Stream;
 use super::waiters::Waiters;
 use crate::raft::config::RaftConfig;
 use crate::raft::election::vote::Votes;
@@ -30,6 +31,7 @@ pub(in crate::raft) struct Leader {
     pub(super) others_commit_ms: u64,
     pub(super) progress: Progress,
     pub(super) waiters: Waiters,
+    pub(in crate::raft) stream: Stream,
     pub(super) contact: Contact,
     pub(super) identities: Identities,
     pub(in crate::raft) change: VoterChange,
@@ -69,6 +71,7 @@ impl Leader {
             others_commit_ms: 0,
             progress: Progress::default(),
             waiters: Waiters::default(),
+            stream: Stream::default(),
             contact,
             identities: Identities::default(),
             change: VoterChange::default(),
