@@ -7,7 +7,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -17,12 +16,11 @@ use kraftd_shell::server::{self, core::Busy};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::clock::Clock;
-use super::core::{Core, Idle};
-use super::message::Message;
+use super::core::Core;
+use super::message::{Inbox, Message};
 
 pub(super) struct CoreClient {
-    sender: Sender<Message>,
-    idle: Arc<Idle>,
+    sender: Inbox,
     permits: Arc<Semaphore>,
     tickets: AtomicU64,
     published: Arc<ArcSwap<Published>>,
@@ -32,26 +30,19 @@ pub(super) struct CoreClient {
 
 impl CoreClient {
     pub(super) fn new(
-        sender: Sender<Message>,
+        sender: Inbox,
         requests_max: usize,
         published: Arc<ArcSwap<Published>>,
         core: &Core,
     ) -> Self {
         Self {
             sender,
-            idle: Arc::clone(&core.idle),
             permits: Arc::new(Semaphore::new(requests_max)),
             tickets: AtomicU64::new(1),
             published,
             leader_changed: Arc::clone(&core.leader_changed),
             clock: core.clock,
         }
-    }
-
-    /// If the core has ended, the message is dropped, and the receiver of its reply fails.
-    fn enqueue(&self, message: Message) {
-        self.idle.queued.fetch_add(1, Ordering::SeqCst);
-        let _ = self.sender.send(message);
     }
 }
 
@@ -68,9 +59,8 @@ impl server::core::Core for CoreClient {
             reply,
             permit,
         };
-        if let Some(message) = self.idle.handle(message) {
-            self.enqueue(message);
-        }
+        // If the core has ended, the message is dropped, and the receiver of its reply fails.
+        self.sender.send(message);
         Ok(receiver)
     }
 
@@ -84,6 +74,6 @@ impl server::core::Core for CoreClient {
     }
 
     fn disconnected(&self, broker: NodeId) {
-        self.enqueue(Message::Disconnected(broker));
+        self.sender.send(Message::Disconnected(broker));
     }
 }

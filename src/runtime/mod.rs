@@ -39,7 +39,6 @@ mod voters;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use kraftd_core::controller::Settings;
@@ -62,7 +61,7 @@ use self::clock::Clock;
 use self::core::{Core, End};
 use self::core_client::CoreClient;
 pub use self::logins::{Logins, secure};
-use self::message::Message;
+use self::message::{Inbox, Messages, channel};
 pub use self::meter::Measurement;
 use self::monitor::Monitor;
 use self::parts::FirstImage;
@@ -124,7 +123,7 @@ struct Start<'a> {
     files: OpenFiles,
     directories: DirectoryOptions,
     recovery: RecoveryOptions,
-    channel: (Sender<Message>, Receiver<Message>),
+    channel: (Inbox, Messages),
     thread: CoreThread,
     clock: Clock,
 }
@@ -134,11 +133,11 @@ struct Loaded {
     /// See [`Monitor::attach`].
     _monitored: watch::Sender<()>,
     core: Core,
-    messages: Receiver<Message>,
+    messages: Messages,
     client: CoreClient,
     settings: Arc<Settings>,
     listening: Listening,
-    sender: Sender<Message>,
+    sender: Inbox,
     thread: CoreThread,
 }
 
@@ -320,12 +319,10 @@ async fn load_image(
     loaded.map_err(|_| "Loading a snapshot panicked, which is a bug")?
 }
 
-/// Requests a snapshot for each signal, until the core has ended.
-async fn forward_snapshot_signals(mut signals: Signal, core: Sender<Message>) {
+/// Requests a snapshot for each signal.
+async fn forward_snapshot_signals(mut signals: Signal, core: Inbox) {
     while signals.recv().await.is_some() {
         tracing::info!("Snapshot requested by SIGUSR1");
-        if core.send(Message::Event(Event::SnapshotRequested)).is_err() {
-            return;
-        }
+        core.notify(Event::SnapshotRequested);
     }
 }

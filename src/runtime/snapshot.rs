@@ -2,7 +2,6 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::Sender;
 
 use kraftd_core::disk::StoredSnapshot;
 use kraftd_core::image::Image;
@@ -13,7 +12,7 @@ use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::reader::read_ahead;
 use kraftd_shell::storage::snapshot::{self, SnapshotFile};
 
-use super::message::Message;
+use super::message::Inbox;
 use super::progress::Loading;
 
 /// Loads snapshots on another thread and notifies the core.
@@ -21,7 +20,7 @@ use super::progress::Loading;
 pub(super) struct Loader {
     /// The partition's directory.
     pub(super) dir: PathBuf,
-    pub(super) core: Sender<Message>,
+    pub(super) core: Inbox,
     /// Whether records that cannot be applied are skipped.
     pub(super) skips: bool,
 }
@@ -46,8 +45,7 @@ impl Loader {
 
     fn notify(&self, loaded: Result<Loaded, String>) {
         let event = Event::SnapshotLoaded(loaded.map(Box::new));
-        // The core may have ended.
-        let _ = self.core.send(Message::Event(event));
+        self.core.notify(event);
     }
 }
 

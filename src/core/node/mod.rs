@@ -1,7 +1,8 @@
 //! The node: consensus, metadata image and controller together, still without IO.
 //!
 //! [`Node::step`] handles an event and returns effects, which the shell executes in order;
-//! [`Node::next_wakeup`] returns when to call it without an event. One thread runs the node.
+//! [`Node::next_wakeup`] returns when to call it without an event. One thread at a time runs the
+//! node.
 //!
 //! Each state has one owner, which never gets the [`Node`]. The node's own methods connect the
 //! owners, and only they give inputs to raft.
@@ -32,6 +33,7 @@ mod metadata;
 mod ports;
 mod register;
 mod responses;
+mod routine;
 mod snapshots;
 mod status;
 mod tail;
@@ -42,6 +44,7 @@ pub use crate::raft::Loss;
 pub use core::Node;
 pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published, Request};
 pub use responses::validate;
+pub use routine::Routine;
 pub use snapshots::retention::{RetentionRules, StoredFiles};
 pub use snapshots::snapshot_state::SnapshotRules;
 pub use status::counters::{Counters, Series};

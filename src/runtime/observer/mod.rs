@@ -18,7 +18,6 @@ mod tests;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
 use kraftd_core::controller::Settings;
@@ -38,7 +37,7 @@ pub use self::sickness::Entrance;
 use self::stall::Stall;
 use super::client::Client;
 use super::core::{Core, End};
-use super::message::Message;
+use super::message::{Inbox, channel};
 use super::monitor::Monitor;
 use super::parts::{self, FirstImage};
 use super::shell::{self, Shell};
@@ -75,7 +74,7 @@ pub struct Observer {
 
 /// A node that runs on the core thread.
 struct Running {
-    sender: Sender<Message>,
+    sender: Inbox,
     ended: oneshot::Receiver<End>,
     peers: Arc<Peers>,
     /// Dropping it ends the readers of the log.
@@ -218,12 +217,7 @@ impl Observer {
             .await
     }
 
-    async fn open(
-        &self,
-        home: &Home<'_>,
-        shell: &Shell,
-        sender: &Sender<Message>,
-    ) -> Result<Opened, String> {
+    async fn open(&self, home: &Home<'_>, shell: &Shell, sender: &Inbox) -> Result<Opened, String> {
         // An observer has no vote to lose.
         let options = shell::directories(&self.client.config, None, Default::default());
         match shell::open(options.clone(), sender, &shell.thread).await? {
@@ -379,7 +373,7 @@ impl Observer {
             tokio::select! {
                 () = shell.signals.stop.received() => break Ok(Cause::Stopped),
                 _ = shell.signals.snapshot.recv() => {
-                    let _ = node.sender.send(Message::Event(Event::SnapshotRequested));
+                    node.sender.notify(Event::SnapshotRequested);
                 }
                 _ = commits.changed(), if !is_current => {}
                 end = &mut node.ended => break cause_of(end.ok(), home),

@@ -34,6 +34,11 @@ impl Runtimes {
         Ok(Self { quorum, aside })
     }
 
+    /// Lets the core thread start work aside without the help of a worker.
+    pub fn mark_this_thread(&self) {
+        ASIDE.set(Some(self.aside.handle().clone()));
+    }
+
     /// Does not wait for lookups of host names.
     pub fn stop(self) {
         self.quorum.shutdown_background();
@@ -57,6 +62,14 @@ pub(crate) async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send 
         Some(Err(Ok(reason))) => panic::resume_unwind(reason),
         // The process stops.
         _ => future::pending().await,
+    }
+}
+
+/// Starts `work` on other threads than those that serve the quorum, as `runtime` may.
+pub(crate) fn spawn(runtime: &Handle, work: impl Future<Output = ()> + Send + 'static) {
+    match ASIDE.with_borrow(Clone::clone) {
+        Some(aside) => drop(aside.spawn(work)),
+        None => drop(runtime.spawn(run(work))),
     }
 }
 
