@@ -60,7 +60,7 @@ test: cargo java python $(LINTING) $(TASKS) ## lint, quick, compat, sim-short an
 	@$(MAKE) --no-print-directory -j2 running $(if $(T),,models)
 
 # Each is a target, with its variables after colons. long-compat includes the tests of observer.
-ALL := test rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
+ALL := test rustdoc growth sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
   long-compat chaos:TIME=120:JAVA_VOTER=1 agreement twins drills:KILLS=3 outages watched slips runbooks suite strimzi kerberos monitoring \
   power-cuts:CUTS=2 page package deployments
 SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick observer drills \
@@ -113,6 +113,11 @@ FAST_SIM := $(OPTIMISING) test --test sim --
 .PHONY: rustdoc
 rustdoc: cargo ## the documentation of the code
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --quiet
+
+.PHONY: growth
+growth: cargo ## the instructions of each request and job, in a cluster of ten times the size too; needs Valgrind (T=part of a name)
+	@type valgrind callgrind_control &>/dev/null || { echo "This target needs Valgrind: 'valgrind' is not in PATH." >&2; exit 1; }
+	RUSTC_WORKSPACE_WRAPPER= cargo run --release --example growth -- "$(T)"
 
 .PHONY: model-twins
 model-twins: cargo ## all scenes of up to STEPS=5 failures of model brokers, under kraftd's rules and Java's

@@ -104,3 +104,25 @@ fn failover_waits_only_for_the_files_that_java_needs() {
         assert!((after[0] == before[0]) == (winner == 1) && after[1] != before[1]);
     }
 }
+
+#[test]
+fn append_needs_one_sync_and_its_commit_mark_none() {
+    let (mut life, mut appends) = (Life::new(0), 0);
+    for name in PAST.split(", ") {
+        life.take(name).unwrap();
+    }
+    for _ in 0..10 {
+        let files = life.process.memory.names(&partition());
+        // An append can end with a commit mark, and then leaves nothing to commit.
+        let syncs = ["append", "commit"].map(|name| {
+            let cuts = life.take(name).ok()?;
+            Some(cuts.iter().filter(|cut| cut.sync.is_some()).count())
+        });
+        // A new segment needs more.
+        if life.process.memory.names(&partition()) == files && syncs[1].is_some() {
+            assert_eq!(syncs, [Some(1), Some(0)]);
+            appends += 1;
+        }
+    }
+    assert!(appends > 0);
+}

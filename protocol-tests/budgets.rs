@@ -1,0 +1,66 @@
+//! The most that the frequent events may allocate and write. `growth/` judges how their costs
+//! grow with the cluster.
+
+#[path = "growth/cluster.rs"]
+mod cluster;
+#[expect(dead_code, reason = "the judge of growth uses the rest")]
+#[path = "growth/quorum.rs"]
+mod quorum;
+
+use allocation_counter::measure;
+use kraftd_core::controller::Request;
+
+use self::cluster::{FIRST_BROKER, Sizes};
+use self::quorum::Quorum;
+
+fn quorum() -> Quorum {
+    let sizes = Sizes {
+        topics: 200,
+        acls: 200,
+        users: 20,
+        quotas: 20,
+        brokers: 30,
+    };
+    Quorum::start(&cluster::image(sizes), &[])
+}
+
+/// The counts include the few of the test, and for a topic those of all three voters.
+#[test]
+fn frequent_events_keep_their_budgets_of_allocations() {
+    type Event = fn(&mut Quorum, &str);
+    let heartbeat: Event = |quorum, _| {
+        let request = quorum.heartbeat(FIRST_BROKER);
+        quorum.ask(1, Request::BrokerHeartbeat(request));
+    };
+    let budgets = [
+        ("a heartbeat", heartbeat, 12),
+        ("a fetch", |quorum, _| quorum.fetch(FIRST_BROKER), 10),
+        ("a new topic", Quorum::create, 425),
+    ];
+    let exceeded = Vec::from_iter(budgets.into_iter().filter_map(|(name, event, budget)| {
+        let mut quorum = quorum();
+        event(&mut quorum, "first");
+        let count = measure(|| event(&mut quorum, "second")).count_total;
+        (count > budget).then(|| format!("{name} allocates {count} times, not {budget}"))
+    }));
+    assert!(exceeded.is_empty(), "{exceeded:?}");
+}
+
+/// `power/scripts.rs` shows that an append needs one sync, and a commit mark none.
+#[test]
+fn commit_needs_one_append_on_each_voter_and_no_other_sync() {
+    let mut quorum = quorum();
+    (quorum.appends, quorum.other_syncs) = Default::default();
+    quorum.create("orders");
+    assert_eq!(quorum.appends.each_ref().map(Vec::len), [1, 1, 1]);
+    assert_eq!(quorum.other_syncs, 0);
+}
+
+/// Each voter saves the new epoch with its vote, and then the leader.
+#[test]
+fn failover_saves_few_states() {
+    let mut quorum = quorum();
+    quorum.other_syncs = 0;
+    quorum.fail_over();
+    assert_eq!(quorum.other_syncs, 6);
+}

@@ -1,0 +1,196 @@
+//! The metadata of a cluster with a given number of each kind of object.
+
+use kraftd_core::image::{Acl, DelegationToken, Image, QuotaEntity, quota_record};
+use kraftd_core::records::{
+    ConfigRecord, Endpoint, FeatureLevelRecord, PartitionRecord, Record, RegisterBrokerRecord,
+    SupportedFeature, TopicRecord, UserScramCredentialRecord,
+};
+use kraftd_core::types::{Offset, SplitMix, Timestamp, Uuid, features};
+
+pub(crate) const FIRST_BROKER: i32 = 101;
+pub(crate) const PARTITIONS: i32 = 3;
+/// The sender of all requests. ACLs give it its rights, so that each request reads them.
+pub(crate) const ADMIN: &str = "ANONYMOUS";
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sizes {
+    /// Each has a setting of its own.
+    pub(crate) topics: i32,
+    /// Most are about one topic. One in twenty is about all topics, and as many about a prefix.
+    pub(crate) acls: i32,
+    /// Each has a SCRAM credential and a delegation token.
+    pub(crate) users: i32,
+    pub(crate) quotas: i32,
+    /// In three racks.
+    pub(crate) brokers: i32,
+}
+
+pub(crate) fn topic(number: i32) -> String {
+    format!("service-{}.events-{number}", number % 97)
+}
+
+pub(crate) fn user(number: i32) -> String {
+    format!("app-{number}")
+}
+
+pub(crate) fn directories(broker: i32) -> Vec<Uuid> {
+    let id = |disk| Uuid::from_u64_pair(disk, broker.unsigned_abs().into());
+    vec![id(7), id(8)]
+}
+
+/// Allows the user everything on a topic.
+fn acl(name: &str, user: &str) -> Acl {
+    Acl {
+        resource_type: 2,
+        resource_name: name.to_owned(),
+        pattern_type: 3,
+        principal: format!("User:{user}"),
+        host: "*".to_owned(),
+        operation: 2,
+        permission_type: 3,
+    }
+}
+
+struct Builder {
+    image: Image,
+    rng: SplitMix,
+}
+
+pub(crate) fn image(sizes: Sizes) -> Image {
+    let mut builder = Builder {
+        image: Image::empty(),
+        rng: SplitMix::new(1),
+    };
+    for (name, feature_level) in [
+        ("metadata.version", 33),
+        ("eligible.leader.replicas.version", 1),
+    ] {
+        builder.add(FeatureLevelRecord {
+            name: name.to_owned(),
+            feature_level,
+            ..Default::default()
+        });
+    }
+    builder.configure(4, "", "min.insync.replicas", "2");
+    (0..sizes.brokers).for_each(|number| builder.add_broker(FIRST_BROKER + number));
+    (0..sizes.topics).for_each(|number| builder.add_topic(number, sizes.brokers));
+    builder.add_acls(sizes.acls);
+    (0..sizes.users).for_each(|number| builder.add_user(&user(number)));
+    for number in 0..sizes.quotas {
+        let entity = QuotaEntity::from([("user".to_owned(), Some(user(number)))]);
+        builder.add(quota_record(&entity, "controller_mutation_rate", Some(1e6)));
+    }
+    builder.image
+}
+
+impl Builder {
+    fn add(&mut self, record: impl Into<Record>) {
+        self.image.replay(&record.into(), Offset(1)).unwrap();
+    }
+
+    fn configure(&mut self, resource_type: i8, resource: &str, key: &str, value: &str) {
+        self.add(ConfigRecord {
+            resource_type,
+            resource_name: resource.to_owned(),
+            name: key.to_owned(),
+            value: Some(value.to_owned()),
+            ..Default::default()
+        });
+    }
+
+    /// The epoch of a broker is its id.
+    fn add_broker(&mut self, id: i32) {
+        let supported = features::supported_features(false).into_iter();
+        let features = supported.map(|(name, min, max)| SupportedFeature {
+            name: name.to_owned(),
+            min_supported_version: min,
+            max_supported_version: max,
+            ..Default::default()
+        });
+        let endpoint = Endpoint {
+            name: "PLAINTEXT".to_owned(),
+            host: format!("broker-{id}"),
+            port: 9092,
+            ..Default::default()
+        };
+        self.add(RegisterBrokerRecord {
+            broker_id: id,
+            incarnation_id: Uuid::from_u64_pair(1, id.unsigned_abs().into()),
+            broker_epoch: id.into(),
+            end_points: vec![endpoint],
+            features: features.collect(),
+            rack: Some(format!("rack-{}", id % 3)),
+            fenced: false,
+            log_dirs: directories(id),
+            ..Default::default()
+        });
+    }
+
+    /// The first partition of topic 0 is on the first three brokers.
+    fn add_topic(&mut self, number: i32, brokers: i32) {
+        let (name, topic_id) = (topic(number), self.rng.uuid());
+        self.add(TopicRecord {
+            name: name.clone(),
+            topic_id,
+            ..Default::default()
+        });
+        self.configure(2, &name, "retention.ms", "86400000");
+        for partition_id in 0..PARTITIONS {
+            let first = number * PARTITIONS + partition_id;
+            let replicas = [0, 1, 2].map(|place| FIRST_BROKER + (first + place) % brokers);
+            self.add(PartitionRecord {
+                partition_id,
+                topic_id,
+                replicas: replicas.to_vec(),
+                isr: replicas.to_vec(),
+                leader: replicas[0],
+                leader_epoch: 0,
+                partition_epoch: 0,
+                directories: replicas.map(|id| directories(id)[0]).to_vec(),
+                ..Default::default()
+            });
+        }
+    }
+
+    fn add_acls(&mut self, count: i32) {
+        let of_cluster = Acl {
+            resource_type: 4,
+            ..acl("kafka-cluster", ADMIN)
+        };
+        let others = (0..count).map(|number| match number % 20 {
+            18 => acl("*", &user(number)),
+            19 => Acl {
+                pattern_type: 4,
+                ..acl("service-", &user(number))
+            },
+            _ => acl(&topic(number), &user(number)),
+        });
+        for entry in others.chain([of_cluster, acl("*", ADMIN)]) {
+            let id = self.rng.uuid();
+            self.add(entry.record(id));
+        }
+    }
+
+    fn add_user(&mut self, name: &str) {
+        self.add(UserScramCredentialRecord {
+            name: name.to_owned(),
+            mechanism: 1,
+            salt: vec![1; 16].into(),
+            stored_key: vec![2; 32].into(),
+            server_key: vec![3; 32].into(),
+            iterations: 4096,
+            ..Default::default()
+        });
+        let (owner, never) = (format!("User:{name}"), Timestamp(i64::MAX));
+        let token = DelegationToken {
+            requester: owner.clone(),
+            owner,
+            renewers: Vec::new(),
+            issued_at: Timestamp(0),
+            max_at: never,
+            expires_at: never,
+        };
+        let id = self.rng.uuid().to_string();
+        self.add(token.record(&id));
+    }
+}

@@ -1,0 +1,368 @@
+//! The work that a node does without a request of Kafka's protocol.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use kraftd::observer::metadata::feed::Feed;
+use kraftd::observer::metadata::live::Live;
+use kraftd_core::controller::Request;
+use kraftd_core::controller::safeguards::{OutsideWatch, Policy, Watch};
+use kraftd_core::image::Image;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::types::layers::Description;
+use kraftd_core::types::protection::Trial;
+use kraftd_core::types::reason::Reason;
+use kraftd_core::types::{Instant, NodeId, Offset};
+use kraftd_diagnosis::acceptance::Acceptance;
+use kraftd_diagnosis::facts::digest::Digester;
+use kraftd_diagnosis::facts::meter::job::{Ends, Outcome, Plan, Stability, TICK_MS, Task};
+use kraftd_diagnosis::facts::meter::{Meter, Present};
+use kraftd_diagnosis::facts::report;
+use kraftd_diagnosis::facts::series::Recorder;
+use kraftd_diagnosis::protections::doubts::Doubts;
+use kraftd_diagnosis::protections::exemption::Exemption;
+use kraftd_diagnosis::protections::judge::{Means, without_directory_ids};
+use kraftd_diagnosis::protections::rights::sample;
+use kraftd_diagnosis::{Counts, Defaults, Scope, Subject, Timeline, Verdict, diagnose};
+
+use super::cluster::{FIRST_BROKER, topic};
+use super::counter::count;
+use super::quorum::{Quorum, answer, new_topic};
+use super::requests::{self, deletion, fence, new_acl, new_broker, new_quota, new_user, shrinking};
+use super::row::Part::{self, Acls, Brokers, Quotas, Topics, Users};
+use super::row::{Row, Scene, row};
+
+const EACH_BROKER: (&[Part], &str) = (&[Brokers], "it has each broker");
+/// The controller's login at the brokers. No ACL names it, so each topic is a doubt.
+const LOGIN: Option<&str> = Some("controller");
+
+const fn of_brokers(name: &'static str, play: fn(&mut Scene<'_>)) -> Row {
+    let (parts, why) = EACH_BROKER;
+    row(name, play).grows(parts, why)
+}
+
+pub(crate) const ROWS: &[Row] = &[
+    of_brokers("core: six seconds", |scene| six_seconds(scene, None)),
+    of_brokers("core: six seconds, no broker applies metadata", |scene| {
+        let offset = scene.quorum.heartbeat(FIRST_BROKER).current_metadata_offset;
+        pass_seconds(scene, 10, Some(offset));
+        six_seconds(scene, Some(offset));
+    }),
+    of_brokers("core: six seconds, one replica lags", |scene| {
+        scene.quorum.write(2, shrinking(scene));
+        six_seconds(scene, None);
+    }),
+    of_brokers("core: a round of elections, none needed", |scene| {
+        let preferred = ("leader.imbalance.check.interval.seconds", "1");
+        periodic(
+            scene,
+            &[preferred, ("unclean.leader.election.interval.ms", "1000")],
+        );
+    }),
+    row("core: the expiry of tokens", |scene| {
+        periodic(
+            scene,
+            &[("delegation.token.expiry.check.interval.ms", "1000")],
+        );
+    })
+    .grows(&[Users, Brokers], "once an hour, it reads each token"),
+    of_brokers("core: the status", |scene| {
+        let now = scene.quorum.now();
+        assert!(count(|| scene.quorum.leader().status(now)).is_active);
+    }),
+    row("snapshot", |scene| {
+        let mut records = 0;
+        count(|| scene.image.emit(&mut |_| records += 1));
+        assert!(records > scene.image.partition_count());
+    })
+    .grows(&[Topics, Acls, Users, Quotas], "it has all metadata"),
+    row("history: a new topic", |scene| {
+        history(scene, 7, creation(scene))
+    }),
+    row("history: a deleted topic", |scene| {
+        history(scene, 5, deletion(scene))
+    }),
+    row("history: a smaller ISR", |scene| {
+        history(scene, 2, shrinking(scene))
+    }),
+    row("history: a setting", |scene| {
+        history(
+            scene,
+            1,
+            requests::setting(scene, 2, &topic(0), "retention.ms"),
+        );
+    }),
+    row("history: a new ACL", |scene| {
+        history(scene, 3, new_acl(&scene.name()))
+    }),
+    row("history: a new user", |scene| {
+        history(scene, 0, new_user(&scene.name()))
+    }),
+    row("history: a new quota", |scene| {
+        history(scene, 1, new_quota(scene))
+    }),
+    of_brokers("diagnosis: after a new topic", |scene| {
+        scrape(scene, 7, creation(scene));
+    }),
+    of_brokers("diagnosis: after a new topic, one broker down", |scene| {
+        fence(scene, FIRST_BROKER);
+        assert!(!scrape(scene, 7, creation(scene)).findings().is_empty());
+    }),
+    of_brokers("diagnosis: after a smaller ISR", |scene| {
+        scrape(scene, 2, shrinking(scene));
+    }),
+    of_brokers("diagnosis: after a new broker", |scene| {
+        scrape(scene, 4, new_broker(9_000 + scene.round));
+    }),
+    of_brokers("protections: after a new topic", |scene| {
+        protections(scene, 7, creation(scene));
+    }),
+    of_brokers("protections: after a deleted topic", |scene| {
+        protections(scene, 5, deletion(scene));
+    }),
+    of_brokers("protections: after a new ACL", |scene| {
+        protections(scene, 3, new_acl(&topic(scene.round)));
+    }),
+    row("protections: the trial of a new doubt", short_trial)
+        .grows(&[Topics], "it searches for 2,000 partitions of the broker"),
+    row("protections: all topics", |scene| {
+        count(|| Doubts::of(scene.image, LOGIN));
+    })
+    .grows(
+        &[Topics, Acls],
+        "after the start, and after a new ACL on many topics",
+    ),
+    row("protections: the whole trial of a broker", |scene| {
+        let broker = scene.image.broker(NodeId(FIRST_BROKER)).unwrap();
+        let chosen = count(|| sample(scene.image, Offset::ZERO, broker, LOGIN, &BTreeSet::new()));
+        assert!(!chosen.partitions.is_empty());
+    })
+    .grows(
+        &[Topics, Acls],
+        "at most once a minute, it tries the ACLs of the broker's topics",
+    ),
+    row("protections: unclean topics and old replicas", |scene| {
+        let settings = &scene.quorum.settings;
+        count(|| {
+            (
+                Exemption::find(scene.image, settings),
+                without_directory_ids(scene.image),
+            )
+        });
+    })
+    .grows(
+        &[Topics],
+        "both are read about once a minute, and not by the core",
+    ),
+    row("digest: after a new topic", |scene| {
+        let mut digester = Digester::default();
+        let before = digester.follow(scene.quorum.leader().published()).unwrap();
+        scene.quorum.create(&scene.name());
+        let after = count(|| digester.follow(scene.quorum.leader().published())).unwrap();
+        assert_ne!(before.sum, after.sum);
+    }),
+    of_brokers("meter: twenty seconds", meter),
+    of_brokers("observer: ten rounds of samples", observe),
+];
+
+fn creation(scene: &Scene<'_>) -> Request {
+    Request::CreateTopics(new_topic(&scene.name()))
+}
+
+/// Each broker sends a heartbeat each second, with this offset or with the newest one.
+fn pass_seconds(scene: &mut Scene<'_>, seconds: u64, offset: Option<i64>) {
+    for _ in 0..seconds {
+        for id in scene.image.brokers().keys() {
+            let mut beat = scene.quorum.heartbeat(id.0);
+            beat.current_metadata_offset = offset.unwrap_or(beat.current_metadata_offset);
+            scene.quorum.ask(1, Request::BrokerHeartbeat(beat));
+        }
+        scene.quorum.pass(1_000);
+    }
+}
+
+fn six_seconds(scene: &mut Scene<'_>, offset: Option<i64>) {
+    count(|| pass_seconds(scene, 6, offset));
+    assert!(scene.quorum.image().is_active(FIRST_BROKER));
+}
+
+/// A second in which the task of these keys is due, and no visit to the brokers.
+fn periodic(scene: &mut Scene<'_>, keys: &[(&str, &str)]) {
+    let others = [
+        ("kraftd.sick.broker.action", "off"),
+        ("kraftd.broker.crash.detection", "false"),
+    ];
+    let keys = [keys, &others].concat();
+    scene.quorum = Quorum::start(scene.image, &keys);
+    scene.quorum.pass(2_000);
+    count(|| scene.quorum.pass(1_000));
+}
+
+/// The recent changes, the timeline and the graphs of the page read each batch.
+fn history(scene: &mut Scene<'_>, version: i16, request: Request) {
+    let before = scene.quorum.leader().published().clone();
+    scene.quorum.write(version, request);
+    let batch = Batch::parse(scene.quorum.appends[0].pop().unwrap()).unwrap();
+    let mut feed = Feed::new(before.image.clone(), before.end, before.end, false);
+    let mut series = Recorder::new(
+        before.image.clone(),
+        before.end,
+        before.last_timestamp,
+        None,
+    );
+    let (mut timeline, mut events) = (Timeline::default(), Vec::new());
+    count(|| {
+        feed.apply(&batch, &mut events);
+        timeline.add_batch(&batch, batch.end_offset());
+        series.add_batch(&batch);
+    });
+    assert!(!events.is_empty());
+}
+
+/// What each scrape of the metrics and each page does, after one that came before the request.
+fn scrape(scene: &mut Scene<'_>, version: i16, request: Request) -> Verdict {
+    let published = Arc::new(ArcSwap::from_pointee(
+        scene.quorum.leader().published().clone(),
+    ));
+    let (live, mut counts) = (Live::new(published, PathBuf::new()), Counts::default());
+    let now = scene.quorum.now();
+    live.set_status(scene.quorum.leader().status(now));
+    let mut look = |image: &Image| {
+        counts.update(image, Defaults::new(image, None));
+        let subject = Subject {
+            counts: &counts,
+            timeline: &Timeline::default(),
+            facts: &live.facts(&live.status()),
+            now: now.wall,
+            as_of: now.wall,
+            scope: Scope::Cluster,
+            lists_all: false,
+        };
+        diagnose(&subject, &Acceptance::default())
+    };
+    look(scene.quorum.image());
+    scene.quorum.write(version, request);
+    let verdict = count(|| look(scene.quorum.image()));
+    let mut checks = verdict.findings().iter().map(|found| found.check);
+    assert!(checks.any(|check| check == kraftd_diagnosis::Check::ProtectionUnused));
+    verdict
+}
+
+/// One broker has passed the trials of all doubts.
+fn all_passed(image: &Image) -> (Doubts, BTreeMap<i32, Trial>) {
+    let mut doubts = Doubts::of(image, LOGIN);
+    let trial = Trial {
+        has_read: Some(true),
+        passed: doubts.all().collect(),
+        ..Trial::default()
+    };
+    let trials = BTreeMap::from([(FIRST_BROKER, trial)]);
+    doubts.compare_with(&trials);
+    (doubts, trials)
+}
+
+fn short_trial(scene: &mut Scene<'_>) {
+    let (mut doubts, mut trials) = all_passed(scene.quorum.image());
+    scene.quorum.write(3, new_acl(&topic(10 * scene.round)));
+    let (image, mut taken) = (scene.quorum.image(), BTreeSet::new());
+    doubts.update(image, LOGIN, &mut trials);
+    let changed = image.topic_by_name(&topic(10 * scene.round)).unwrap();
+    let leader = changed.found_partitions().next().unwrap().state.leader();
+    let broker = image.broker(NodeId(leader)).unwrap();
+    count(|| doubts.sample(image, Offset::ZERO, broker, LOGIN, &mut taken));
+    assert_eq!(taken.len(), 1);
+}
+
+/// The second after the request.
+fn protections(scene: &mut Scene<'_>, version: i16, request: Request) {
+    let (mut doubts, mut trials) = all_passed(scene.quorum.image());
+    scene.quorum.write(version, request);
+    let (image, settings) = (scene.quorum.image(), &scene.quorum.settings);
+    count(|| {
+        doubts.update(image, LOGIN, &mut trials);
+        let means = Means {
+            policy: Policy::resolve(image, settings),
+            user: LOGIN,
+            authorizer: settings.authorizer.as_ref(),
+            trials: &trials,
+            doubts: &doubts,
+            without_ids: &[],
+            exemption: None,
+        };
+        means.standings()
+    });
+    assert!(doubts.untried(&trials).count() <= 1);
+}
+
+fn outcome(task: &Task) -> Outcome {
+    let ends = |probes: &[_]| Ends {
+        offsets: BTreeMap::from_iter(probes.iter().flat_map(ends_of)),
+        ..Ends::default()
+    };
+    match task {
+        Task::Disks { .. } => Outcome::Disks(Ok(Vec::new())),
+        Task::Describe(_) => Outcome::Described(Ok(Description::default())),
+        Task::Connect => Outcome::Connected(Err(Reason::Other(String::new()))),
+        Task::Visit(probes) | Task::CatchUp(probes) => Outcome::Ends(ends(probes)),
+        Task::Groups(probes) => Outcome::Groups(Ok(vec![None; probes.len()])),
+        Task::Stability(probes) => Outcome::Stability(Box::new(Stability {
+            watermarks: ends(probes),
+            stable: ends(probes),
+            starts: ends(probes),
+        })),
+    }
+}
+
+fn ends_of(
+    probe: &kraftd_diagnosis::facts::meter::job::Probe,
+) -> impl Iterator<Item = ((kraftd_core::image::PartitionKey, i32), i64)> {
+    probe.peers.iter().map(|peer| ((probe.key(), *peer), 0))
+}
+
+/// The measurements at the brokers, after their first minute.
+fn meter(scene: &mut Scene<'_>) {
+    let mut meter = Meter::new(Plan::default(), BTreeSet::new());
+    let mut run = |from_ms: u64, to_ms: u64| {
+        let mut jobs = 0;
+        for tick in from_ms / TICK_MS..to_ms / TICK_MS {
+            let present = Present {
+                image: scene.image,
+                offset: Some(Offset::ZERO),
+                warn_percent: 90,
+                now: Instant(tick * TICK_MS),
+            };
+            for job in meter.due(present) {
+                let result = outcome(&job.task);
+                meter.learn(job, result, present);
+                jobs += 1;
+            }
+            if tick.is_multiple_of(4) {
+                report::encode(&meter.facts(present), 90, None);
+            }
+        }
+        jobs
+    };
+    run(0, 60_000);
+    assert!(count(|| run(60_000, 80_000)) > 0);
+}
+
+/// An observer searches for sick brokers from the outside.
+fn observe(scene: &mut Scene<'_>) {
+    let mut watch = OutsideWatch::new(Watch::PARTITIONS);
+    let mut rounds = |first: u64| {
+        let times = (first..first + 10).map(|round| Instant(round * 1_000));
+        let queries = times.map(|now| {
+            watch.diagnoses(scene.image, now);
+            let queries = watch.round(scene.image, now, |broker| broker.endpoints.first());
+            let answers = queries.into_iter().map(answer);
+            answers
+                .map(|ends| watch.answered(scene.image, &ends, now))
+                .count()
+        });
+        queries.sum::<usize>()
+    };
+    rounds(0);
+    assert!(count(|| rounds(10)) > 0);
+}
