@@ -6,18 +6,25 @@
 //! * Any other replica gets the batches that follow, at least one and else within its limit.
 //! * Only a fetch that has all records and knows the commit offset waits. It ends with a commit, at
 //!   its deadline, or for a voter with a new record, and not earlier.
+//! * During a stream of writes, a voter's fetch may also wait without the commit offset, until the
+//!   stream ends.
 //! * A response has the commit offset, but not before the leader has committed in its epoch.
 //!
 //! The laws do not keep a list of snapshots: they ask the node for its newest one.
 
 use std::collections::BTreeMap;
 
+use kraftd_core::disk::Command;
 use kraftd_core::node::Event;
 use kraftd_core::raft::{FetchRequest, FetchResponse, RaftError, Request, Response};
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Ticket};
 
 use super::{Law, Node, is_other_cluster};
+
+/// A stream of writes has so many commits, with less than this time after each.
+const STREAM_COMMITS: u32 = 8;
+const STREAM_GAP_MS: u64 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Content {
@@ -43,6 +50,9 @@ struct Open {
 pub(super) struct Fetches {
     open: BTreeMap<Ticket, Open>,
     is_timer: bool,
+    /// The commits since the last gap, and when the next gap is complete.
+    commits: u32,
+    gap_at: u64,
 }
 
 /// The error of a node that does not lead `epoch`.
@@ -147,6 +157,17 @@ impl Law for Fetches {
         self.is_timer = matches!(event, Event::WakeUp);
     }
 
+    fn writes(&mut self, node: &mut Node<'_>, command: &Command) {
+        if let Command::SaveCommit { .. } = command {
+            let earlier = if node.now < self.gap_at {
+                self.commits
+            } else {
+                0
+            };
+            (self.commits, self.gap_at) = (earlier + 1, node.now + STREAM_GAP_MS);
+        }
+    }
+
     fn request(&mut self, node: &mut Node<'_>, ticket: Ticket, request: &Request) {
         // A recovering node may refuse to name its epoch.
         if let Request::Fetch(fetch) = request
@@ -226,12 +247,19 @@ impl Law for Fetches {
                 continue;
             }
             let is_over = |deadline| self.is_timer && deadline <= node.now;
+            let is_voter = node.facts.voters.has_id(open.fetch.replica.id);
+            let is_current =
+                open.commit == commit && open.deadline.is_some_and(|deadline| !is_over(deadline));
+            let has_stream = self.commits >= STREAM_COMMITS && !is_over(self.gap_at);
+            let is_excused = !is_current && has_stream && is_voter && open.fetch.max_wait_ms > 0;
+            if is_excused {
+                node.count("excused a voter's wait for the commit during a stream of writes");
+            }
             law!(
                 open.content == Content::Nothing
                     && node.leads()
-                    && open.commit == commit
-                    && open.deadline.is_some_and(|deadline| !is_over(deadline))
-                    && (open.end == end || !node.facts.voters.has_id(open.fetch.replica.id)),
+                    && (is_current || is_excused)
+                    && (open.end == end || !is_voter),
                 "node {} lets a fetch of {} wait for {:?}",
                 node.key.id,
                 open.fetch.replica.id,
