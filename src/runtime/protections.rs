@@ -157,6 +157,8 @@ struct Attempt {
     lacks_topic: bool,
     /// A crash could explain its result.
     has_failed: bool,
+    /// It has failed, or has read nothing.
+    is_open: bool,
     /// The refused trials in a row.
     refusals: u32,
     /// When a short trial is due, for the doubts that this broker can end.
@@ -258,16 +260,18 @@ impl Trials {
             at: Instant::now(),
             pause: if is_open { RETRY } else { REPEAT },
             has_failed: trial.may_be_passing(),
+            is_open,
             lacks_topic: trial.lacks_topic,
         };
         if let Some(last) = self.attempts.get(&broker.id.0)
             && last.is_short
-            && !(is_open || is_refused)
+            && !is_open
+            && trial.obstacle.is_none()
         {
             (attempt.at, attempt.pause) = (last.at, last.pause);
         }
         let last = self.attempts.insert(broker.id.0, attempt);
-        if !trial.may_be_passing() || last.is_some_and(|last| last.pause == RETRY) {
+        if !trial.may_be_passing() || last.is_some_and(|last| last.is_open) {
             self.doubts.learn(&mut trial);
             keep(&mut self.results, broker, trial);
         }
