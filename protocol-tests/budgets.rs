@@ -30,7 +30,7 @@ fn frequent_events_keep_their_budgets_of_allocations() {
     type Event = fn(&mut Quorum, &str);
     let heartbeat: Event = |quorum, _| {
         let request = quorum.heartbeat(FIRST_BROKER);
-        quorum.ask(1, Request::BrokerHeartbeat(request));
+        quorum.request(1, Request::BrokerHeartbeat(request));
     };
     let budgets = [
         ("a heartbeat", heartbeat, 12),

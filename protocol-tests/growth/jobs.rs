@@ -177,7 +177,7 @@ fn pass_seconds(scene: &mut Scene<'_>, seconds: u64, offset: Option<i64>) {
         for id in scene.image.brokers().keys() {
             let mut beat = scene.quorum.heartbeat(id.0);
             beat.current_metadata_offset = offset.unwrap_or(beat.current_metadata_offset);
-            scene.quorum.ask(1, Request::BrokerHeartbeat(beat));
+            scene.quorum.request(1, Request::BrokerHeartbeat(beat));
         }
         scene.quorum.pass(1_000);
     }

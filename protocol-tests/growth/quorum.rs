@@ -351,7 +351,7 @@ impl Quorum {
         }
     }
 
-    pub(crate) fn ask(&mut self, version: i16, request: controller::Request) -> Reply {
+    pub(crate) fn request(&mut self, version: i16, request: controller::Request) -> Reply {
         match self.call(of_controller(version, request)) {
             Answer::Controller(reply) => reply.unwrap(),
             Answer::Raft(response) => panic!("{response:?}"),
@@ -361,7 +361,7 @@ impl Quorum {
     /// [`Self::ask`] for a request that must write records.
     pub(crate) fn write(&mut self, version: i16, request: controller::Request) -> Reply {
         let before = self.leader().published().end;
-        let reply = self.ask(version, request);
+        let reply = self.request(version, request);
         assert!(self.leader().published().end > before, "{reply:?}");
         reply
     }

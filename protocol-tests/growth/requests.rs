@@ -95,7 +95,7 @@ pub(crate) const ROWS: &[Row] = &[
         .grows(&[Users], "each token can name the user as a renewer"),
     row("BrokerHeartbeat", |scene| {
         let request = Request::BrokerHeartbeat(scene.quorum.heartbeat(FIRST_BROKER));
-        let reply = count(|| scene.quorum.ask(1, request));
+        let reply = count(|| scene.quorum.request(1, request));
         assert!(matches!(reply, Reply::BrokerHeartbeat(beat) if !beat.is_fenced));
     }),
     row("BrokerHeartbeat, fencing", |scene| {
@@ -209,7 +209,7 @@ fn assign_directory(scene: &mut Scene<'_>) {
     use m::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
     // The report of a silent broker would have to wait.
     let beat = scene.quorum.heartbeat(FIRST_BROKER);
-    scene.quorum.ask(1, Request::BrokerHeartbeat(beat));
+    scene.quorum.request(1, Request::BrokerHeartbeat(beat));
     let topic = TopicData::default()
         .with_topic_id(scene.image.topic_by_name(&topic(0)).unwrap().id())
         .with_partitions(vec![PartitionData::default()]);
@@ -237,13 +237,13 @@ fn reassignment(scene: &Scene<'_>) -> Request {
 fn list_reassignments(scene: &mut Scene<'_>) {
     scene.quorum.write(0, reassignment(scene));
     let request = Request::ListPartitionReassignments(Default::default());
-    let reply = count(|| scene.quorum.ask(0, request));
+    let reply = count(|| scene.quorum.request(0, request));
     assert!(matches!(reply, Reply::ListPartitionReassignments(list) if list.topics.len() == 1));
 }
 
 fn elect(scene: &mut Scene<'_>, topics: Option<Vec<m::elect_leaders_request::TopicPartitions>>) {
     let request = m::ElectLeadersRequest::default().with_topic_partitions(topics);
-    let reply = count(|| scene.quorum.ask(2, Request::ElectLeaders(request)));
+    let reply = count(|| scene.quorum.request(2, Request::ElectLeaders(request)));
     assert!(matches!(reply, Reply::ElectLeaders(all) if !all.replica_election_results.is_empty()));
 }
 

@@ -34,7 +34,7 @@ impl Marked {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-struct Held {
+struct BrokerTally {
     broker: i32,
     replicas: usize,
 }
@@ -49,12 +49,14 @@ pub(super) struct Tallies {
     pub(super) not_whole: Marked,
     pub(super) reassigning: Marked,
     /// By broker, without zeros: the replicas that no reassignment removes.
-    kept: Arc<Vec<Held>>,
+    kept: Arc<Vec<BrokerTally>>,
 }
 
 impl Tallies {
     pub(super) fn kept_replicas(&self, broker: i32) -> usize {
-        let found = self.kept.binary_search_by_key(&broker, |held| held.broker);
+        let found = self
+            .kept
+            .binary_search_by_key(&broker, |counts| counts.broker);
         found.map_or(0, |at| self.kept[at].replicas)
     }
 
@@ -124,14 +126,14 @@ impl Flags {
 }
 
 #[inline]
-fn count_replicas(kept: &mut Vec<Held>, partition: Partition<'_>, sign: i8) {
+fn count_replicas(kept: &mut Vec<BrokerTally>, partition: Partition<'_>, sign: i8) {
     for broker in partition.kept_replicas() {
-        match kept.binary_search_by_key(&broker, |held| held.broker) {
+        match kept.binary_search_by_key(&broker, |counts| counts.broker) {
             Ok(at) if sign < 0 && kept[at].replicas == 1 => _ = kept.remove(at),
             Ok(at) => kept[at].replicas = kept[at].replicas.saturating_add_signed(sign.into()),
             Err(at) => kept.insert(
                 at,
-                Held {
+                BrokerTally {
                     broker,
                     replicas: 1,
                 },
