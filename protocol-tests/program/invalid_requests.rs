@@ -66,10 +66,10 @@ fn is_answered(port: u16, bytes: &[u8]) -> bool {
     !end.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut))
 }
 
-/// The resident memory.
-fn memory_kib(kraftd: &Kraftd) -> u64 {
+/// The resident memory for `VmRSS:`, and its peak for `VmHWM:`.
+pub(super) fn status_kib(kraftd: &Kraftd, name: &str) -> u64 {
     let status = kraftd.server.status();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(name));
     let digits = line.unwrap().trim().trim_end_matches(" kB");
     digits.parse().unwrap()
 }
@@ -78,7 +78,7 @@ fn memory_kib(kraftd: &Kraftd) -> u64 {
 fn invalid_requests_closed_without_effects_on_others() {
     let kraftd = Kraftd::start(&[]);
     let port = kraftd.node.port;
-    let memory = memory_kib(&kraftd);
+    let memory = status_kib(&kraftd, "VmRSS:");
     for (name, bytes) in requests() {
         assert!(is_answered(port, &bytes), "{name}");
     }
@@ -90,7 +90,7 @@ fn invalid_requests_closed_without_effects_on_others() {
         }
     });
     kraftd.call(0, &ApiVersionsRequest::default());
-    let growth = memory_kib(&kraftd).saturating_sub(memory);
+    let growth = status_kib(&kraftd, "VmRSS:").saturating_sub(memory);
     assert!(growth < 4 << 10, "memory grew by {growth} KiB");
     let log = kraftd.server.stop_with_log();
     let mut warnings = Vec::from_iter(log.lines());

@@ -1,5 +1,6 @@
 //! The binary as a process.
 
+mod advisories;
 mod audit;
 mod authorizer;
 mod changes;

@@ -191,3 +191,21 @@ fn login_fails_after_three_invalid_tokens() {
     let goes_on = [(); 4].map(|()| exchange.step(&message, Timestamp(0)).is_ok());
     assert_eq!(goes_on, [true, true, true, false]);
 }
+
+/// Some releases of Kafka then skip that check.
+#[test]
+fn signed_tokens_need_keys_an_audience_and_an_issuer() {
+    let all = [
+        ("sasl.oauthbearer.jwks.endpoint.url", "file:/keys.json"),
+        ("sasl.oauthbearer.expected.audience", "kafka"),
+        ("sasl.oauthbearer.expected.issuer", "idp"),
+    ];
+    let starts_without = |missing: &str| {
+        let keys = all.into_iter().chain([(HANDLER, HANDLER_SIGNED)]);
+        let keys = keys.filter(|(key, _)| *key != missing);
+        let config = Texts::from_iter(keys.map(|(key, value)| (key.into(), value.into())));
+        Validator::new(&oauth(&config), &entry(&Texts::new())).is_ok()
+    };
+    assert!(starts_without("nothing"));
+    assert_eq!(all.map(|(key, _)| starts_without(key)), [false; 3]);
+}
