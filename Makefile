@@ -85,7 +85,7 @@ fix: cargo ## apply clippy's suggestions and rustfmt
 
 .PHONY: golden
 golden: cargo ## rewrite the scripted traces, tables and recorded outputs; review them with `git diff`
-	GOLDEN=1 cargo test --lib --test protocol -- config::manual scenario traffic::versions golden::
+	GOLDEN=1 cargo test --lib --test protocol -- ::manual:: scenario traffic::versions golden::
 
 ##@ Parts of make test
 

@@ -1,5 +1,5 @@
 //! Unusual logs, read by Java's loader of 4.4.0 and by `kraftd state`: both yield the same image,
-//! or both fail. docs/differences.md explains the one difference.
+//! or both fail. differential/DIFFERENCES.md explains the one difference.
 
 use std::fs;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! `kraftd state`, compared with Java's images for the directories in `fixtures`: with the tree of
 //! the metadata shell, and with the image that Java's loader of 4.4.0 has at an offset.
 //!
-//! Known differences (docs/differences.md has the reasons):
+//! Known differences (differential/DIFFERENCES.md has the reasons):
 //! - `local`, the version of the shell itself, is missing.
 //! - For a checkpoint, the shell shows positions in the file instead of its offset.
 //! - The shell shows the default entities of client quotas under an empty name and without values.

@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use super::snapshots::log_end;
 use crate::harness::normal::{Normal, difference};
-use crate::harness::{Builder, CONTROLLER, Cluster, Kind, SOLE_BROKER, run_java, until};
+use crate::harness::{
+    Builder, CONTROLLER, Cluster, Kind, OLDEST, SOLE_BROKER, block, run, run_java, script_of,
+    shell, until,
+};
 
 const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
 const SHELL: &str = "org.apache.kafka.shell.MetadataShell";
@@ -120,6 +123,34 @@ fn dump_tool_reads_all_files() {
             !text.contains("Mismatches") && !text.contains("Exception"),
             "{file}: {text}"
         );
+    }
+}
+
+#[runs::in_ci]
+fn guide_inspects_the_directory_of_a_running_controller() {
+    let builder = Builder::standalone(Kind::under_test()).controller_lines(&[CHECKPOINTS]);
+    let mut cluster = builder
+        .sole_broker(OLDEST)
+        .launch(&["--release-version", "3.9"]);
+    cluster.job("create", &["orders", "1"]);
+    let end = log_end(&mut cluster);
+    checkpoint_after(&cluster, end);
+    let dir = tempfile::tempdir().expect("a directory");
+    let script = |main: &str| script_of(if main == SHELL { "shell-4.3.1" } else { OLDEST }, main);
+    for heading in [
+        "See the present state",
+        "Open a snapshot in the metadata shell",
+        "List the records",
+    ] {
+        let text = block("inspect.md", heading, 0).text();
+        // The guide says to repeat a command that shows no topics.
+        until(heading, Duration::from_secs(60), || {
+            let ended = run(shell(dir.path(), script)
+                .env("DIR", cluster.log_dir(CONTROLLER))
+                .arg(&text));
+            assert_eq!(ended.code, Some(0), "{heading}: {ended:?}");
+            ended.out.contains("orders")
+        });
     }
 }
 

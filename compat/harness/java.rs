@@ -92,7 +92,7 @@ pub(crate) fn run_java(release: &str, main: &str, args: &[&str]) -> Ended {
 }
 
 /// Kafka's scripts, with their main classes.
-pub(crate) const SCRIPTS: [(&str, &str); 13] = [
+pub(crate) const SCRIPTS: [(&str, &str); 14] = [
     ("kafka-acls.sh", "org.apache.kafka.tools.AclCommand"),
     ("kafka-cluster.sh", "org.apache.kafka.tools.ClusterTool"),
     ("kafka-configs.sh", "org.apache.kafka.tools.ConfigCommand"),
@@ -112,6 +112,10 @@ pub(crate) const SCRIPTS: [(&str, &str); 13] = [
     (
         "kafka-metadata-quorum.sh",
         "org.apache.kafka.tools.MetadataQuorumCommand",
+    ),
+    (
+        "kafka-metadata-shell.sh",
+        "org.apache.kafka.shell.MetadataShell",
     ),
     (
         "kafka-reassign-partitions.sh",

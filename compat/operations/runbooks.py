@@ -15,8 +15,8 @@ from urllib.request import urlopen
 from harness import CLUSTER_ID, KAFKA, ROOT, TARGET, Client, blocks, configure, free_address
 from harness import run, sh, start, stop, until
 
-# deployments.py runs those of install.md, and `make power-cuts` and `make agreement` the others.
-ELSEWHERE = "install.md", "power-cut.md", "inherited-settings.md"
+# deployments.py runs those of install.md, and the tests in Rust the others.
+ELSEWHERE = "install.md", "power-cut.md", "inherited-settings.md", "inspect.md"
 PAGES = [page for page in (ROOT / "docs/guide").glob("*.md") if page.name not in ELSEWHERE]
 BLOCKS = {key: block for page in PAGES for key, block in blocks(page).items()}
 RELEASE = KAFKA.rsplit(".", 1)[0]

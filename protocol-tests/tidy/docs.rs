@@ -38,15 +38,29 @@ pub(crate) fn broken_references(files: &Files) -> Vec<Finding> {
 }
 
 /// The places in the manual that released programs print.
-const RELEASED: [&str; 8] = [
+const RELEASED: &[&str] = &[
+    "docs/clients-port.md",
     "docs/configuration.md",
     "docs/differences.md",
+    "docs/guide/combined-nodes.md#move-without-downtime",
+    "docs/guide/containers.md",
+    "docs/guide/emergencies.md#a-broker-is-dead-for-good",
+    "docs/guide/emergencies.md#lost-majority",
+    "docs/guide/emergencies.md#stray-partitions",
+    "docs/guide/power-cut.md#end-the-wait",
+    "docs/guide/power-cut.md#extend-the-wait",
+    "docs/guide/power-cut.md#free-hanging-transactions",
+    "docs/guide/protections.md",
+    "docs/guide/switch.md#2-give-the-controllers-a-login",
+    "docs/guide/voters.md#replace-a-voter",
     "docs/install.md",
     "docs/leaders.md#access-to-the-brokers",
     "docs/observer.md#sick-brokers",
-    "docs/operations.md",
-    "docs/recovery.md",
+    "docs/operations.md#prefer-leading",
+    "docs/recovery.md#java-voters",
+    "docs/recovery.md#two-histories",
     "docs/runbooks.md",
+    "docs/security.md#the-first-acl-on-a-resource",
 ];
 
 /// The places in the manual that the program, its packages and its alerts name in vain.

@@ -1,4 +1,4 @@
-//! What is wrong with a cluster, since when, and what to do. `docs/status.md` lists the checks.
+//! What is wrong with a cluster, since when, and what to do. `docs/checks.md` lists the checks.
 //!
 //! The diagnosis has no IO, and changes nothing in a cluster. The program collects the facts into a
 //! [`Subject`], and [`diagnose`] returns the one [`Verdict`] that commands, API, page and metrics

@@ -212,7 +212,7 @@ impl Generator {
                 failed.retain(|id| {
                     !self.stale_directories.contains(id) && !self.holds_others(broker, *id)
                 });
-                // Only Java would unfence the broker in the same step (docs/differences.md).
+                // Only Java would unfence the broker in the same step (DIFFERENCES.md).
                 let known = self.image.broker(NodeId(broker));
                 request.want_fence = known.is_some_and(|it| {
                     it.fenced && failed.iter().any(|id| it.directories.contains(id))
@@ -238,7 +238,7 @@ impl Generator {
 
     /// Whether this directory contains replicas of other brokers, too: Java then writes the change
     /// of a partition once for each failed directory with any of its replicas
-    /// (docs/differences.md).
+    /// (DIFFERENCES.md).
     fn holds_others(&self, broker: i32, directory: Uuid) -> bool {
         let topics = self.image.topics();
         let partitions = &mut topics.flat_map(|topic| topic.partitions());

@@ -61,11 +61,11 @@ pub(crate) struct Generator {
     /// HMACs of the delegation tokens that Java created.
     hmacs: Vec<Bytes>,
     /// Directories that must not fail any more: Java's controller keeps their entries for topics
-    /// that were deleted with an empty ISR, and resigns over them (docs/differences.md).
+    /// that were deleted with an empty ISR, and resigns over them (DIFFERENCES.md).
     stale_directories: BTreeSet<Uuid>,
     /// Brokers that must not be unregistered, or return after that: Java's controller keeps their
     /// entries as eligible leaders after a ClearElrRecord, and writes duplicate records or resigns
-    /// (docs/differences.md).
+    /// (DIFFERENCES.md).
     former_eligible: BTreeSet<i32>,
     made: usize,
     /// What random requests choose from.

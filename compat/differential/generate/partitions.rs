@@ -66,7 +66,7 @@ impl Generator {
         };
         // Version 2 has only ids, version 3 also epochs.
         let epochs = !self.random.once_in(3);
-        // Java decides twice on the same state if a partition is named twice (docs/differences.md).
+        // Java decides twice on the same state if a partition is named twice (DIFFERENCES.md).
         let mut named = BTreeSet::new();
         let topics = places.iter().filter_map(|place| {
             let topic = self.altered(place, epochs);

@@ -7,7 +7,6 @@ use super::{READY, add_broker, create, start, voter};
 use crate::harness::controller::Kraftd;
 use crate::harness::ports::free_port;
 use crate::harness::program::output;
-use crate::tidy::root;
 
 /// The output of the command, which must exit with `code`.
 #[track_caller]
@@ -79,19 +78,4 @@ fn command_names_a_missing_leader_and_is_unsure_without_a_response() {
     let status = json(2, &cluster);
     assert_eq!(status["findings"][0]["check"], "no-leader");
     assert!(status["partitions"].is_null());
-}
-
-#[test]
-fn manual_lists_every_check() {
-    let read = |page| std::fs::read_to_string(root().join("docs").join(page)).unwrap();
-    let (status, quorum) = (read("status.md"), read("quorum.md"));
-    // The generated table names each check without explaining it.
-    let (status, _) = status.split_once("| not checked |").unwrap();
-    for check in kraftd_diagnosis::Check::ALL {
-        let name = format!("`{check}`");
-        assert!(
-            status.contains(&name) || (!check.is_advice() && quorum.contains(&name)),
-            "{check}"
-        );
-    }
 }

@@ -1,4 +1,4 @@
-//! The file with the original replica lists. `docs/tools.md` has its format.
+//! The file with the original replica lists. `docs/formats.md` has its format.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};

@@ -201,7 +201,7 @@ impl Plan {
 const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.if.no.acl.found, \
     the security of the controller listener, delegation.token.secret.key, num.partitions, \
     default.replication.factor, min.insync.replicas, delete.topic.enable, \
-    unclean.leader.election.enable, and the other keys in docs/configuration.md";
+    unclean.leader.election.enable, and the other keys in docs/keys.md";
 
 pub(super) const START: &str = "Start the voters, then the other brokers.";
 

@@ -2,6 +2,7 @@
 //!
 //! A row is `Variant "name" Rule [the facts that it needs] +Trait => ItsOwnAlert;`. Traits and
 //! alert are optional. If one of the facts is missing, the verdict lists the check as unchecked.
+//! The comment of a row is its text in the manual.
 
 use std::fmt;
 
@@ -52,6 +53,7 @@ pub(crate) enum Rule {
 
 struct Row {
     name: &'static str,
+    about: &'static str,
     is_advice: bool,
     rules: &'static [Rule],
     needs: &'static [Need],
@@ -62,12 +64,13 @@ struct Row {
 
 macro_rules! checks {
     ($(is_advice = $is_advice:literal {
-        $($variant:ident $name:literal $($rule:ident)|+ [$($need:ident)*]
+        $($(#[doc = $about:literal])+
+            $variant:ident $name:literal $($rule:ident)|+ [$($need:ident)*]
             $(+$kind:ident)* $(=> $alert:ident)?;)*
     })*) => {
         /// The rule behind a finding.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Check { $($($variant,)*)* }
+        pub enum Check { $($($(#[doc = $about])+ $variant,)*)* }
 
         impl Check {
             pub const ALL: &[Self] = &[$($(Self::$variant,)*)*];
@@ -75,6 +78,7 @@ macro_rules! checks {
 
         const ROWS: &[Row] = &[$($(Row {
             name: $name,
+            about: concat!($($about),+),
             is_advice: $is_advice,
             rules: &[$(Rule::$rule),+],
             needs: &[$(Need::$need),*],
@@ -86,133 +90,281 @@ macro_rules! checks {
 
 checks! {
     is_advice = false {
+        /// A broker is fenced, or is shutting down and missing from ISRs.
         BrokerDown "broker-down" Trouble [Metadata] +Restarts => KraftBrokersFenced;
+        /// Partitions have replicas on an id that is not registered.
         BrokerUnregistered "broker-unregistered" Trouble [Log];
+        /// A broker sends heartbeats, but its disk hangs or its followers cannot reach it.
         BrokerSick "broker-sick" Trouble [Leader Samples] +Restarts => KraftBrokerSick;
+        /// Writes with `acks=all` wait for one follower.
         BrokerSlow "broker-slow" Outages [Delays] +Restarts => KraftBrokerSlow;
+        /// A fenced broker answers clients, so it runs, but does not reach the active controller.
         BrokerCutOff "broker-cut-off" Trouble [Settings] +Restarts => KraftBrokersFenced;
+        /// Two attempts to use a broker at the listener of `--bootstrap-server` have failed. If no
+        /// advertised address works, as behind a tunnel, the verdict is Unknown.
         ListenerUnreachable "listener-unreachable" Listeners [Entrance] +Cause +Explains +Restarts;
+        /// A broker's heartbeats are rarer than the controller's session, a broker lacks the
+        /// listener over which others replicate, or `__consumer_offsets` has got partitions that a
+        /// running broker does not use.
         SettingConflict "setting-conflict" Outages|Conflicts [Settings VoterSettings Coordinators]
             +Cause +Explains +Restarts;
+        /// Replication stalls at every broker, which points to a common cause.
         ReplicationBroken "replication-broken" Conflicts [LogEnds Samples] +Cause +Explains;
+        /// `__consumer_offsets` does not exist, and `offsets.topic.replication.factor` exceeds the
+        /// number of brokers.
         GroupsImpossible "groups-impossible" Limits [AllTopics Settings];
+        /// A topic, a broker or the cluster limits messages or segments to 512 bytes or less.
         SizeLimit "size-limit" Topics|Limits [TopicSettings Settings] +OfTopics;
+        /// A broker applies other settings than the metadata log has.
         SettingDiverged "setting-diverged" InForce [InForce];
+        /// A broker's certificate expires soon, or has expired.
         BrokerCertificate "broker-certificate" Outages [Certificates] +Restarts;
+        /// A group coordinator refuses queries for 10 s, or loads its partition for 10 minutes.
         CoordinatorFailed "coordinator-failed" Outages [Coordinators];
+        /// An open transaction blocks consumers for longer than `transaction.max.timeout.ms`.
         TransactionHanging "transaction-hanging" Outages [Transactions];
+        /// A broker's disk is nearly full, or fills within hours.
         DiskFilling "disk-filling" Outages [Disks] => KraftDiskFilling;
+        /// Applications create new producers at a lasting high rate.
         ProducerFlood "producer-flood" Outages [History] => KraftProducerFlood;
+        /// Only some nodes have an authorizer.
         AuthorizerMissing "authorizer-missing" Agreement [Settings VoterSettings] +Restarts
             => KraftNodesDisagree;
+        /// A voter of a dynamic quorum fetches, and so does a broker or controller with the same
+        /// `node.id`.
         SharedId "shared-id" Quorum [Leader] => KraftNodesDisagree;
+        /// A broker runs, but its replicas outside the ISR do not advance.
         ReplicaStuck "replica-stuck" Trouble [LogEnds] +Guess => KraftReplicaStuck;
+        /// A broker is not fenced yet, but has fetched no metadata for 5 s.
         BrokerSilent "broker-silent" Trouble [Metadata Leader];
+        /// A broker has not fetched from the quorum's new leader yet; the verdict is Unknown.
         BrokerUnconfirmed "broker-unconfirmed" Trouble [Metadata Leader];
+        /// The shutdown guard delays the stop of a broker.
         ShutdownHeld "shutdown-held" Quorum [Leader] +Restarts;
+        /// A kraftd controller keeps refusing the registration of a broker.
         RegistrationRefused "registration-refused" Quorum [OwnViews] +Cause;
+        /// Another process has the id of a running broker.
         SecondProcess "second-process" SecondProcess [Metadata OwnViews] +Cause;
+        /// A kraftd controller keeps refusing a node that has another cluster id.
         FetchRefused "fetch-refused" Quorum [OwnViews] +Cause;
+        /// A kraftd controller keeps a replica on a new disk from leading.
         DiskReplaced "disk-replaced" Safeguards [Metadata Leader] +Restarts;
+        /// A broker has lost a log directory.
         DirectoryOffline "directory-offline" Trouble [Metadata] +Restarts;
+        /// A broker runs, but has replicas outside the ISR.
         ReplicaLagging "replica-lagging" Trouble [Metadata]
             +Guess => KraftPartitionsUnderReplicated;
+        /// Several followers run, but none is in sync.
         FollowersLagging "followers-lagging" Trouble [Metadata]
             +Guess => KraftPartitionsUnderReplicated;
+        /// All replicas of an offline partition run, but none may lead.
         NoCandidate "no-candidate" Trouble [Metadata] => KraftPartitionsOffline;
+        /// A partition is offline while a kraftd controller compares the replicas' logs.
         ComparingReplicas "comparing-replicas" Trouble [Metadata Leader] => KraftPartitionsOffline;
+        /// A reassignment has added replicas, and so has raised the effective minimum ISR above the
+        /// number in sync.
         ReassignmentBlocksWrites "reassignment-blocks-writes" Trouble [Moves TopicSettings]
             => KraftPartitionsBelowMinIsr;
+        /// An observer without the log reaches no broker.
         NoBroker "no-broker" Source [];
+        /// The metadata may be outdated.
         Stale "stale" Quorum|Source [] => KraftNodeNotReady;
+        /// Records of the metadata are missing or unreadable.
         Incomplete "incomplete" Quorum|Source [] => KraftViewIncomplete;
+        /// The brokers may hide topics or have old metadata, or no broker of `--bootstrap-server`
+        /// answers.
         PartialView "partial-view" Source [Metadata] => KraftViewIncomplete;
+        /// A kraftd node is not ready.
         NotReady "not-ready" Quorum [OwnViews] => KraftNodeNotReady;
+        /// A voter or a broker has committed records that the leader lacks.
         MetadataLost "metadata-lost" Quorum|Source [OwnViews];
+        /// The certificate of a kraftd node expires soon, or has expired.
         Certificate "certificate" Quorum [OwnViews] => KraftCertificateExpires;
+        /// No node responded as leader.
         NoLeader "no-leader" Quorum [Leader] => KraftNoLeader;
+        /// The metadata logs of the voters have diverged.
         TwoHistories "two-histories" Quorum [OwnViews];
+        /// The leader's disk hangs, and too few other voters fetch to commit without the leader; or
+        /// the leader has committed nothing since its election.
         CommitsStalled "commits-stalled" Quorum|Source [OwnViews] => KraftCommitsStalled;
+        /// The volume of a kraftd controller has reached `kraftd.disk.warn.percent`, and has less
+        /// than 2 GiB free.
         ControllerDisk "controller-disk" Outages [Storage];
+        /// Two kraftd voters have different topic ids at one offset, as after a start on a volume
+        /// from before a rebuild.
         OtherMetadata "other-metadata" Quorum [Storage];
+        /// The disk of a kraftd node has completed no write for a fetch timeout.
         SlowDisk "slow-disk" Quorum [OwnViews];
+        /// A kraftd voter recovers after a loss, restore or move.
         Recovering "recovering" Quorum [OwnViews];
+        /// A voter has lacked records for 5 s, has never caught up with this leader, or runs kraftd
+        /// and has not fetched since its start.
         Lag "lag" Quorum [Leader] => KraftVoterOutOfSync;
+        /// A voter or a listed address does not respond. If its port accepts connections, the
+        /// process is at its `max.connections`, is overloaded, or hangs.
         Unreachable "unreachable" Quorum|Source [Voters] => KraftVoterOutOfSync;
+        /// A node fetches, or responds elsewhere, but not at its recorded or advertised address.
+        /// Behind a port-forward, it counts only if the other controllers do not reach the node
+        /// either.
         UnreachableEndpoint "unreachable-endpoint" Quorum [Voters];
+        /// No advertised address of a controller works from here, and the given one is not the
+        /// leader's.
         OutOfReach "out-of-reach" Quorum [];
+        /// The user lacks a permission that the answer needs.
         Denied "denied" Quorum|Source [];
+        /// A kraftd voter has had no response from another running voter for 5 s.
         BrokenLink "broken-link" Quorum [OwnViews];
+        /// A listed address belongs to another cluster than the first one.
         OtherCluster "other-cluster" Quorum [Voters];
+        /// A node has the id of a voter and another directory id, as after a disk replacement.
         OtherDirectory "other-directory" Quorum [Voters];
+        /// A node has another leader or epoch than the leader.
         OtherLeader "other-leader" Quorum [Voters];
+        /// A node's list of voters differs from the quorum's.
         StaleVoterSet "stale-voter-set" Quorum [Voters];
     }
     is_advice = true {
+        /// The only replica of a partition started in another log directory in the last 24 hours.
+        /// kraftd cannot see files that were deleted within a directory.
         PartitionEmptied "partition-emptied" Cluster [History] +Loss => KraftPartitionEmptied;
+        /// In the last 24 hours, a comparison of replicas ended without a proof for a longer log,
+        /// or without an answer.
         PossibleLoss "possible-loss" Cluster [History] +Loss => KraftPossibleLoss;
+        /// A topic had an unclean election in the last 24 hours, other than a rescue.
         RecentUncleanElection "recent-unclean-election" Cluster [History]
             +Loss => KraftUncleanElection;
+        /// The cluster has `__transaction_state`, and had a comparison or an unclean election in
+        /// the last 24 hours.
         TransactionsAtRisk "transactions-at-risk" Cluster [History] +Loss;
+        /// A protection is off at a voter.
         ProtectionOff "protection-off" Safeguards [Log Voters] => KraftProtectionOff;
+        /// A kraftd controller has refused a client repeatedly.
         ClientRefused "client-refused" Quorum [OwnViews];
+        /// A broker has access to a kraftd leader only because the cluster has no ACL.
         SuperUserMissing "super-user-missing" Safeguards [Log OwnViews] +Restarts;
+        /// A broker's directory has replicas that the broker has set aside.
         StrayPartitions "stray-partitions" Source [];
+        /// Writes wait for the brokers of a distant rack.
         RackDistant "rack-distant" Outages [Delays];
+        /// At its present rate, a disk is full within 10 minutes.
         DiskGrowing "disk-growing" Outages [Disks];
+        /// A disk has reached `kraftd.disk.warn.percent`, but has time and space left.
         DiskHigh "disk-high" Outages [Disks] => KraftDiskFilling;
+        /// Nodes differ in a setting that must agree, such as `min.insync.replicas`, or the cluster
+        /// has ACLs and a controller has no authorizer.
         SettingDiffers "setting-differs" Agreement [Settings VoterSettings] +Restarts;
+        /// The topic for transactions or share groups does not exist, and its replication factor
+        /// exceeds the number of brokers.
         InternalTopicImpossible "internal-topic-impossible" Limits [AllTopics Settings];
+        /// A topic has one replica, in a cluster of several brokers.
         SingleReplica "single-replica" Topics [Metadata] +OfTopics;
+        /// A topic has no replica beyond its minimum ISR, so any restart stops its writes.
         NoRestart "no-restart" Topics [Moves TopicSettings] +OfTopics;
+        /// A topic has fewer replicas than `min.insync.replicas`, so writes succeed with fewer
+        /// copies.
         MinIsrAboveReplicas "min-isr-above-replicas" Topics [Moves TopicSettings] +OfTopics;
+        /// A topic has three or more replicas, but a minimum ISR of 1.
         WeakMinIsr "weak-min-isr" Topics [Moves TopicSettings] +OfTopics;
+        /// Replicas are out of sync, and the metadata has no default minimum.
         MinIsrAssumed "min-isr-assumed" Topics [Metadata];
+        /// The topic or the cluster enables unclean elections.
         UncleanElection "unclean-election" Topics [TopicSettings] +OfTopics;
+        /// The partitions of a topic have different numbers of replicas.
         UnevenReplicas "uneven-replicas" Topics [Moves] +OfTopics;
+        /// A partition uses fewer racks than it could.
         RackSpread "rack-spread" Topics [Moves] +OfTopics;
+        /// The loss of one rack stops writes.
         RackLoss "rack-loss" Topics [Moves TopicSettings] +OfTopics;
+        /// Only some brokers have a rack.
         RackMissing "rack-missing" Cluster [Metadata] +Restarts;
+        /// Only some active brokers have a listener of some name.
         ListenerMissing "listener-missing" Cluster [Log];
+        /// Two running brokers advertise the same host and port.
         ListenerShared "listener-shared" Cluster [Log] +Restarts;
+        /// `__consumer_offsets`, `__transaction_state` or `_schemas` can lose old keys.
         NotCompacted "not-compacted" Topics [TopicSettings] +OfTopics;
+        /// A broker's number of replicas differs from the mean of its rack by more than 10 %.
         ReplicaSkew "replica-skew" Cluster [Log];
+        /// A broker's number of preferred leaders differs from the mean of its rack by more than 10
+        /// %.
         LeaderSkew "leader-skew" Cluster [Log];
+        /// A preferred replica does not lead, although all replicas of its broker are in sync.
         LeadersNotPreferred "leaders-not-preferred" Cluster [Log Leader];
+        /// A broker has a replication throttle, but no reassignment runs.
         BrokerThrottle "broker-throttle" Moves [Log];
+        /// A topic has a replication throttle, but is not being reassigned.
         TopicThrottle "topic-throttle" Topics [Moves TopicSettings] +OfTopics;
+        /// Reassignments run; the finding has their rate and the time left.
         Reassigning "reassigning" Moves [Moves] => KraftReassignmentSlow;
+        /// A reassignment has no leader, or a target does not run or does not advance.
         ReassignmentStuck "reassignment-stuck" Moves [Moves LogEnds] => KraftReassignmentStuck;
+        /// A broker fell out of sync three times in the last hour without a restart.
         Flapping "flapping" Cluster [History];
+        /// A broker runs, but has started four times in 30 minutes without a clean stop.
         BrokerRestarting "broker-restarting" Cluster [History];
+        /// A broker without replicas has been fenced for an hour.
         GhostBroker "ghost-broker" Trouble [Log History] => KraftBrokersFenced;
+        /// A registered controller is no voter and does not run.
         GhostRegistration "ghost-registration" Quorum [Voters];
+        /// The quorum has one or two voters, in a cluster of several brokers.
         FewVoters "few-voters" Cluster [Metadata Leader];
+        /// An override has turned the shutdown guard off.
         GuardOff "guard-off" Cluster [Log];
+        /// A broker is in `kraftd.demoted.brokers`.
         BrokerDemoted "broker-demoted" Safeguards [Log Leader];
+        /// A broker is in `kraftd.trusted.disk.brokers`, so it may lead from a new disk.
         DisksTrusted "disks-trusted" Safeguards [Log Leader];
+        /// The cluster or a broker has 90 % of its limit of partitions.
         PartitionLimit "partition-limit" Safeguards [Log Leader];
+        /// A pattern of `kraftd.protected.topics` matches no topic.
         ProtectionUnused "protection-unused" Safeguards [Log Leader];
+        /// A key of kraftd's protections is set, and a voter runs Java.
         IgnoredByJava "ignored-by-java" Safeguards [Log Voters];
+        /// The controller reaches no listener of a broker, so it cannot see a crash.
         CrashDetectionBlind "crash-detection-blind" Safeguards [Log Leader];
+        /// A partition has several replicas, and the controller cannot query a broker.
         ComparisonBlind "comparison-blind" Safeguards [Log Leader];
+        /// Replicas have no directory id, so the controller cannot recognize a replaced disk.
         DiskHoldBlind "disk-hold-blind" Safeguards [Log Leader] +Restarts;
+        /// Brokers ignore a dynamic setting with an invalid value, such as `log.retention.ms=60d`.
         SettingInvalid "setting-invalid" Settings [Log];
+        /// Brokers ignore a dynamic setting that only their files can have, such as
+        /// `log.retention.hours`.
         SettingNotDynamic "setting-not-dynamic" Settings [Log];
+        /// A dynamic value overrides a line in a broker's file.
         SettingOverridden "setting-overridden" Settings [Settings];
+        /// A broker's file sets a key that the controller reads, such as `num.partitions`, and the
+        /// active controller has another value.
         SettingMisplaced "setting-misplaced" Settings [Settings VoterSettings];
+        /// A `kraftd.*` default blocks `kafka-configs.sh` of Kafka 3.9.
         ConfigsToolBlocked "configs-tool-blocked" Settings [Log];
+        /// All log directories of a broker are cordoned.
         BrokerCordoned "broker-cordoned" Cluster [Log];
+        /// A migration from ZooKeeper waits, or is not finalized.
         MigrationUnfinished "migration-unfinished" Cluster [Log];
+        /// kraftd has kept messages that Kafka's election would have erased, in the last 24 hours.
         RecentRescue "recent-rescue" Cluster [History] => KraftPartitionRescued;
+        /// In the last 24 hours, all replicas answered in a comparison, and none had more than
+        /// Kafka's choice.
         RecentComparison "recent-comparison" Cluster [History];
+        /// `__consumer_offsets` or `__transaction_state` was deleted in the last 24 hours; if the
+        /// topic was older than the log, the advice appears only once the topic is created again.
         InternalTopicDeleted "internal-topic-deleted" Cluster [History];
+        /// The cluster has a feature level that this release does not know.
         NewerKafka "newer-kafka" Source [] => KraftViewIncomplete;
+        /// All nodes support a newer `metadata.version`.
         UpgradeAvailable "upgrade-available" Upgrades [Log Leader];
+        /// A broker supports a newer `metadata.version`, but another node does not.
         UpgradeBlocked "upgrade-blocked" Upgrades [Log Leader];
+        /// The brokers support a newer `metadata.version`, but not every controller is registered.
         UpgradeUnknown "upgrade-unknown" Upgrades [Log Leader];
+        /// A topic or a broker has a segment size below 1 MiB, which Kafka 3.9 accepts and 4.4
+        /// refuses.
         UpgradeRefused "upgrade-refused" Topics|Limits [TopicSettings Settings] +OfTopics;
+        /// The brokers have a `min.insync.replicas` above 1, the cluster has no default, and
+        /// eligible leader replicas are off.
         MinIsrInFiles "min-isr-in-files" Upgrades [TopicSettings Settings];
+        /// A feature such as `group.version` is below the default of this `metadata.version`.
         FeaturesBehind "features-behind" Upgrades [Log];
     }
 }
@@ -221,6 +373,11 @@ impl Check {
     /// The stable name in text, JSON, labels and `--ignore`.
     pub const fn name(self) -> &'static str {
         ROWS[self as usize].name
+    }
+
+    /// The sentences in `docs/checks.md`.
+    pub const fn about(self) -> &'static str {
+        ROWS[self as usize].about.trim_ascii_start()
     }
 
     /// For a name that a user or another node has written.

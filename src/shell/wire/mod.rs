@@ -15,6 +15,8 @@ pub(crate) mod frame;
 pub mod fuzz;
 pub(crate) mod hosts;
 pub(crate) mod log_ends;
+#[cfg(test)]
+mod manual;
 pub(crate) mod raft;
 mod rejections;
 pub(crate) mod responses;

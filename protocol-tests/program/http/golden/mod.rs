@@ -1,8 +1,8 @@
 //! The whole output of commands, routes and metrics in five scenes, compared with the text files in
 //! this folder. `make golden` writes those again.
 
-mod checks;
 mod log;
+mod manual;
 mod mask;
 
 use std::fs;

@@ -1,4 +1,11 @@
 //! The directory ids with which processes fetch as a static voter.
+//!
+//! Known limits:
+//!
+//! * Two processes with the same directory id look like one, as when you copy a directory.
+//! * Brokers before Kafka 3.9 send no directory id. Such a broker counts as the voter while the
+//!   real voter responds at its address but does not fetch.
+//! * A second *controller* with a voter's id can still start elections.
 
 use std::collections::BTreeMap;
 

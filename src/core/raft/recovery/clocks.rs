@@ -1,5 +1,17 @@
 //! The time from which a jump takes its epoch. One wrong clock must neither use up the epochs nor
 //! repeat them, so the clocks of the other controllers and the log have a say.
+//!
+//! Known limits:
+//!
+//! * Epochs and producer ids can repeat if fewer than three controllers answer, and one clock is
+//!   wrong now or was wrong at an earlier loss. They can also repeat if a single voter restores a
+//!   backup that is more than a year old.
+//! * A single voter can check its clock only against the timestamps in its log. If the same wrong
+//!   clock wrote those timestamps, the voter does not notice the error.
+//! * After a loss, the new leader raises the epochs of all partitions. If the leader fails during
+//!   that work, the next kraftd leader repeats the work; a Java leader does not. If the leader
+//!   fails before it begins, and no recovering voter elects its successor, the successor raises
+//!   only the producer ids.
 
 use std::collections::BTreeMap;
 

@@ -14,6 +14,28 @@
 //!    known to have that history set their logs aside. The usual recovery follows, as with
 //!    `--accept-lost-log`, so the longest log leads. Until its end, a node supports only the logs
 //!    that have outlasted the choice, and what continues them after the jump.
+//!
+//! Known limits:
+//!
+//! * kraftd misses a voter's conflicting log if the leader's snapshot replaces that log.
+//! * If two different logs have matching offsets and epochs, only the first record of an epoch
+//!   reveals the conflict. kraftd misses the conflict if one of the two nodes runs Java, or has
+//!   deleted that record.
+//! * The same record tells a voter that it has the history of another voter. At `--keep-history`, a
+//!   voter sets even a longer log aside if retention has deleted that record, or if the chosen log
+//!   ends with records that a later leader has dropped.
+//! * When a quorum continues after a loss of metadata, its epoch jumps to 10,000 or more. kraftd
+//!   therefore assumes that an operator has accepted a loss, and reports no conflict, if the
+//!   quorum's epoch is at least 10,000, and at least 5 above the epoch of the conflicting log. Each
+//!   election also raises the epoch by one. So once the epoch has reached 10,000, five ordinary
+//!   elections look like a jump, and can hide a new conflict.
+//! * After a majority has lost data, a voter with a shorter log but a later epoch can win the
+//!   election.
+//! * An old volume whose log ends in a higher epoch can win an election before any conflict shows.
+//!   The other kraftd voters then find the conflict, and stop with their logs intact.
+//! * A Java voter with another history does not stop the kraftd voters. In rare cases, that voter
+//!   keeps running with a log that lacks topics. A kraftd voter can do the same under a Java
+//!   leader.
 
 use crate::raft::calls::{Call, CallKind, Probe};
 use crate::raft::follower::rejection::Rejection;

@@ -12,6 +12,18 @@
 //! - A damaged log does not decide who the voters are (`peers`).
 //! - A lost vote is no reason to refuse: `raft` recovers it (`vote`).
 //! - A snapshot ahead of the log replaces it only if a leader can have sent it (`takeover`).
+//!
+//! Known limits:
+//!
+//! * Damage at the very end of the log looks like a write that a crash interrupted. So does a
+//!   sector of zeros in kraftd's last write. kraftd then truncates the log without a recovery,
+//!   unless it knows that the records were complete: from `kraftd-commit`, a snapshot, a clean stop
+//!   or an earlier start. After a power cut, `kraftd-commit` can be a second old.
+//! * In a log that Java wrote, an unreadable end may have held the records that added the other
+//!   voters. So kraftd treats that end as damage if the rest of the log names this node as the only
+//!   voter, but the node knows of other controllers. A node that really is the only voter then
+//!   needs `--accept-lost-log`. `fsck` does not read the configuration, so it may still report
+//!   `torn`.
 
 mod apply;
 mod aside;

@@ -6,6 +6,18 @@
 //! and `verdict` names the leader: Java's choice, unless another replica has a
 //! [proof](crate::types::proof). `ending` records how the comparison ended. No record marks a wait,
 //! so a new active controller starts each wait anew.
+//!
+//! Known limits:
+//!
+//! * They read offsets and epochs, not the messages. Damage in the middle of a log stays invisible.
+//! * The controller's clock decides which messages have expired. In a tiered topic, none has.
+//! * kraftd trusts a broker that stopped cleanly and kept its directory id, even if it has lost
+//!   files.
+//! * Without eligible leader replicas (ELR), the controller can forget a broker's crash. That
+//!   happens if the controller fails over, and the broker restarts cleanly before its election.
+//!   Enabling ELR can also hide a crash.
+//! * Cancelling a reassignment of a topic that allows unclean elections can remove the replicas in
+//!   sync. That request compares no logs.
 
 pub(super) mod comparator;
 mod comparisons;

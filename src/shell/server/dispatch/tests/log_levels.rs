@@ -21,7 +21,7 @@ const DESCRIBE: i16 = 32;
 const ACTIVE: &str = "org.apache.kafka.controller.QuorumController";
 const REPLICATION: &str = "org.apache.kafka.controller.ReplicationControlManager";
 
-/// Deliberate differences; docs/differences.md has the reasons.
+/// Deliberate differences from Java.
 const DIFFERENCES: [&str; 9] = [
     "DescribeConfigs: all loggers",
     "IncrementalAlterConfigs: a logger set without a value",
