@@ -3,32 +3,54 @@
 
 use std::sync::Arc;
 
-use super::store::ordered::OrderedMap;
 use super::views::Partition;
 use crate::types::NodeId;
 
-/// The topics that have partitions of some kind: by slot, the number of those partitions.
+/// The slots of one chunk of counts.
+const SLOTS: usize = 512;
+
+/// The topics that have partitions of some kind: by slot, the number of those partitions. A fencing
+/// changes many counts, so a step searches nothing. Chunks without such a partition are `None`, and
+/// the last one is not.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Marked(OrderedMap<u32, u32>);
+pub(super) struct Marked(Arc<Vec<Option<Arc<Chunk>>>>);
+
+#[derive(Clone, Debug, PartialEq)]
+struct Chunk {
+    sum: u32,
+    counts: [u32; SLOTS],
+}
 
 impl Marked {
     /// Ascending.
     pub(super) fn slots(&self) -> impl Iterator<Item = usize> {
-        self.0.keys().map(|slot| *slot as usize)
+        let chunks = self.0.iter().enumerate();
+        let used = chunks.filter_map(|(at, chunk)| Some((at * SLOTS, chunk.as_ref()?)));
+        used.flat_map(|(first, chunk)| {
+            let counts = (first..).zip(&chunk.counts);
+            counts.filter_map(|(slot, count)| (*count > 0).then_some(slot))
+        })
     }
 
+    #[inline]
     fn step(&mut self, slot: usize, by: i32) {
         if by == 0 {
             return;
         }
-        let slot = u32::try_from(slot).expect("tables hold fewer than 2^32 rows");
-        let Some(count) = self.0.get_mut(&slot) else {
-            self.0.insert(slot, by.unsigned_abs());
-            return;
-        };
-        *count = count.saturating_add_signed(by);
-        if *count == 0 {
-            self.0.remove(&slot);
+        let (chunks, at) = (Arc::make_mut(&mut self.0), slot / SLOTS);
+        if chunks.len() <= at {
+            chunks.resize(at + 1, None);
+        }
+        let chunk = Arc::make_mut(chunks[at].get_or_insert_with(|| {
+            let counts = [0; SLOTS];
+            Arc::new(Chunk { sum: 0, counts })
+        }));
+        for count in [&mut chunk.sum, &mut chunk.counts[slot % SLOTS]] {
+            *count = count.saturating_add_signed(by);
+        }
+        if chunk.sum == 0 {
+            chunks[at] = None;
+            while chunks.pop_if(|last| last.is_none()).is_some() {}
         }
     }
 }
@@ -139,5 +161,26 @@ fn count_replicas(kept: &mut Vec<BrokerTally>, partition: Partition<'_>, sign: i
                 },
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marks_of_several_chunks_vanish_without_a_trace() {
+        let (mut marked, slots) = (Marked::default(), [3, SLOTS - 1, SLOTS, 5 * SLOTS + 7]);
+        for slot in slots {
+            marked.step(slot, 2);
+        }
+        let before = marked.clone();
+        for (at, slot) in slots.into_iter().enumerate().rev() {
+            marked.step(slot, -1);
+            assert_eq!(Vec::from_iter(marked.slots()), slots[..=at]);
+            marked.step(slot, -1);
+        }
+        assert_eq!(marked, Marked::default());
+        assert_eq!(Vec::from_iter(before.slots()), slots);
     }
 }
