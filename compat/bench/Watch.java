@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.kafka.common.message.ApiVersionsResponseData;
+import org.apache.kafka.common.message.DescribeConfigsRequestData;
 import org.apache.kafka.common.message.DescribeConfigsResponseData;
 import org.apache.kafka.common.message.DescribeLogDirsResponseData;
 import org.apache.kafka.common.message.FetchRequestData;
@@ -117,8 +118,7 @@ final class Watch {
                 ApiMessage body = switch (request.apiKey()) {
                     case LIST_OFFSETS -> ends(new ListOffsetsRequestData(rest, version));
                     case FETCH -> noRecords(new FetchRequestData(rest, version));
-                    case DESCRIBE_CONFIGS -> new DescribeConfigsResponseData()
-                        .setResults(List.of(new DescribeConfigsResponseData.DescribeConfigsResult()));
+                    case DESCRIBE_CONFIGS -> noSettings(new DescribeConfigsRequestData(rest, version));
                     case DESCRIBE_LOG_DIRS -> directories();
                     default -> versions();
                 };
@@ -134,10 +134,19 @@ final class Watch {
         }
     }
 
+    /** The controller pauses all queries to a broker whose response lacks a requested resource. */
+    private static ApiMessage noSettings(DescribeConfigsRequestData request) {
+        var results = request.resources().stream()
+            .map(resource -> new DescribeConfigsResponseData.DescribeConfigsResult()
+                .setResourceType(resource.resourceType()).setResourceName(resource.resourceName()));
+        return new DescribeConfigsResponseData().setResults(results.toList());
+    }
+
+    /** The epoch of the features says that the broker has applied the whole metadata log. */
     private static ApiMessage versions() {
-        var response = new ApiVersionsResponseData();
-        for (ApiKeys api : List.of(ApiKeys.FETCH, ApiKeys.LIST_OFFSETS, ApiKeys.DESCRIBE_CONFIGS,
-                ApiKeys.DESCRIBE_LOG_DIRS)) {
+        var response = new ApiVersionsResponseData().setFinalizedFeaturesEpoch(Long.MAX_VALUE);
+        for (ApiKeys api : List.of(ApiKeys.API_VERSIONS, ApiKeys.FETCH, ApiKeys.LIST_OFFSETS,
+                ApiKeys.DESCRIBE_CONFIGS, ApiKeys.DESCRIBE_LOG_DIRS)) {
             response.apiKeys().add(new ApiVersionsResponseData.ApiVersion()
                 .setApiKey(api.id).setMaxVersion(api.latestVersion()));
         }
