@@ -398,3 +398,65 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use kraftd_core::types::Uuid;
+
+    use super::*;
+
+    const ID: i32 = 11;
+
+    fn learn(trials: &mut Trials, is_short: bool, trial: Trial) {
+        let broker = Broker {
+            id: NodeId(ID),
+            epoch: BrokerEpoch(5),
+            incarnation: Uuid::nil(),
+            endpoints: Vec::new(),
+            features: BTreeMap::new(),
+            rack: None,
+            fenced: false,
+            in_controlled_shutdown: false,
+            is_migrating: false,
+            directories: Vec::new(),
+            cordoned: None,
+        };
+        if let Some(last) = trials.attempts.get_mut(&ID) {
+            last.is_short = is_short;
+        }
+        trials.learn(&broker, trial);
+    }
+
+    fn with_port(is_open: bool) -> Trial {
+        Trial {
+            has_open_port: Some(is_open),
+            ..Trial::default()
+        }
+    }
+
+    #[test]
+    fn short_trial_without_a_right_on_the_cluster_does_not_postpone_the_whole_one() {
+        let denied = || Trial {
+            shows_disks: Some(false),
+            ..Trial::default()
+        };
+        let mut trials = Trials::default();
+        learn(&mut trials, false, denied());
+        trials.hurry();
+        let schedule = |trials: &Trials| (trials.attempts[&ID].at, trials.attempts[&ID].pause);
+        let before = schedule(&trials);
+        learn(&mut trials, true, denied());
+        assert_eq!(schedule(&trials), before);
+    }
+
+    #[test]
+    fn closed_port_after_a_short_success_counts_only_when_it_repeats() {
+        let mut trials = Trials::default();
+        learn(&mut trials, false, with_port(false));
+        learn(&mut trials, true, with_port(true));
+        learn(&mut trials, false, with_port(false));
+        assert_eq!(trials.results[&ID].has_open_port, Some(true));
+        learn(&mut trials, false, with_port(false));
+        assert_eq!(trials.results[&ID].has_open_port, Some(false));
+    }
+}
