@@ -7,7 +7,7 @@
 //! * Only a fetch that has all records and knows the commit offset waits. It ends with a commit, at
 //!   its deadline, or for a voter with a new record, and not earlier.
 //! * During a stream of writes, a voter's fetch may also wait without the commit offset, until the
-//!   stream ends.
+//!   stream ends or until its deadline.
 //! * A response has the commit offset, but not before the leader has committed in its epoch.
 //!
 //! The laws do not keep a list of snapshots: they ask the node for its newest one.
@@ -43,6 +43,8 @@ struct Open {
     end: Offset,
     /// `None` if it must not wait.
     deadline: Option<u64>,
+    /// The replica has the commit offset of the arrival.
+    is_informed: bool,
     fetch: FetchRequest,
 }
 
@@ -175,13 +177,12 @@ impl Law for Fetches {
             && (fetch.current_leader_epoch != 0 || node.raft.loss().is_none())
         {
             let commit = node.own_commit();
-            let may_wait =
-                fetch.max_wait_ms > 0 && commit.is_none_or(|it| it.0 <= fetch.high_watermark);
             let open = Open {
                 content: content(node, fetch),
                 commit,
                 end: node.disk.view.end(),
-                deadline: may_wait.then(|| node.now + fetch.max_wait_ms as u64),
+                deadline: (fetch.max_wait_ms > 0).then(|| node.now + fetch.max_wait_ms as u64),
+                is_informed: commit.is_none_or(|offset| offset.0 <= fetch.high_watermark),
                 fetch: fetch.clone(),
             };
             self.open.insert(ticket, open);
@@ -210,6 +211,7 @@ impl Law for Fetches {
         let is_early = it.error == RaftError::None
             && open.content == Content::Nothing
             && node.leads()
+            && open.is_informed
             && open.deadline.is_some_and(|deadline| node.now < deadline)
             && (open.end, open.commit) == (node.disk.view.end(), node.own_commit())
             && !node.facts.voters.is_static();
@@ -248,16 +250,17 @@ impl Law for Fetches {
             }
             let is_over = |deadline| self.is_timer && deadline <= node.now;
             let is_voter = node.facts.voters.has_id(open.fetch.replica.id);
-            let is_current =
-                open.commit == commit && open.deadline.is_some_and(|deadline| !is_over(deadline));
+            let has_time = open.deadline.is_some_and(|deadline| !is_over(deadline));
+            let is_current = open.is_informed && open.commit == commit;
             let has_stream = self.commits >= STREAM_COMMITS && !is_over(self.gap_at);
-            let is_excused = !is_current && has_stream && is_voter && open.fetch.max_wait_ms > 0;
+            let is_excused = !is_current && has_stream && is_voter;
             if is_excused {
                 node.count("excused a voter's wait for the commit during a stream of writes");
             }
             law!(
                 open.content == Content::Nothing
                     && node.leads()
+                    && has_time
                     && (is_current || is_excused)
                     && (open.end == end || !is_voter),
                 "node {} lets a fetch of {} wait for {:?}",

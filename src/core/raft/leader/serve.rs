@@ -130,10 +130,6 @@ impl AsLeader<'_> {
             // The fetch committed the removal of this node from the voters.
             return self.reject_fetch(waiter, step);
         }
-        self.hold(deadline, waiter, step);
-    }
-
-    fn hold(&mut self, deadline: Instant, waiter: Waiter, step: &mut Step) {
         if let Err(waiter) = self.state.waiters.add(deadline, waiter) {
             self.respond_to_fetch(waiter, Ok(Found::Nothing), step);
         }
@@ -237,15 +233,11 @@ impl AsLeader<'_> {
         let Some(end) = self.state.stream.end(step.now.instant) else {
             return self.complete_waiting_fetches(step);
         };
-        let (mut waiters, log_end) = (self.state.waiters.take_all(), self.log.end());
-        let can_wait = |waiter: &mut Waiter| {
-            waiter.request.fetch_offset == log_end.0
-                && self.voters.find(waiter.request.replica).is_some()
+        let can_wait = |request: &FetchRequest| {
+            request.fetch_offset == self.log.end().0 && self.voters.find(request.replica).is_some()
         };
-        for waiter in Vec::from_iter(waiters.extract_if(.., can_wait)) {
-            self.hold(end, waiter, step);
-        }
-        self.complete_fetches(waiters, step);
+        let others = self.state.waiters.shorten(end, can_wait);
+        self.complete_fetches(others, step);
     }
 
     /// The log end or the high watermark has changed.

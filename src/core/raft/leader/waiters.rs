@@ -51,6 +51,22 @@ impl Waiters {
         own.map(|(_, waiter)| waiter).collect()
     }
 
+    /// Removes the fetches that cannot wait. The others wait until `end` at most.
+    pub(super) fn shorten(
+        &mut self,
+        end: Instant,
+        can_wait: impl Fn(&FetchRequest) -> bool,
+    ) -> Vec<Waiter> {
+        let mut others = Vec::new();
+        for ((deadline, ticket), waiter) in std::mem::take(&mut self.0) {
+            match can_wait(&waiter.request) {
+                true => self.0.extend([((deadline.min(end), ticket), waiter)]),
+                false => others.push(waiter),
+            }
+        }
+        others
+    }
+
     pub(super) fn take_all(&mut self) -> Vec<Waiter> {
         std::mem::take(&mut self.0).into_values().collect()
     }
@@ -97,6 +113,19 @@ mod tests {
         assert_eq!(due, [2, 3, 4]);
         assert_eq!(waiters.deadline(), Instant(30));
         assert_eq!(waiters.take_all().len(), 1);
+        assert_eq!(waiters.deadline(), Instant::NEVER);
+    }
+
+    #[test]
+    fn shortening_keeps_an_earlier_deadline() {
+        let mut waiters = Waiters::default();
+        for (deadline, ticket) in [(10, 1), (500, 2)] {
+            waiters.add(Instant(deadline), waiter(ticket)).unwrap();
+        }
+        assert!(waiters.shorten(Instant(15), |_| true).is_empty());
+        assert_eq!(waiters.take_due(Instant(10)).len(), 1);
+        assert_eq!(waiters.deadline(), Instant(15));
+        assert_eq!(waiters.shorten(Instant(20), |_| false).len(), 1);
         assert_eq!(waiters.deadline(), Instant::NEVER);
     }
 
