@@ -107,9 +107,10 @@ fn printed_commands_log_in() {
             .kraftd(&["state", "configs/TOPIC:orders"])
             .contains(throttle)
     );
+    // The command opens TLS connections to the broker after it has copied the log.
+    let brokers = ["--bootstrap-server", &operator.cluster.address(BROKER)];
+    operator.follow_check(&brokers, "upgrade-available");
     if is_full() {
-        let brokers = ["--bootstrap-server", &operator.cluster.address(BROKER)];
-        operator.follow_check(&brokers, "upgrade-available");
         operator.lose_a_broker();
     }
 }

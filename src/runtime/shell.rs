@@ -55,8 +55,7 @@ pub(super) fn run<F: Future<Output: Send>>(
             .name("kraftd-serve".to_owned())
             .spawn_scoped(scope, serve)
             .map_err(|error| format!("Cannot start the serving thread: {error}"))?;
-        runtimes.mark_this_thread();
-        work.run();
+        runtimes.on_this_thread(|| work.run());
         let ended = serving.join();
         ended.map_err(|_| "Stopped: a thread panicked, which is a bug".to_owned())
     });
