@@ -166,28 +166,6 @@ fn metrics_status_and_page_follow_the_cluster() {
 }
 
 #[test]
-fn manual_lists_every_metric() {
-    let (_kraftd, client) = start("");
-    let metrics = client.get("/metrics");
-    metrics.assert(200, "# TYPE ");
-    let manual = std::fs::read_to_string(root().join("docs/http.md")).unwrap();
-    for line in metrics
-        .body
-        .lines()
-        .filter_map(|it| it.strip_prefix("# TYPE "))
-    {
-        let name = line.split(' ').next().unwrap();
-        let is_listed = name.match_indices('_').any(|(at, _)| {
-            let (prefix, rest) = name.split_at(at + 1);
-            [prefix, rest]
-                .iter()
-                .all(|it| manual.contains(&format!("`{it}`")))
-        });
-        assert!(is_listed, "docs/http.md lacks {name}");
-    }
-}
-
-#[test]
 fn changes_resume_and_their_offsets_lead_to_earlier_states() {
     let (kraftd, client) = start("");
     add_broker(&kraftd, "a");

@@ -1,4 +1,4 @@
-//! The parts of the manual and of the alerts that follow from the checks and the commands.
+//! The parts of the manual and of the alerts that follow from the checks, commands and metrics.
 
 use std::fs;
 
@@ -109,4 +109,32 @@ fn manual_has_the_help_of_each_command() {
         page += &format!("\n## {name}\n\n```text\n{}\n```\n", help(&[name]));
     }
     assert_page("docs/commands.md", &page);
+}
+
+#[test]
+fn manual_has_each_metric() {
+    let (_kraftd, client) = super::super::start("");
+    let metrics = client.get("/metrics");
+    metrics.assert(200, "# TYPE ");
+    let comments = |start| {
+        let lines = metrics.body.lines();
+        lines.filter_map(move |line| line.strip_prefix(start)?.split_once(' '))
+    };
+    let table = |prefix: &str| {
+        let all = comments("# HELP ").zip(comments("# TYPE "));
+        let rows = all
+            .filter(|((name, _), _)| name.starts_with(prefix))
+            .map(|((name, help), (_, kind))| format!("| `{name}` | {kind} | {help} |\n"));
+        let head = "| metric | type | meaning |\n|---|---|---|";
+        format!("{head}\n{}", String::from_iter(rows))
+    };
+    let [own, kafka, process] = ["kraftd_", "kafka_", "process_"].map(table);
+    let page = format!(
+        "# Metrics\n\nA controller serves these metrics at [`/metrics`](http.md#metrics).\n\n\
+         ## kraftd's own\n\n{own}\n## Kafka's\n\n{kafka}\n## The process\n\n{process}"
+    );
+    for (name, _) in comments("# TYPE ") {
+        assert!(page.contains(&format!("`{name}`")), "no table has {name}");
+    }
+    assert_page("docs/metrics.md", &page);
 }
