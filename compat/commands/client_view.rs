@@ -53,7 +53,7 @@ impl Guarded {
         let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::under_test()])
             .brokers(release(), &[BROKER, SECOND])
             .lines(&[ACLS])
-            .broker_lines(&[FILE])
+            .broker_lines(&[FILE, "offsets.topic.replication.factor=2"])
             .each_broker(listeners)
             .launch(&[]);
         for password in ["right", "wrong"] {
