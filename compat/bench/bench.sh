@@ -19,7 +19,7 @@
 #   ROUNDS=20               how often each leader is lost
 #   TOPICS=10000            topics that 64 clients create
 #   SECONDS_EACH=10         how long each load of heartbeats, creates, http and answers runs
-#   RECORD=1                replaces these measures in compat/bench/bench.tsv, with commit and machine
+#   RECORD=1                adds these measures to compat/bench/bench.tsv as one more round
 #   KEEP=1                  keeps the servers' directories and logs
 #   WORK=dir                scratch, on the disk that is to be measured (target/bench)
 #   KRAFTD=program          another binary
@@ -61,11 +61,10 @@ java -Xmx512m -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error \
   ${WHAT:-idle start create scale}
 load_after=$(cut -d' ' -f1 /proc/loadavg)
 
-commit=$(git rev-parse --short HEAD 2> /dev/null || echo unknown)
-git diff --quiet HEAD -- ':!compat/bench/bench.tsv' 2> /dev/null || commit+=+changes
+build=$("$kraftd" --version)
 machine="$(nproc) x $(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -n 1)"
 echo
-echo "checkout $commit; $kraftd ($(($(stat -c %s "$kraftd") / 1000)) kB); Java is Kafka 4.4.0"
+echo "$build: $kraftd ($(($(stat -c %s "$kraftd") / 1000)) kB); Java is Kafka 4.4.0"
 echo "Java's heap: 512 MB, scale 1 GB, voters 2 GB, from 500,000 partitions on 4 GB"
 echo "machine: $machine; load1 $load_before before, $load_after after"
 echo "expected: an estimate of the floor; times: kraftd's lead over the better Java;"
@@ -89,10 +88,7 @@ awk -F'\t' 'BEGIN { line = "%-46s %-12s %16s %10s %10s %10s %9s  %s\n"
 
 if [ -n "${RECORD:-}" ]; then
   file=compat/bench/bench.tsv
-  [ -e "$file" ] || printf 'commit\tmachine\tload1\tmeasure\tunit\texpected\tkraftd\tjava\ttuned\ttarget\n' > "$file"
-  awk -F'\t' 'NR == FNR { measured[$1]; next } !($4 in measured)' "$work/rows.tsv" "$file" > "$work/all.tsv"
-  awk -v OFS='\t' -v head="$commit	$machine	$load_before-$load_after" '{ print head, $0 }' "$work/rows.tsv" >> "$work/all.tsv"
-  cp "$work/all.tsv" "$file"
+  awk -v OFS='\t' -v head="$build	$machine	$load_before-$load_after" '{ print head, $0 }' "$work/rows.tsv" >> "$file"
   echo
   echo "Recorded in $file."
 fi

@@ -1,6 +1,7 @@
 //! The whole output of commands, routes and metrics in five scenes, compared with the text files in
 //! this folder. `make golden` writes those again.
 
+mod figures;
 mod log;
 mod manual;
 mod mask;
