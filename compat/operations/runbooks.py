@@ -299,7 +299,7 @@ def switch(nodes, given, at):
         assert "Java's partition elections" in node.step(REPLACE, 1).splitlines()[-1]
     roll(lambda: "All voters have Java's" in sh("kraftd protections", None))
     print(first.step(REPLACE, 3))
-    answers = [sh("kraftd status --json 2>/dev/null"), sh(
+    answers = [sh("kraftd status --json"), sh(
         f"kraftd status --json --bootstrap-controller {addresses(nodes)} --command-config controllers.properties")]
     for node in nodes:
         answers.append(urlopen(f"http://{node.http}/api/v1/status").read().decode())
@@ -387,8 +387,8 @@ def secured_switch():
                              "--operation Read --topic '*'"], added
     for number, state in enumerate(["unused", "on"]):
         first.step("Java's partition elections", number, **given)
-        assert json.loads(sh("kraftd protections --json 2>/dev/null", None))["state"] != ["on", "unused"][number]
-        until(state, lambda: json.loads(sh("kraftd protections --json 2>/dev/null", None))["state"] == state)
+        assert json.loads(sh("kraftd protections --json", None))["state"] != ["on", "unused"][number]
+        until(state, lambda: json.loads(sh("kraftd protections --json", None))["state"] == state)
         until("the reports", lambda: re.search("sick-report +on +on +on", sh("kraftd protections", None)))
     first.step("Optional", **given)
     until("the new key", lambda: re.search("sick-failover +on +on +on", sh("kraftd protections", None)))
@@ -403,7 +403,7 @@ def secured_switch():
         client(f"produce kept {message}")
     for node in brokers:
         stop(node.process, SIGKILL)
-    state = lambda: json.loads(sh("kraftd state topics/byName/kept/0 --json 2>/dev/null"))
+    state = lambda: json.loads(sh("kraftd state topics/byName/kept/0 --json"))
     until("no leader", lambda: state()["leader"] == -1)
     [last] = state()["isr"] or state()["lastKnownElr"]
     segment = Path(f"data-{last}/kept-0/{0:020}.log")
