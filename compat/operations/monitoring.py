@@ -139,7 +139,7 @@ def monitoring():
                   f'--http {cluster.address("observer", "http")}')
     broker = cluster.address(BROKER)
     cluster.start_java(BROKER, 'process.roles=broker', f'listeners=PLAINTEXT://{broker}',
-                       'log.cleaner.dedupe.buffer.size=2097152')
+                       'log.cleaner.dedupe.buffer.size=2097152', 'offsets.topic.replication.factor=1')
     cluster.expect('all nodes are ready', f'sum(kraftd_ready) == {len(HTTP_NODES)}',
                    'kafka_controller_kafkacontroller_activebrokercount == 1')
     sh(f'kafka-topics.sh --bootstrap-server {broker} --create --topic orders')
