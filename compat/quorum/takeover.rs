@@ -12,12 +12,14 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kraftd_core::image::configs::BROKER;
 
 use crate::harness::{
-    Builder, Kind, OLDEST, Voters, call, connect, free_port, kraftd, now, run, until,
+    Builder, Kind, OLDEST, Voters, call, connect, free_port, hold, kraftd, now, run, until,
 };
 
 const OWN: i32 = 1;
 const STARTS: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(90);
+/// After a leadership of less than 30 s, a restarted voter suspects a crash, and pauses for minutes.
+const LASTING: Duration = Duration::from_secs(32);
 /// After a write that failed.
 const RETRY: Duration = Duration::from_millis(20);
 
@@ -60,6 +62,7 @@ fn preferred_voter_takes_over_from_java_under_writes() {
         }
         let own = cluster.port(OWN);
         for start in 1..=STARTS {
+            hold(LASTING);
             cluster.until_caught_up();
             cluster.stop(OWN);
             let (before, mut writes) = (cluster.until_led(&[OWN]).epoch, Vec::new());
