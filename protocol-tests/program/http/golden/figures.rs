@@ -61,7 +61,7 @@ impl Figure {
             "ms" => (self.value, " ms"),
             "s" => (self.value, " s"),
             "MB" => (self.value, " MB"),
-            "% of a core" => (self.value, " %"),
+            "%" | "% of a core" => (self.value, " %"),
             _ => (self.value, ""),
         };
         let number = match value.round() {
