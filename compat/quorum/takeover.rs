@@ -18,7 +18,7 @@ use crate::harness::{
 const OWN: i32 = 1;
 const STARTS: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// After a leadership of less than 30 s, a restarted voter suspects a crash, and pauses for minutes.
+/// After a leadership below 30 s, a restarted voter suspects a crash, and pauses for minutes.
 const LASTING: Duration = Duration::from_secs(32);
 /// After a write that failed.
 const RETRY: Duration = Duration::from_millis(20);
