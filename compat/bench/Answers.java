@@ -55,15 +55,15 @@ final class Answers {
                 String of = Scale.name(Integer.parseInt(size)) + ".";
                 commands(rows, of, servers.metadata().getParent());
                 double[] ms = whileRunning(rows, of, servers);
-                rows.add(row(of + "api.status.p50", "ms", "1", Stats.median(ms), "< 100"));
-                rows.add(row(of + "api.status.p90", "ms", "", Stats.quantile(ms, 0.9), "< 100"));
+                rows.add(row(of + "api.status.p50", "ms", "1", Stats.median(ms)));
+                rows.add(row(of + "api.status.p90", "ms", "", Stats.quantile(ms, 0.9)));
             }
         }
         audit(rows);
     }
 
-    private static Row row(String name, String unit, String expected, double value, String target) {
-        return new Row("answers." + name, unit, expected, value, Double.NaN, target);
+    private static Row row(String name, String unit, String expected, double value) {
+        return new Row("answers." + name, unit, expected, value, Double.NaN);
     }
 
     private void commands(List<Row> rows, String of, Path dir) throws Exception {
@@ -78,14 +78,13 @@ final class Answers {
         }
         double state = ms.median("state");
         for (String name : List.of("state", "status", "can-stop")) {
-            rows.add(row(of + name, "ms", "", ms.median(name), ""));
+            rows.add(row(of + name, "ms", "", ms.median(name)));
         }
         for (String name : List.of("status", "history")) {
-            rows.add(row(of + name + " / state", "times", "1.1", ms.median(name) / state, "< 1.5"));
+            rows.add(row(of + name + " / state", "times", "1.1", ms.median(name) / state));
         }
         for (String name : List.of("can-stop", "drain", "balance")) {
-            String target = name.equals("can-stop") ? "< 300" : "< 3000";
-            rows.add(row(of + name + " - state", "ms", "", ms.median(name) - state, target));
+            rows.add(row(of + name + " - state", "ms", "", ms.median(name) - state));
         }
     }
 
@@ -117,7 +116,7 @@ final class Answers {
                 live.add("can-stop", commandMs(Set.of(2, 3), "can-stop", address, "--node=101"));
             }
             for (String name : List.of("status", "can-stop")) {
-                rows.add(row(of + "live." + name, "ms", "", live.median(name), ""));
+                rows.add(row(of + "live." + name, "ms", "", live.median(name)));
             }
             double[] ms = new double[STATUS_REQUESTS];
             for (int i = 0; i < ms.length; i++) {
@@ -159,15 +158,15 @@ final class Answers {
                     p99[at][Math.max(round, 0)] = Stats.quantile(took, 0.99);
                 }
             }
-            rows.add(row("audit.off.rate", "topics/s", "", Stats.median(rates[0]), ""));
-            rows.add(row("audit.lines.cost", "%", "3", cost(rates[0], rates[1]), "< 5"));
-            rows.add(row("audit.records.cost", "%", "6", cost(rates[0], rates[2]), ""));
-            rows.add(row("audit.blocked.cost", "%", "3", cost(rates[0], rates[3]), "< 5"));
-            rows.add(row("audit.off.cpu", "us/topic", "", Stats.median(cpuUs[0]), ""));
-            rows.add(row("audit.lines.cpu", "us/topic", "off + 3", Stats.median(cpuUs[1]), ""));
-            rows.add(row("audit.off.p99", "ms", "", Stats.median(p99[0]), ""));
-            rows.add(row("audit.blocked.p99", "ms", "as off", Stats.median(p99[3]), "< 100"));
-            rows.add(row("audit.blocked.dropped", "lines", "", dropped(running.get(3)), "> 0"));
+            rows.add(row("audit.off.rate", "topics/s", "", Stats.median(rates[0])));
+            rows.add(row("audit.lines.cost", "%", "3", cost(rates[0], rates[1])));
+            rows.add(row("audit.records.cost", "%", "6", cost(rates[0], rates[2])));
+            rows.add(row("audit.blocked.cost", "%", "3", cost(rates[0], rates[3])));
+            rows.add(row("audit.off.cpu", "us/topic", "", Stats.median(cpuUs[0])));
+            rows.add(row("audit.lines.cpu", "us/topic", "off + 3", Stats.median(cpuUs[1])));
+            rows.add(row("audit.off.p99", "ms", "", Stats.median(p99[0])));
+            rows.add(row("audit.blocked.p99", "ms", "as off", Stats.median(p99[3])));
+            rows.add(row("audit.blocked.dropped", "lines", "", dropped(running.get(3))));
         }
     }
 

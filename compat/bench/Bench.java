@@ -130,10 +130,10 @@ public final class Bench {
                     (now.cpuMs() - before) / (IDLE_SECONDS * 10.0)};
             }
         }
-        add("idle.resident", "MB", "9", used[0][0], used[1][0], "< 20");
-        add("idle.resident.peak", "MB", "9", used[0][1], used[1][1], "");
-        add("idle.threads", "threads", "6", used[0][2], used[1][2], "");
-        add("idle.cpu", "% of a core", "0.1", used[0][3], used[1][3], "");
+        add("idle.resident", "MB", "9", used[0][0], used[1][0]);
+        add("idle.resident.peak", "MB", "9", used[0][1], used[1][1]);
+        add("idle.threads", "threads", "6", used[0][2], used[1][2]);
+        add("idle.cpu", "% of a core", "0.1", used[0][3], used[1][3]);
     }
 
     /**
@@ -159,8 +159,8 @@ public final class Bench {
                 }
             }
         }
-        add("start.cpu", "ms", "10", median(cpu[0]), median(cpu[1]), "< 100");
-        add("start.wall", "ms", "10 + 10 fsyncs", median(wall[0]), median(wall[1]), "");
+        add("start.cpu", "ms", "10", median(cpu[0]), median(cpu[1]));
+        add("start.wall", "ms", "10 + 10 fsyncs", median(wall[0]), median(wall[1]));
     }
 
     /**
@@ -194,11 +194,11 @@ public final class Bench {
         }
         double[] disk = {median(fsync[0]), median(fsync[1])};
         double[] created = {median(create[0]), median(create[1])};
-        add("fsync.p50", "ms", "", disk[0], disk[1], "");
-        add("create.p50", "ms", "fsync + 0.2", created[0], created[1], "");
+        add("fsync.p50", "ms", "", disk[0], disk[1]);
+        add("create.p50", "ms", "fsync + 0.2", created[0], created[1]);
         add("create.p50 / fsync.p50", "fsyncs", "1 + 0.2 ms", created[0] / disk[0],
-            created[1] / disk[1], "< 3");
-        add("create.p99", "ms", "", quantile(create[0], 0.99), quantile(create[1], 0.99), "");
+            created[1] / disk[1]);
+        add("create.p99", "ms", "", quantile(create[0], 0.99), quantile(create[1], 0.99));
     }
 
     private static Connection ready(Servers servers) throws Exception {
@@ -223,8 +223,7 @@ public final class Bench {
         return (System.nanoTime() - start) / 1e6;
     }
 
-    private void add(String measure, String unit, String expected, double kraftd, double java,
-            String target) {
-        rows.add(new Row(measure, unit, expected, kraftd, java, target));
+    private void add(String measure, String unit, String expected, double kraftd, double java) {
+        rows.add(new Row(measure, unit, expected, kraftd, java));
     }
 }

@@ -28,13 +28,13 @@ final class Creates {
     }
 
     private record Load(String name, int connections, int topics, int partitions, int replicas,
-            String expected, String target) {}
+            String expected) {}
 
     private static final List<Load> LOADS = List.of(
-        new Load("1", 1, 1, 1, 1, "1500", "> Java * 10"),
-        new Load("16", 16, 1, 1, 1, "8000", "> Java * 10"),
-        new Load("64", 64, 1, 1, 3, "10000", "> Java * 10"),
-        new Load("batches", 1, 100, 10, 3, "25000", "> Java * 5"));
+        new Load("1", 1, 1, 1, 1, "1500"),
+        new Load("16", 16, 1, 1, 1, "8000"),
+        new Load("64", 64, 1, 1, 3, "10000"),
+        new Load("batches", 1, 100, 10, 3, "25000"));
 
     /** The rate is in topics a second, or partitions for batches. */
     private record Figures(double rate, double p50, double p99, double cpuUs) {
@@ -54,11 +54,10 @@ final class Creates {
                 Figures ours = kraftd.get(i);
                 Figures theirs = java.get(i);
                 rows.add(new Row(of + "rate", unit + "s/s", voters == 1 ? load.expected : "",
-                    ours.rate, theirs.rate, load.target));
-                rows.add(new Row(of + "p50", "ms", "", ours.p50, theirs.p50, ""));
-                rows.add(new Row(of + "p99", "ms", "", ours.p99, theirs.p99, ""));
-                rows.add(new Row(of + "cpu", "us/" + unit, "", ours.cpuUs, theirs.cpuUs,
-                    "< Java / 10"));
+                    ours.rate, theirs.rate));
+                rows.add(new Row(of + "p50", "ms", "", ours.p50, theirs.p50));
+                rows.add(new Row(of + "p99", "ms", "", ours.p99, theirs.p99));
+                rows.add(new Row(of + "cpu", "us/" + unit, "", ours.cpuUs, theirs.cpuUs));
             }
         }
     }

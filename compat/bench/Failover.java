@@ -157,32 +157,30 @@ final class Failover {
     private static void table(List<Row> rows, String of, Figures kraftd, Figures java) {
         double[] ours = kraftd.of(Fault.KILL);
         double[] theirs = java.of(Fault.KILL);
-        rows.add(row(of + "kill.p50", "10", ours, theirs, 0.5, "< 100"));
-        rows.add(row(of + "kill.p50 again", "", ours, theirs, 0.5, "< Java / 200"));
-        rows.add(row(of + "kill.max", "", ours, theirs, 1, ""));
+        rows.add(row(of + "kill.p50", "10", ours, theirs, 0.5));
+        rows.add(row(of + "kill.max", "", ours, theirs, 1));
         ours = kraftd.of(Fault.STOP);
         theirs = java.of(Fault.STOP);
-        rows.add(row(of + "stop.p50", "10", ours, theirs, 0.5, "< 20"));
-        rows.add(row(of + "stop.max", "", ours, theirs, 1, ""));
+        rows.add(row(of + "stop.p50", "10", ours, theirs, 0.5));
+        rows.add(row(of + "stop.max", "", ours, theirs, 1));
         ours = Figures.array(kraftd.gaps);
         theirs = Figures.array(java.gaps);
-        rows.add(row(of + "stop.gap.p50", "", ours, theirs, 0.5, ""));
-        rows.add(row(of + "stop.gap.max", "", ours, theirs, 1, ""));
+        rows.add(row(of + "stop.gap.p50", "", ours, theirs, 0.5));
+        rows.add(row(of + "stop.gap.max", "", ours, theirs, 1));
         rows.add(new Row(of + "broker.kill.p50", "ms", "", kraftd.broker.median("KILL"),
-            java.broker.median("KILL"), "< Java / 50"));
+            java.broker.median("KILL")));
         rows.add(new Row(of + "broker.stop.p50", "ms", "", kraftd.broker.median("STOP"),
-            java.broker.median("STOP"), "< Java / 3"));
+            java.broker.median("STOP")));
         ours = kraftd.of(Fault.SILENT);
         theirs = java.of(Fault.SILENT);
         if (!Double.isNaN(ours[0]) || !Double.isNaN(theirs[0])) {
-            rows.add(row(of + "silent.p50", "500", ours, theirs, 0.5, "< 700"));
-            rows.add(row(of + "silent.max", "", ours, theirs, 1, ""));
+            rows.add(row(of + "silent.p50", "500", ours, theirs, 0.5));
+            rows.add(row(of + "silent.max", "", ours, theirs, 1));
         }
     }
 
     private static Row row(String measure, String expected, double[] kraftd, double[] java,
-            double q, String target) {
-        return new Row(measure, "ms", expected, Stats.quantile(kraftd, q),
-            Stats.quantile(java, q), target);
+            double q) {
+        return new Row(measure, "ms", expected, Stats.quantile(kraftd, q), Stats.quantile(java, q));
     }
 }

@@ -89,18 +89,17 @@ final class Fencing {
     private static void table(List<Row> rows, int size, Scale.Figures kraftd, Scale.Figures java) {
         double millions = size / 1e6;
         Object[][] lines = {
-            {"changes", "partitions", Math.round(100_000 * millions), ""},
-            {"wall", "ms", "cpu + fsyncs", "< Java / 10"},
-            {"others.worst", "ms", "10", "< 100"},
-            {"others.p99", "ms", "5", ""},
-            {"cpu", "ms", Math.round(15 + 150 * millions), ""},
-            {"peak", "MB", Math.round(20 + 90 * millions), ""},
+            {"changes", "partitions", Math.round(100_000 * millions)},
+            {"wall", "ms", "cpu + fsyncs"},
+            {"others.worst", "ms", "10"},
+            {"others.p99", "ms", "5"},
+            {"cpu", "ms", Math.round(15 + 150 * millions)},
+            {"peak", "MB", Math.round(20 + 90 * millions)},
         };
         for (Object[] line : lines) {
             String measure = (String) line[0];
             rows.add(new Row("fencing." + Scale.name(size) + "." + measure, (String) line[1],
-                line[2].toString(), kraftd.median(measure), java.median(measure),
-                (String) line[3]));
+                line[2].toString(), kraftd.median(measure), java.median(measure)));
         }
     }
 }

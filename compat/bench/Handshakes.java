@@ -108,8 +108,8 @@ final class Handshakes {
         double count = repeat(attempt);
         double cpuSeconds = (Usage.of(controller).cpuMs() - before) / 1e3;
         String of = "handshakes." + name;
-        rows.add(new Row(of + ".rate", "1/s", "", count / SECONDS, Double.NaN, ""));
-        rows.add(new Row(of + ".per-core", "1/s", "5000", count / cpuSeconds, Double.NaN, ""));
+        rows.add(new Row(of + ".rate", "1/s", "", count / SECONDS, Double.NaN));
+        rows.add(new Row(of + ".per-core", "1/s", "5000", count / cpuSeconds, Double.NaN));
     }
 
     private static long repeat(Attempt attempt) throws Exception {

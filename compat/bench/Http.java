@@ -56,16 +56,16 @@ final class Http {
     }
 
     void run(List<Row> rows) throws Exception {
-        rows.add(row("idle.off.resident", "MB", idleMb(false), ""));
-        rows.add(row("idle.on.resident", "MB", idleMb(true), "< 20"));
+        rows.add(row("idle.off.resident", "MB", idleMb(false)));
+        rows.add(row("idle.on.resident", "MB", idleMb(true)));
         for (String size : SIZES) {
             cost(rows, Integer.parseInt(size));
         }
         for (Servers.Kind leader : Servers.kinds()) {
             double[] delays = delays(leader);
             String of = "delay." + leader.name().toLowerCase() + "-leader.";
-            rows.add(row(of + "p50", "ms", Stats.median(delays), "< 20"));
-            rows.add(row(of + "p99", "ms", Stats.quantile(delays, 0.99), ""));
+            rows.add(row(of + "p50", "ms", Stats.median(delays)));
+            rows.add(row(of + "p99", "ms", Stats.quantile(delays, 0.99)));
         }
     }
 
@@ -94,7 +94,7 @@ final class Http {
         for (String moment : List.of("calm.", "fenced.", "later.")) {
             for (String view : VIEWS.keySet()) {
                 rows.add(row(Scale.name(size) + "." + moment + view, "ms",
-                    figures.median(moment + view), "< 150"));
+                    figures.median(moment + view)));
             }
         }
     }
@@ -105,8 +105,8 @@ final class Http {
         }
     }
 
-    private static Row row(String name, String unit, double value, String target) {
-        return new Row("http." + name, unit, "", value, Double.NaN, target);
+    private static Row row(String name, String unit, double value) {
+        return new Row("http." + name, unit, "", value, Double.NaN);
     }
 
     /** Selects the address that the following requests go to. */
@@ -142,12 +142,12 @@ final class Http {
             }
         }
         String of = Scale.name(size) + ".";
-        rows.add(row(of + "heartbeat.off.p99", "ms", Stats.median(off), ""));
+        rows.add(row(of + "heartbeat.off.p99", "ms", Stats.median(off)));
         rows.add(row(of + "heartbeat.off.spread", "ms",
-            Stats.quantile(off, 1) - Stats.quantile(off, 0), ""));
-        rows.add(row(of + "heartbeat.on.p99", "ms", Stats.median(on), ""));
+            Stats.quantile(off, 1) - Stats.quantile(off, 0)));
+        rows.add(row(of + "heartbeat.on.p99", "ms", Stats.median(on)));
         for (String name : List.of("off.resident", "on.resident", "metrics.p50", "page.p50")) {
-            rows.add(row(of + name, name.endsWith("p50") ? "ms" : "MB", figures.median(name), ""));
+            rows.add(row(of + name, name.endsWith("p50") ? "ms" : "MB", figures.median(name)));
         }
     }
 

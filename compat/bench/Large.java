@@ -62,36 +62,36 @@ final class Large {
             feed(few);
             guard(many);
         }
-        add(rows, "acls.1.cpu", "us/topic", "");
-        add(rows, "acls.5001.cpu", "us/topic", "");
-        ratio(rows, "acls.5001.cpu", "acls.1.cpu", "< 1.5");
-        add(rows, "fence.30.peak", "MB", "< 112");
-        add(rows, "fence.300.peak", "MB", "< 150");
-        add(rows, "fence.http.peak", "MB", "");
-        add(rows, "fence.300.http.peak", "MB", "");
+        add(rows, "acls.1.cpu", "us/topic");
+        add(rows, "acls.5001.cpu", "us/topic");
+        ratio(rows, "acls.5001.cpu", "acls.1.cpu");
+        add(rows, "fence.30.peak", "MB");
+        add(rows, "fence.300.peak", "MB");
+        add(rows, "fence.http.peak", "MB");
+        add(rows, "fence.300.http.peak", "MB");
         for (String shape : List.of("30", "300", "http", "300.http")) {
-            add(rows, "start." + shape, "ms", "");
-            add(rows, "start." + shape + ".resident", "MB", "");
-            add(rows, "fence." + shape + ".cpu", "ms", "");
+            add(rows, "start." + shape, "ms");
+            add(rows, "start." + shape + ".resident", "MB");
+            add(rows, "fence." + shape + ".cpu", "ms");
         }
         for (String name : List.of("bare", "start.secure", "log.plain", "log.secure",
                 "feed.acls.first", "feed.acls.last", "feed.configs.first", "feed.configs.last",
                 "guard.none.p99", "guard.held.p99", "guard.none.worst", "guard.held.worst")) {
-            add(rows, name, "ms", "");
+            add(rows, name, "ms");
         }
-        ratio(rows, "start.30", "bare", "< 2");
-        ratio(rows, "start.secure", "bare", "< 2");
-        ratio(rows, "feed.acls.last", "feed.acls.first", "< 2");
-        ratio(rows, "feed.configs.last", "feed.configs.first", "< 2");
+        ratio(rows, "start.30", "bare");
+        ratio(rows, "start.secure", "bare");
+        ratio(rows, "feed.acls.last", "feed.acls.first");
+        ratio(rows, "feed.configs.last", "feed.configs.first");
     }
 
-    private void add(List<Row> rows, String name, String unit, String target) {
-        rows.add(new Row("large." + name, unit, "", figures.median(name), Double.NaN, target));
+    private void add(List<Row> rows, String name, String unit) {
+        rows.add(new Row("large." + name, unit, "", figures.median(name), Double.NaN));
     }
 
-    private void ratio(List<Row> rows, String name, String to, String target) {
+    private void ratio(List<Row> rows, String name, String to) {
         rows.add(new Row("large." + name + " / " + to, "times", "",
-            figures.median(name) / figures.median(to), Double.NaN, target));
+            figures.median(name) / figures.median(to), Double.NaN));
     }
 
     private static Servers copy(Servers template, String... lines) throws Exception {

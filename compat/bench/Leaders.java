@@ -33,12 +33,12 @@ final class Leaders {
 
     void run(List<Row> rows) throws Exception {
         for (String size : SIZES) {
-            compare(rows, Integer.parseInt(size), 30, "< 100");
-            compare(rows, Integer.parseInt(size), 300, "< 50");
+            compare(rows, Integer.parseInt(size), 30);
+            compare(rows, Integer.parseInt(size), 300);
         }
     }
 
-    private void compare(List<Row> rows, int size, int brokers, String goal) throws Exception {
+    private void compare(List<Row> rows, int size, int brokers) throws Exception {
         Scale.Figures kraftd = new Scale.Figures();
         Scale.Figures java = new Scale.Figures();
         try (Servers template = new Servers(paths, Servers.Kind.KRAFTD)) {
@@ -57,16 +57,16 @@ final class Leaders {
         }
         String of = "leaders." + Scale.name(size) + "." + brokers + ".";
         String[][] lines = {
-            {"moved", "partitions", Integer.toString(size / brokers), ""},
-            {"last", "ms", Long.toString(Math.round(5 + 0.0015 * size / brokers)), "< Java / 40"},
-            {"last.max", "ms", "", goal},
-            {"fenced", "ms", "", ""},
-            {"others.worst", "ms", "", ""},
-            {"peak", "MB", "", ""},
+            {"moved", "partitions", Integer.toString(size / brokers)},
+            {"last", "ms", Long.toString(Math.round(5 + 0.0015 * size / brokers))},
+            {"last.max", "ms", ""},
+            {"fenced", "ms", ""},
+            {"others.worst", "ms", ""},
+            {"peak", "MB", ""},
         };
         for (String[] line : lines) {
             rows.add(new Row(of + line[0], line[1], line[2], kraftd.median(line[0]),
-                java.median(line[0]), line[3]));
+                java.median(line[0])));
         }
     }
 

@@ -39,12 +39,10 @@ final class Logins {
         Path store = Tls.store(paths);
         Figures kraftd = one(Servers.Kind.KRAFTD, store);
         Figures java = one(Servers.Kind.JAVA, store);
-        rows.add(new Row("logins.none.heartbeat.p99", "ms", "", kraftd.quiet, java.quiet, ""));
-        rows.add(new Row("logins.2000.heartbeat.p99", "ms", "", kraftd.busy, java.busy,
-            "< Java / 1"));
-        rows.add(new Row("logins.none.memory", "MB", "", kraftd.quietMb, java.quietMb, ""));
-        rows.add(new Row("logins.2000.memory", "MB", "", kraftd.busyMb, java.busyMb,
-            "< Java / 1"));
+        rows.add(new Row("logins.none.heartbeat.p99", "ms", "", kraftd.quiet, java.quiet));
+        rows.add(new Row("logins.2000.heartbeat.p99", "ms", "", kraftd.busy, java.busy));
+        rows.add(new Row("logins.none.memory", "MB", "", kraftd.quietMb, java.quietMb));
+        rows.add(new Row("logins.2000.memory", "MB", "", kraftd.busyMb, java.busyMb));
     }
 
     private Figures one(Servers.Kind kind, Path store) throws Exception {

@@ -44,16 +44,14 @@ final class ManyBrokers {
             String of = "heartbeats." + names[i] + ".";
             Figures ours = kraftd[i];
             Figures theirs = java[i];
-            rows.add(new Row(of + "rate", "1/s", i == 0 ? "500" : "", ours.rate, theirs.rate,
-                i == 0 ? "" : "> Java * 1"));
-            rows.add(new Row(of + "p50", "ms", "", ours.p50, theirs.p50, ""));
-            rows.add(new Row(of + "p99", "ms", "", ours.p99, theirs.p99, ""));
-            rows.add(new Row(of + "cpu", "us", expected[i], ours.cpuUs, theirs.cpuUs,
-                "< Java / 3"));
+            rows.add(new Row(of + "rate", "1/s", i == 0 ? "500" : "", ours.rate, theirs.rate));
+            rows.add(new Row(of + "p50", "ms", "", ours.p50, theirs.p50));
+            rows.add(new Row(of + "p99", "ms", "", ours.p99, theirs.p99));
+            rows.add(new Row(of + "cpu", "us", expected[i], ours.cpuUs, theirs.cpuUs));
         }
-        rows.add(new Row("fetchers.responses", "1/s", "2000", kraftd[2].rate, java[2].rate, ""));
+        rows.add(new Row("fetchers.responses", "1/s", "2000", kraftd[2].rate, java[2].rate));
         rows.add(new Row("fetchers.cpu", "% of a core", "5", kraftd[2].cpuUs / 1e4,
-            java[2].cpuUs / 1e4, "< 8"));
+            java[2].cpuUs / 1e4));
     }
 
     private Figures[] one(Servers.Kind kind) throws Exception {

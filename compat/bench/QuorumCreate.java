@@ -8,8 +8,7 @@ import java.util.concurrent.atomic.AtomicInteger;
  *
  * <p>Expected: 64 requests share one fsync of the leader and one of a follower, about 0.5 ms each.
  * The client needs 0.1 ms of CPU a topic and limits the rate to about 10,000 a second. The servers
- * need about 50 us a topic, 20 us of that on the leader. Because the rate includes the client, it
- * is enough that either rate or CPU reaches its target.
+ * need about 50 us a topic, 20 us of that on the leader.
  */
 final class QuorumCreate {
     private static final int TOPICS = Integer.getInteger("topics", 10_000);
@@ -28,10 +27,10 @@ final class QuorumCreate {
         Figures kraftd = one(Servers.Kind.KRAFTD);
         Figures java = one(Servers.Kind.JAVA);
         String of = "quorum-create.";
-        rows.add(new Row(of + "rate", "topics/s", "10000", kraftd.rate, java.rate, "> Java * 5"));
-        rows.add(new Row(of + "p50", "ms", "", kraftd.p50, java.p50, ""));
-        rows.add(new Row(of + "p99", "ms", "", kraftd.p99, java.p99, ""));
-        rows.add(new Row(of + "cpu", "us/topic", "50", kraftd.cpuUs, java.cpuUs, "< Java / 10"));
+        rows.add(new Row(of + "rate", "topics/s", "10000", kraftd.rate, java.rate));
+        rows.add(new Row(of + "p50", "ms", "", kraftd.p50, java.p50));
+        rows.add(new Row(of + "p99", "ms", "", kraftd.p99, java.p99));
+        rows.add(new Row(of + "cpu", "us/topic", "50", kraftd.cpuUs, java.cpuUs));
     }
 
     private Figures one(Servers.Kind kind) throws Exception {

@@ -185,33 +185,32 @@ final class Scale {
     private static void table(List<Row> rows, int size, double bytes, Figures kraftd,
             Figures java) {
         double millions = size / 1e6;
-        boolean full = size >= 1_000_000;
         String of = "scale." + name(size) + ".";
         Object[][] lines = {
-            {"bare", "ms", number(300 * millions), ""},
-            {"cpu", "ms", number(15 + 700 * millions), full ? "< Java / 50" : ""},
-            {"wall", "ms", "cpu + fsyncs", ""},
-            {"peak", "MB", number(12 + 66 * millions), full ? "< 250" : ""},
-            {"after", "MB", number(10 + 64 * millions), full ? "< 120" : ""},
-            {"snapshot.cpu", "ms", number(600 * millions), full ? "< 2000" : ""},
-            {"snapshot.wall", "ms", "cpu + fsync", ""},
-            {"idle.p99", "ms", "", ""},
-            {"busy.p99", "ms", "2 x idle", ""},
-            {"busy/idle", "times", "2", full ? "< 3" : ""},
-            {"fence.cpu", "ms", number(200 * millions), ""},
-            {"fence.wall", "ms", "cpu + fsyncs", ""},
-            {"fence.worst", "ms", "fence.wall", ""},
-            {"peak.all", "MB", "", ""},
+            {"bare", "ms", number(300 * millions)},
+            {"cpu", "ms", number(15 + 700 * millions)},
+            {"wall", "ms", "cpu + fsyncs"},
+            {"peak", "MB", number(12 + 66 * millions)},
+            {"after", "MB", number(10 + 64 * millions)},
+            {"snapshot.cpu", "ms", number(600 * millions)},
+            {"snapshot.wall", "ms", "cpu + fsync"},
+            {"idle.p99", "ms", ""},
+            {"busy.p99", "ms", "2 x idle"},
+            {"busy/idle", "times", "2"},
+            {"fence.cpu", "ms", number(200 * millions)},
+            {"fence.wall", "ms", "cpu + fsyncs"},
+            {"fence.worst", "ms", "fence.wall"},
+            {"peak.all", "MB", ""},
         };
-        rows.add(new Row(of + "checkpoint", "MB", number(134 * millions), bytes, bytes, ""));
+        rows.add(new Row(of + "checkpoint", "MB", number(134 * millions), bytes, bytes));
         for (Object[] line : lines) {
             String measure = (String) line[0];
             rows.add(new Row(of + measure, (String) line[1], (String) line[2],
-                kraftd.median(measure), java.median(measure), (String) line[3]));
+                kraftd.median(measure), java.median(measure)));
         }
         // With linear growth, this figure is equal for all sizes.
         rows.add(new Row(of + "cpu / partition", "us", "0.7", kraftd.median("cpu") / size * 1e3,
-            java.median("cpu") / size * 1e3, ""));
+            java.median("cpu") / size * 1e3));
     }
 
     private static String number(double value) {

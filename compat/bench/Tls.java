@@ -57,13 +57,10 @@ final class Tls {
         }
         Connection.sockets = SocketFactory.getDefault();
         all.forEach((name, figures) -> {
-            boolean isGoal = name.endsWith(".ssl");
             Figures kraftd = figures[0];
             Figures java = figures[1];
-            rows.add(new Row(name + ".rate", "1/s", "", kraftd.rate, java.rate,
-                isGoal && name.contains("creates") ? "> Java * 5" : "> Java * 1"));
-            rows.add(new Row(name + ".cpu", "us", "", kraftd.cpuUs, java.cpuUs,
-                "< Java / 1"));
+            rows.add(new Row(name + ".rate", "1/s", "", kraftd.rate, java.rate));
+            rows.add(new Row(name + ".cpu", "us", "", kraftd.cpuUs, java.cpuUs));
         });
     }
 

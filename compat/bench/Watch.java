@@ -63,8 +63,8 @@ final class Watch {
             if (partitions.get() < 2 * queries.get() + BROKERS || disks.get() < BROKERS) {
                 throw new IllegalStateException("not all queries have reached the brokers");
             }
-            rows.add(new Row("watch.cost", "% of a core", "1", on.percent - off.percent, Double.NaN, "< 2"));
-            rows.add(new Row("watch.memory", "MB", "1", on.megabytes - off.megabytes, Double.NaN, "< 30"));
+            rows.add(new Row("watch.cost", "% of a core", "1", on.percent - off.percent, Double.NaN));
+            rows.add(new Row("watch.memory", "MB", "1", on.megabytes - off.megabytes, Double.NaN));
         }
     }
 
@@ -92,7 +92,7 @@ final class Watch {
     }
 
     private static void add(List<Row> rows, String name, String unit, double value) {
-        rows.add(new Row("watch." + name, unit, "", value, Double.NaN, ""));
+        rows.add(new Row("watch." + name, unit, "", value, Double.NaN));
     }
 
     private void accept(ServerSocket listener) {

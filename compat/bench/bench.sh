@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Memory, start, CreateTopics and large clusters: kraftd beside Java's controller, in one run.
+# Exits with 1 if a measure of this run misses its target in Targets.java.
 #   WHAT="idle start create scale"      the benchmarks; also failover, quorum-create (3 voters),
 #                           fencing, heartbeats, creates (1 and 3 voters), tls, logins, http,
 #                           answers (status, history, can-stop, plan and the audit log),
@@ -68,21 +69,28 @@ echo "$build: $kraftd ($(($(stat -c %s "$kraftd") / 1000)) kB); Java is Kafka 4.
 echo "Java's heap: 512 MB, scale 1 GB, voters 2 GB, from 500,000 partitions on 4 GB"
 echo "machine: $machine; load1 $load_before before, $load_after after"
 echo "expected: an estimate of the floor; times: kraftd's lead over the better Java;"
-echo "target: the goal at the default sizes. The files in compat/bench explain each measure."
+echo "target: a miss fails this run. The files in compat/bench explain each measure."
 echo
 # `times` and the targets compare with the better of Java's two figures.
-awk -F'\t' 'BEGIN { line = "%-46s %-12s %16s %10s %10s %10s %9s  %s\n"
+misses=$work/misses.txt awk -F'\t' 'BEGIN { line = "%-46s %-12s %16s %10s %10s %10s %9s  %s\n"
     printf line, "measure", "unit", "expected", "kraftd", "Java", "tuned", "times", "target" }
-  { more = substr($7, 1, 1) == ">"
+  { more = $2 ~ /\/s$/
     java = $5 == "-" || ($6 != "-" && (more ? $6 + 0 > $5 + 0 : $6 + 0 < $5 + 0)) ? $6 : $5
     better = more ? $4 : java
     worse = more ? java : $4
     ratio = better + 0 > 0 && worse + 0 > 0 ? sprintf("%.1f", better / worse) : ""
     target = $7
-    if (split($7, words, " ") > 1 && $4 != "-" && (java != "-" || words[2] != "Java")) {
+    has_target = split($7, words, " ") > 1
+    if (has_target && ($4 == "-" || (words[2] == "Java" && java == "-"))) {
+      target = target "  not measured"
+    } else if (has_target) {
       limit = words[2] != "Java" ? words[2] : words[3] == "*" ? java * words[4] : java / words[4]
-      met = more ? $4 + 0 > limit + 0 : $4 + 0 < limit + 0
+      met = words[1] == ">" ? $4 + 0 > limit + 0 : $4 + 0 < limit + 0
       target = target (met ? "  met" : "  MISSED")
+      if (!met) {
+        beside = words[2] == "Java" ? " (Java: " java ")" : ""
+        printf "%s is %s %s, but must be %s%s.\n", $1, $4, $2, $7, beside > ENVIRON["misses"]
+      }
     }
     printf line, $1, $2, $3, $4, $5, $6, ratio, target }' "$work/rows.tsv"
 
@@ -91,4 +99,10 @@ if [ -n "${RECORD:-}" ]; then
   awk -v OFS='\t' -v head="$build	$machine	$load_before-$load_after" '{ print head, $0 }' "$work/rows.tsv" >> "$file"
   echo
   echo "Recorded in $file."
+fi
+
+if [ -s "$work/misses.txt" ]; then
+  printf '\nMissed targets:\n' >&2
+  cat "$work/misses.txt" >&2
+  exit 1
 fi

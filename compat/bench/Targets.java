@@ -1,0 +1,39 @@
+package kraftd.bench;
+
+import java.util.Map;
+
+/**
+ * The limits that {@code bench.sh} enforces, by measure.
+ *
+ * <p>A target must also hold on a machine that is half as fast, so none is a time. Each is a limit
+ * on memory, a count, or a ratio to Java's better figure of the same run. Ratios vary between runs
+ * too: add one only if the recorded figures are at least 1.5 times as good.
+ */
+final class Targets {
+    private static final Map<String, String> BY_MEASURE = Map.ofEntries(
+        Map.entry("large.fence.30.peak", "< 112"),
+        Map.entry("large.fence.300.peak", "< 150"),
+        Map.entry("scale.1M.peak", "< 250"),
+        Map.entry("scale.1M.after", "< 120"),
+        Map.entry("watch.memory", "< 30"),
+        Map.entry("logins.2000.memory", "< Java / 1"),
+        Map.entry("answers.audit.blocked.dropped", "> 0"),
+        Map.entry("heartbeats.flood.rate", "> Java * 1"),
+        Map.entry("creates.3 voters.1.cpu", "< Java / 10"),
+        Map.entry("creates.3 voters.batches.rate", "> Java * 5"));
+
+    /** The partitions of {@link Large} and {@link Watch}, whose measures do not name their size. */
+    private static final int SIZE = Integer.getInteger("http.scale", 1_000_000);
+
+    private Targets() {
+    }
+
+    /** The target of a measure, or an empty text if it has none in this run. */
+    static String of(String measure) {
+        boolean growsWithSize = measure.startsWith("large.") || measure.startsWith("watch.");
+        if (growsWithSize && SIZE > 1_000_000) {
+            return "";
+        }
+        return BY_MEASURE.getOrDefault(measure, "");
+    }
+}
