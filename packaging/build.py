@@ -9,6 +9,7 @@ import html
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -20,7 +21,6 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 DIST = TARGET / "dist"
-TIME = int(os.environ.get("SOURCE_DATE_EPOCH", ROOT.joinpath("Cargo.toml").stat().st_mtime))
 OCI = "application/vnd.oci.image."
 DATA = "var/lib/kafka/data"
 NOTICES = "THIRD-PARTY-NOTICES"
@@ -51,6 +51,20 @@ def run(*words):
     return subprocess.check_output(words, cwd=ROOT, text=True)
 
 
+def source_time():
+    """The time of the commit, which is the only time that the packages contain."""
+    if given := os.environ.get("SOURCE_DATE_EPOCH"):
+        return int(given)
+    # The sources may be inside another repository, whose commits say nothing about them.
+    if (ROOT / ".git").exists() and shutil.which("git"):
+        return int(run("git", "log", "-1", "--no-show-signature", "--format=%ct"))
+    # `git archive` gives each file the time of the commit.
+    return int((ROOT / "Cargo.toml").stat().st_mtime)
+
+
+TIME = source_time()
+
+
 def put(path, content):
     """Writes a text, or copies a file."""
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -66,6 +80,25 @@ def rust_target(is_static):
     return host.replace("-gnu", "-musl") if is_static else host
 
 
+def remap_paths():
+    """Keeps this machine's folders out of the messages that the compilers embed."""
+    cargo_home = ROOT / (os.environ.get("CARGO_HOME") or Path.home() / ".cargo")
+    sysroot = Path(run("rustc", "--print", "sysroot").strip())
+    names = {ROOT: "/kraftd", TARGET: "/kraftd/target", cargo_home: "/cargo", sysroot: "/rust"}
+    names |= {folder.resolve(): name for folder, name in names.items()}
+    # The last matching rule wins, so a folder must follow the one that contains it.
+    rules = [f"{folder}={names[folder]}" for folder in sorted(names)]
+
+    # Unlike the plain variables, these forms allow spaces in a path.
+    encoded = os.environ.get("CARGO_ENCODED_RUSTFLAGS")
+    rust_flags = encoded.split("\x1f") if encoded else os.environ.get("RUSTFLAGS", "").split()
+    rust_flags += [f"--remap-path-prefix={rule}" for rule in rules]
+    os.environ["CARGO_ENCODED_RUSTFLAGS"] = "\x1f".join(rust_flags)
+    c_flags = shlex.join(f"-ffile-prefix-map={rule}" for rule in rules)
+    os.environ["CFLAGS"] = f"{os.environ.get('CFLAGS', '')} {c_flags}".strip()
+    os.environ["CC_SHELL_ESCAPED_FLAGS"] = "1"
+
+
 def build():
     """Returns the path of the static binary."""
     target = rust_target(is_static=True)
@@ -75,6 +108,7 @@ def build():
         if not shutil.which("rustup"):
             sys.exit(f"This target needs Rust's library for {target}, or rustup to fetch it.")
         run("rustup", "target", "add", target)
+    remap_paths()
     run("cargo", "build", "--locked", "--release", "--bin", "kraftd", "--target", target)
     return TARGET / target / "release/kraftd"
 
@@ -180,12 +214,14 @@ def debian(tree, program, version, architecture):
     depends = "passwd"
     if glibc := re.findall(r"GLIBC_2\.(\d+)", run("readelf", "--version-info", program)):
         depends += f", libc6 (>= 2.{max(map(int, glibc))}), libgcc-s1"
+    # The size of a folder depends on the file system.
+    size = sum(path.lstat().st_size for path in tree.rglob("*") if not path.is_dir())
     control = {
         "Package": "kraftd",
         "Version": version,
         "Architecture": architecture,
         "Maintainer": os.environ.get("DEBEMAIL", "The kraftd authors"),
-        "Installed-Size": sum(path.lstat().st_size for path in tree.rglob("*")) // 1024,
+        "Installed-Size": size // 1024,
         "Depends": depends,
         "Section": "net",
         "Priority": "optional",

@@ -17,7 +17,14 @@ fn main() {
         git(&["ls-files", "--error-unmatch", "packaging/commit.rs"])?;
         let log = git(&["rev-parse", "--git-path", "logs/HEAD"])?;
         println!("cargo::rerun-if-changed={log}\ncargo::rerun-if-changed=src");
-        git(&["describe", "--always", "--dirty", "--exclude=*"])
+        // By default, the length of the hash depends on how many objects the clone has.
+        git(&[
+            "describe",
+            "--always",
+            "--dirty",
+            "--exclude=*",
+            "--abbrev=8",
+        ])
     };
     let commit = std::env::var("KRAFTD_COMMIT")
         .ok()
