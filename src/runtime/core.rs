@@ -1,11 +1,11 @@
-//! The core thread, which runs [`Node`].
+//! The core thread, which runs [`Node`]. Other threads reach it through a channel.
 //!
-//! While the core thread sleeps, it leaves the core in [`Idle`], where the sender of a routine
-//! message can run it for one step.
+//! Waking a thread costs more CPU than a heartbeat does. So while the core thread sleeps, it leaves
+//! the core in [`Idle`], where a network thread can run it for one routine request.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::RecvTimeoutError;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use foldhash::HashMap;
@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 
 use super::clock::Clock;
 use super::leaderless::LeaderWatch;
-use super::message::{Inbox, Message, Messages, Shortcut};
+use super::message::Message;
 use super::redirect;
 use super::snapshot::Loader;
 use super::status::{self, Reporter};
@@ -29,36 +29,31 @@ use crate::observer::metadata::live::Live;
 
 /// The core while its thread sleeps.
 #[derive(Default)]
-struct Idle {
+pub(super) struct Idle {
     core: Mutex<Option<Box<Core>>>,
+    /// The messages of listeners in the channel. No request may overtake them.
+    pub(super) queued: AtomicUsize,
 }
 
-impl Shortcut for Idle {
-    fn handle(&self, message: Message, is_next: &dyn Fn() -> bool) -> Option<Message> {
-        // A step sends some other messages to the core while it holds the lock.
-        let may_be_routine = match &message {
-            Message::Request { .. } => true,
-            Message::Event(event) => event.may_be_routine(),
-            Message::Disconnected(_) => false,
-        };
-        if !may_be_routine || !is_next() {
-            return Some(message);
-        }
-        // This waits for one routine step at most: the core thread works without the lock.
-        let Ok(mut slot) = self.core.lock() else {
+impl Idle {
+    /// Handles a routine request on this thread, if the core is free. Otherwise returns the
+    /// message.
+    pub(super) fn handle(&self, message: Message) -> Option<Message> {
+        let Ok(mut slot) = self.core.try_lock() else {
             return Some(message);
         };
-        match slot.as_mut() {
-            Some(core) if is_next() && core.is_routine(&message) => {
+        let is_next = self.queued.load(Ordering::SeqCst) == 0;
+        match (&mut *slot, &message) {
+            (Some(core), Message::Request { request, .. })
+                if is_next && core.end.is_none() && core.node.is_routine(request) =>
+            {
                 core.handle_while_idle(message);
                 None
             }
             _ => Some(message),
         }
     }
-}
 
-impl Idle {
     fn leave(&self, core: Box<Core>) {
         *self.core.lock().unwrap_or_else(PoisonError::into_inner) = Some(core);
     }
@@ -71,7 +66,7 @@ impl Idle {
             .take();
         assert!(
             !self.core.is_poisoned(),
-            "the core has panicked on another thread"
+            "the core has panicked on a network thread"
         );
         core.expect("only the core thread takes the core")
     }
@@ -95,6 +90,7 @@ const MESSAGES_MAX: usize = 64;
 /// Runs the node until it stops.
 pub(super) struct Core {
     node: Node,
+    pub(super) idle: Arc<Idle>,
     /// When the core thread wakes up without a message.
     sleeps_until: Instant,
     effects: Vec<Effect>,
@@ -119,7 +115,7 @@ impl Core {
     /// Publishes the state at the start: readers may come before the core thread runs.
     pub(super) fn new(
         node: Node,
-        core: Inbox,
+        core: Sender<Message>,
         live: Arc<Live>,
         clock: Clock,
         disk: Disk,
@@ -138,6 +134,7 @@ impl Core {
             reporter: Reporter::new(clock.now()),
             pending: HashMap::default(),
             node,
+            idle: Arc::default(),
             sleeps_until: Instant(0),
             effects: Vec::new(),
             end: None,
@@ -161,9 +158,8 @@ impl Core {
     }
 
     /// Runs until the node stops or halts. After a stop the disk is closed.
-    pub(super) fn run(self, messages: &Messages) -> End {
-        let (idle, clock, mut core) = (Arc::new(Idle::default()), self.clock, Box::new(self));
-        messages.allow(Arc::downgrade(&idle) as Weak<dyn Shortcut>);
+    pub(super) fn run(self, messages: &Receiver<Message>) -> End {
+        let (idle, clock, mut core) = (Arc::clone(&self.idle), self.clock, Box::new(self));
         let mut woke = clock.microseconds();
         core.step(Event::WakeUp);
         loop {
@@ -179,7 +175,7 @@ impl Core {
             core.sleeps_until = core.node.next_wakeup().min(others);
             let pause = Duration::from_millis(core.sleeps_until.since(clock.now().instant));
             idle.leave(core);
-            let received = messages.wait(pause);
+            let received = messages.recv_timeout(pause);
             core = idle.take_back();
             woke = clock.microseconds();
             match received {
@@ -194,7 +190,7 @@ impl Core {
         }
     }
 
-    fn close(mut self, messages: &Messages) {
+    fn close(mut self, messages: &Receiver<Message>) {
         self.report();
         self.disk.join();
         // No response follows, so their connections close.
@@ -217,8 +213,12 @@ impl Core {
     }
 
     /// Handles the available messages together: they share a batch of the log and its sync.
-    fn handle(&mut self, first: Message, messages: &Messages) {
-        for message in messages.batch(first, MESSAGES_MAX) {
+    fn handle(&mut self, first: Message, messages: &Receiver<Message>) {
+        let others = messages.try_iter().take(MESSAGES_MAX - 1);
+        for message in std::iter::once(first).chain(others) {
+            if !matches!(message, Message::Event(_)) {
+                self.idle.queued.fetch_sub(1, Ordering::SeqCst);
+            }
             let event = event_of(message, &mut self.pending);
             self.node
                 .process_event(self.clock.now(), event, &mut self.effects);
@@ -227,23 +227,15 @@ impl Core {
         self.execute();
     }
 
-    fn is_routine(&self, message: &Message) -> bool {
-        match message {
-            _ if self.end.is_some() => false,
-            Message::Request { request, .. } => self.node.routine().has_request(request),
-            Message::Event(event) => self.node.routine().has_event(event),
-            Message::Disconnected(_) => false,
-        }
-    }
-
     fn handle_while_idle(&mut self, message: Message) {
         let began = self.clock.microseconds();
         let event = event_of(message, &mut self.pending);
         self.step(event);
         self.node.add_busy_time(self.clock.microseconds() - began);
-        let has_news = self.reporter.has_news(self.clock.now(), &self.node);
-        if self.end.is_some() || has_news || self.node.next_wakeup() < self.sleeps_until {
-            self.loader.core.notify(Event::WakeUp);
+        if self.end.is_some() || self.node.next_wakeup() < self.sleeps_until {
+            self.sleeps_until = Instant(0);
+            // The core thread waits at the other end.
+            let _ = self.loader.core.send(Message::Event(Event::WakeUp));
         }
     }
 

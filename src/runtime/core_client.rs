@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -16,11 +17,12 @@ use kraftd_shell::server::{self, core::Busy};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::clock::Clock;
-use super::core::Core;
-use super::message::{Inbox, Message};
+use super::core::{Core, Idle};
+use super::message::Message;
 
 pub(super) struct CoreClient {
-    sender: Inbox,
+    sender: Sender<Message>,
+    idle: Arc<Idle>,
     permits: Arc<Semaphore>,
     tickets: AtomicU64,
     published: Arc<ArcSwap<Published>>,
@@ -30,19 +32,26 @@ pub(super) struct CoreClient {
 
 impl CoreClient {
     pub(super) fn new(
-        sender: Inbox,
+        sender: Sender<Message>,
         requests_max: usize,
         published: Arc<ArcSwap<Published>>,
         core: &Core,
     ) -> Self {
         Self {
             sender,
+            idle: Arc::clone(&core.idle),
             permits: Arc::new(Semaphore::new(requests_max)),
             tickets: AtomicU64::new(1),
             published,
             leader_changed: Arc::clone(&core.leader_changed),
             clock: core.clock,
         }
+    }
+
+    /// If the core has ended, the message is dropped, and the receiver of its reply fails.
+    fn enqueue(&self, message: Message) {
+        self.idle.queued.fetch_add(1, Ordering::SeqCst);
+        let _ = self.sender.send(message);
     }
 }
 
@@ -59,8 +68,9 @@ impl server::core::Core for CoreClient {
             reply,
             permit,
         };
-        // If the core has ended, the message is dropped, and the receiver of its reply fails.
-        self.sender.send(message);
+        if let Some(message) = self.idle.handle(message) {
+            self.enqueue(message);
+        }
         Ok(receiver)
     }
 
@@ -74,6 +84,6 @@ impl server::core::Core for CoreClient {
     }
 
     fn disconnected(&self, broker: NodeId) {
-        self.sender.send(Message::Disconnected(broker));
+        self.enqueue(Message::Disconnected(broker));
     }
 }

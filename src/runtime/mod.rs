@@ -39,6 +39,7 @@ mod voters;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use kraftd_core::controller::Settings;
@@ -61,7 +62,7 @@ use self::clock::Clock;
 use self::core::{Core, End};
 use self::core_client::CoreClient;
 pub use self::logins::{Logins, secure};
-use self::message::{Inbox, Messages, channel};
+use self::message::Message;
 pub use self::meter::Measurement;
 use self::monitor::Monitor;
 use self::parts::FirstImage;
@@ -123,7 +124,7 @@ struct Start<'a> {
     files: OpenFiles,
     directories: DirectoryOptions,
     recovery: RecoveryOptions,
-    channel: (Inbox, Messages),
+    channel: (Sender<Message>, Receiver<Message>),
     thread: CoreThread,
     clock: Clock,
 }
@@ -133,11 +134,11 @@ struct Loaded {
     /// See [`Monitor::attach`].
     _monitored: watch::Sender<()>,
     core: Core,
-    messages: Messages,
+    messages: Receiver<Message>,
     client: CoreClient,
     settings: Arc<Settings>,
     listening: Listening,
-    sender: Inbox,
+    sender: Sender<Message>,
     thread: CoreThread,
 }
 
@@ -319,10 +320,12 @@ async fn load_image(
     loaded.map_err(|_| "Loading a snapshot panicked, which is a bug")?
 }
 
-/// Requests a snapshot for each signal.
-async fn forward_snapshot_signals(mut signals: Signal, core: Inbox) {
+/// Requests a snapshot for each signal, until the core has ended.
+async fn forward_snapshot_signals(mut signals: Signal, core: Sender<Message>) {
     while signals.recv().await.is_some() {
         tracing::info!("Snapshot requested by SIGUSR1");
-        core.notify(Event::SnapshotRequested);
+        if core.send(Message::Event(Event::SnapshotRequested)).is_err() {
+            return;
+        }
     }
 }

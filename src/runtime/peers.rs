@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use kraftd_shell::config::Config;
@@ -10,7 +11,7 @@ use kraftd_shell::server::security::Security;
 use kraftd_shell::server::{PeerSettings, Peers};
 use tokio::runtime::Handle;
 
-use super::message::Inbox;
+use super::message::Message;
 use super::parts;
 
 /// `ports` are those of the bound listeners.
@@ -37,9 +38,12 @@ pub(super) fn connect(
     settings: PeerSettings,
     brokers: Option<PeerSettings>,
     cluster_id: &str,
-    core: Inbox,
+    core: Sender<Message>,
 ) -> (Arc<Peers>, BrokerClient) {
-    let notify = move |event| core.notify(event);
+    let notify = move |event| {
+        // The core may have ended.
+        let _ = core.send(Message::Event(event));
+    };
     let brokers = BrokerClient::new(brokers, cluster_id, Handle::current(), notify.clone());
     (
         Arc::new(Peers::new(settings, Handle::current(), notify)),

@@ -1,6 +1,7 @@
 //! What a controller and an observer share: threads and signals, opening the disk, and the stop.
 
 use std::path::Path;
+use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use kraftd_core::node::Event;
@@ -13,7 +14,7 @@ use tokio::time::timeout;
 
 use super::clock::Clock;
 use super::core::End;
-use super::message::Inbox;
+use super::message::Message;
 use super::signals::Signals;
 use super::stderr;
 use super::thread::{self, CoreThread};
@@ -55,7 +56,7 @@ pub(super) fn run<F: Future<Output: Send>>(
             .name("kraftd-serve".to_owned())
             .spawn_scoped(scope, serve)
             .map_err(|error| format!("Cannot start the serving thread: {error}"))?;
-        runtimes.on_this_thread(|| work.run());
+        work.run();
         let ended = serving.join();
         ended.map_err(|_| "Stopped: a thread panicked, which is a bug".to_owned())
     });
@@ -83,20 +84,26 @@ pub(super) fn directories(
 /// Opens the directories on the core thread.
 pub(super) async fn open(
     options: DirectoryOptions,
-    sender: &Inbox,
+    sender: &Sender<Message>,
     thread: &CoreThread,
 ) -> Result<Result<Opened, StorageFault>, String> {
     tracing::info!("opening {}", options.metadata_log_dir.display());
     let completions = sender.clone();
-    let notify = move |completion| completions.notify(Event::Disk(completion));
+    let notify = move |completion| {
+        // The core may have ended.
+        let _ = completions.send(Message::Event(Event::Disk(completion)));
+    };
     let opened = thread.run(move || directory::open(&options, notify)).await;
     opened.map_err(|_| "Opening the directories panicked, which is a bug".to_owned())
 }
 
 /// Stops the node and waits for its end.
-pub(super) async fn stop(core: &Inbox, ended: oneshot::Receiver<End>) -> Result<End, RecvError> {
+pub(super) async fn stop(
+    core: &Sender<Message>,
+    ended: oneshot::Receiver<End>,
+) -> Result<End, RecvError> {
     // The core may have ended; then `ended` has the reason.
-    core.notify(Event::Shutdown);
+    let _ = core.send(Message::Event(Event::Shutdown));
     timeout(STOP_TIMEOUT, ended)
         .await
         .unwrap_or_else(|_| abandon())

@@ -2,6 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::Sender;
 
 use kraftd_core::disk::StoredSnapshot;
 use kraftd_core::image::Image;
@@ -12,7 +13,7 @@ use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::reader::read_ahead;
 use kraftd_shell::storage::snapshot::{self, SnapshotFile};
 
-use super::message::Inbox;
+use super::message::Message;
 use super::progress::Loading;
 
 /// Loads snapshots on another thread and notifies the core.
@@ -20,7 +21,7 @@ use super::progress::Loading;
 pub(super) struct Loader {
     /// The partition's directory.
     pub(super) dir: PathBuf,
-    pub(super) core: Inbox,
+    pub(super) core: Sender<Message>,
     /// Whether records that cannot be applied are skipped.
     pub(super) skips: bool,
 }
@@ -45,7 +46,8 @@ impl Loader {
 
     fn notify(&self, loaded: Result<Loaded, String>) {
         let event = Event::SnapshotLoaded(loaded.map(Box::new));
-        self.core.notify(event);
+        // The core may have ended.
+        let _ = self.core.send(Message::Event(event));
     }
 }
 

@@ -41,31 +41,9 @@ pub(super) struct Reporter {
     pub(super) probed: Arc<Probed>,
     /// The listeners with TLS, by name.
     pub(super) tls: Vec<(String, Tls)>,
-    last: Headline,
+    /// Role, epoch, leader, and whether the node is active and current.
+    last: (RoleName, Epoch, Option<NodeId>, bool, bool),
     failing_since: BTreeMap<PeerName, Instant>,
-}
-
-/// The part of a status whose change is published at once.
-#[derive(Default, PartialEq)]
-struct Headline {
-    role: RoleName,
-    epoch: Epoch,
-    leader: Option<NodeId>,
-    is_active: bool,
-    is_current: bool,
-}
-
-impl Headline {
-    fn of(node: &Node, now: Now) -> Self {
-        let published = node.published();
-        Self {
-            role: published.role.clone(),
-            epoch: published.epoch,
-            leader: node.responding_leader(now),
-            is_active: published.active,
-            is_current: published.is_current,
-        }
-    }
 }
 
 impl Reporter {
@@ -76,17 +54,14 @@ impl Reporter {
         }
     }
 
-    /// Whether a new status is due before [`Self::next`].
-    pub(super) fn has_news(&self, now: Now, node: &Node) -> bool {
-        Headline::of(node, now) != self.last
-    }
-
     /// A new status, if one is due.
     pub(super) fn take(&mut self, now: Now, node: &mut Node, peers: &Peers) -> Option<Status> {
-        if now.instant < self.next && !self.has_news(now, node) {
+        let (it, leader) = (node.published(), node.responding_leader(now));
+        let state = (it.role.clone(), it.epoch, leader, it.active, it.is_current);
+        if now.instant < self.next && state == self.last {
             return None;
         }
-        (self.next, self.last) = (now.instant.plus_ms(PERIOD_MS), Headline::of(node, now));
+        (self.next, self.last) = (now.instant.plus_ms(PERIOD_MS), state);
         let mut status = node.status(now);
         status.started = self.started.wall;
         status.uptime_ms = now.instant.since(self.started.instant);

@@ -16,7 +16,6 @@ use super::load::start_check::StartCheck;
 use super::metadata::Metadata;
 use super::register::Registrar;
 use super::responses::validate;
-use super::routine::Routine;
 use super::snapshots::snapshot_state::Snapshots;
 use super::status::Status;
 use super::status::counters::Counters;
@@ -303,17 +302,6 @@ impl Node {
 
     pub const fn raft(&self) -> &Raft {
         &self.raft
-    }
-
-    pub fn routine(&self) -> Routine<'_> {
-        Routine {
-            raft: &self.raft,
-            published: self.published(),
-            is_active: self.leading.is_active(),
-            can_write_at_once: !self.disk.has_backlog() && !self.stopping,
-            next_offset: self.next_offset(),
-            default_partitions: self.settings.num_partitions,
-        }
     }
 
     /// The state for readers before the first [`Effect::Publish`].

@@ -1,8 +1,7 @@
 //! The node: consensus, metadata image and controller together, still without IO.
 //!
 //! [`Node::step`] handles an event and returns effects, which the shell executes in order;
-//! [`Node::next_wakeup`] returns when to call it without an event. One thread at a time runs the
-//! node.
+//! [`Node::next_wakeup`] returns when to call it without an event. One thread runs the node.
 //!
 //! Each state has one owner, which never gets the [`Node`]. The node's own methods connect the
 //! owners, and only they give inputs to raft.
@@ -33,7 +32,6 @@ mod metadata;
 mod ports;
 mod register;
 mod responses;
-mod routine;
 mod snapshots;
 mod status;
 mod tail;
@@ -44,7 +42,6 @@ pub use crate::raft::Loss;
 pub use core::Node;
 pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published, Request};
 pub use responses::validate;
-pub use routine::Routine;
 pub use snapshots::retention::{RetentionRules, StoredFiles};
 pub use snapshots::snapshot_state::SnapshotRules;
 pub use status::counters::{Counters, Series};

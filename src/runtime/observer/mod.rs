@@ -18,6 +18,7 @@ mod tests;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
 use kraftd_core::controller::Settings;
@@ -37,7 +38,7 @@ pub use self::sickness::Entrance;
 use self::stall::Stall;
 use super::client::Client;
 use super::core::{Core, End};
-use super::message::{Inbox, channel};
+use super::message::Message;
 use super::monitor::Monitor;
 use super::parts::{self, FirstImage};
 use super::shell::{self, Shell};
@@ -74,7 +75,7 @@ pub struct Observer {
 
 /// A node that runs on the core thread.
 struct Running {
-    sender: Inbox,
+    sender: Sender<Message>,
     ended: oneshot::Receiver<End>,
     peers: Arc<Peers>,
     /// Dropping it ends the readers of the log.
@@ -217,7 +218,12 @@ impl Observer {
             .await
     }
 
-    async fn open(&self, home: &Home<'_>, shell: &Shell, sender: &Inbox) -> Result<Opened, String> {
+    async fn open(
+        &self,
+        home: &Home<'_>,
+        shell: &Shell,
+        sender: &Sender<Message>,
+    ) -> Result<Opened, String> {
         // An observer has no vote to lose.
         let options = shell::directories(&self.client.config, None, Default::default());
         match shell::open(options.clone(), sender, &shell.thread).await? {
@@ -373,7 +379,7 @@ impl Observer {
             tokio::select! {
                 () = shell.signals.stop.received() => break Ok(Cause::Stopped),
                 _ = shell.signals.snapshot.recv() => {
-                    node.sender.notify(Event::SnapshotRequested);
+                    let _ = node.sender.send(Message::Event(Event::SnapshotRequested));
                 }
                 _ = commits.changed(), if !is_current => {}
                 end = &mut node.ended => break cause_of(end.ok(), home),

@@ -34,14 +34,6 @@ impl Runtimes {
         Ok(Self { quorum, aside })
     }
 
-    /// Lets the core thread start work aside without the help of a worker, until `work` ends. A
-    /// command goes on in that thread after these runtimes have stopped.
-    pub fn on_this_thread(&self, work: impl FnOnce()) {
-        ASIDE.set(Some(self.aside.handle().clone()));
-        work();
-        ASIDE.set(None);
-    }
-
     /// Does not wait for lookups of host names.
     pub fn stop(self) {
         self.quorum.shutdown_background();
@@ -65,14 +57,6 @@ pub(crate) async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send 
         Some(Err(Ok(reason))) => panic::resume_unwind(reason),
         // The process stops.
         _ => future::pending().await,
-    }
-}
-
-/// Starts `work` on other threads than those that serve the quorum, as `runtime` may.
-pub(crate) fn spawn(runtime: &Handle, work: impl Future<Output = ()> + Send + 'static) {
-    match ASIDE.with_borrow(Clone::clone) {
-        Some(aside) => drop(aside.spawn(work)),
-        None => drop(runtime.spawn(run(work))),
     }
 }
 
@@ -134,20 +118,6 @@ mod tests {
             events.recv_timeout(TIMEOUT),
             Err(RecvTimeoutError::Disconnected)
         );
-    }
-
-    #[test]
-    fn core_thread_does_its_own_work_after_the_runtimes_have_stopped() {
-        let runtimes = Runtimes::start().unwrap();
-        let own = Builder::new_current_thread().enable_all().build().unwrap();
-        let worker = || {
-            let work = run(async { std::thread::current().id() });
-            own.block_on(async { tokio::time::timeout(TIMEOUT, work).await })
-        };
-        let this = std::thread::current().id();
-        runtimes.on_this_thread(|| assert_ne!(worker().unwrap(), this));
-        runtimes.stop();
-        assert_eq!(worker(), Ok(this));
     }
 
     #[test]

@@ -22,12 +22,39 @@ use crate::controller::{
     self, BrokerRollback, Context, Decision, KraftUpgrade, Reply, Request, Settings, SoftState,
     View, works,
 };
-use crate::raft::Input;
+use crate::raft::{self, Input};
 use crate::records::VersionedRecord;
 use crate::types::log_end::LogAnswer;
 use crate::types::{ApiError, BrokerNote, ErrorCode, Instant, NodeId, Now, PortState, Ticket};
 
 impl Node {
+    /// Whether the request is a broker's usual heartbeat or fetch. Its step takes microseconds.
+    pub fn is_routine(&self, request: &super::Request) -> bool {
+        // Each step can add a write, which blocks once the disk's queue is full.
+        if self.disk.has_backlog() {
+            return false;
+        }
+        let is_active = |id| self.leading.is_active() && self.published().image.is_active(id);
+        match request {
+            super::Request::Controller {
+                request: Request::BrokerHeartbeat(beat),
+                ..
+            } => {
+                let asks_nothing = !beat.want_fence && !beat.want_shut_down;
+                asks_nothing && beat.offline_log_dirs.is_empty() && is_active(beat.broker_id)
+            }
+            // The fetch of a voter can commit many records.
+            super::Request::Raft {
+                request: raft::Request::Fetch(fetch),
+                ..
+            } => {
+                let mut voters = self.raft.voters().iter();
+                self.leading.is_active() && voters.all(|voter| voter.key.id != fetch.replica.id)
+            }
+            _ => false,
+        }
+    }
+
     pub(super) fn controller_request(
         &mut self,
         now: Now,

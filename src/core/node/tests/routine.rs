@@ -1,7 +1,4 @@
-//! Which requests another thread may handle itself.
-
-use kafka_protocol::messages::CreateTopicsRequest;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+//! Which requests a network thread may handle itself.
 
 use super::*;
 use crate::node::disk::BACKLOG_WRITES;
@@ -9,7 +6,7 @@ use crate::node::leader::writer::BATCH_WAIT_MS_MAX;
 
 impl Bench {
     fn is_routine(&self, request: ControllerRequest) -> bool {
-        self.node.routine().has_request(&Request::Controller {
+        self.node.is_routine(&Request::Controller {
             version: 1,
             context: Box::default(),
             request,
@@ -40,33 +37,4 @@ fn no_request_is_routine_while_the_disk_falls_behind() {
     assert!(!bench.is_routine(heartbeat(2, epoch, epoch, false)));
     bench.settle();
     assert!(bench.is_routine(heartbeat(2, epoch, epoch, false)));
-}
-
-fn creation(partitions: i32) -> ControllerRequest {
-    let topic = CreatableTopic::default().with_num_partitions(partitions);
-    ControllerRequest::CreateTopics(CreateTopicsRequest::default().with_topics(vec![topic]))
-}
-
-#[test]
-fn only_a_small_write_without_another_one_is_routine() {
-    let (mut bench, _) = Bench::with_broker();
-    let counts = [-1, 50, 500, i32::MAX, i32::MIN];
-    let answers = counts.map(|count| bench.is_routine(creation(count)));
-    assert_eq!(answers, [true, true, false, false, false]);
-    bench.register(10, 10);
-    assert!(!bench.is_routine(creation(1)));
-}
-
-#[test]
-fn append_is_routine_unless_it_can_activate_the_node() {
-    let appended = Event::Disk(Completion::Appended(Token(1)));
-    let mut bench = Bench::new();
-    while !bench.published.active {
-        assert!(!bench.node.routine().has_event(&appended));
-        assert!(bench.complete_one());
-    }
-    assert!(bench.node.routine().has_event(&appended));
-    assert!(!bench.node.routine().has_event(&Event::WakeUp));
-    bench.step(Event::Shutdown);
-    assert!(!bench.node.routine().has_event(&appended));
 }

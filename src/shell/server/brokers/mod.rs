@@ -54,10 +54,10 @@ impl BrokerClient {
     /// Exactly one [`Event::LogEnds`] follows.
     pub fn query(&self, query: LogQuery) {
         let (notify, queries) = (Arc::clone(&self.notify), Arc::clone(&self.queries));
-        aside::spawn(&self.runtime, async move {
+        self.runtime.spawn(aside::run(async move {
             let ends = queries.run(&query).await;
             notify(Event::LogEnds(Box::new(LogAnswer { query, ends })));
-        });
+        }));
     }
 
     /// [`Event::Broker`] has the result.
