@@ -13,6 +13,7 @@
 //! > found N [old] | lost N           a connection to N opens (without pre-vote support) or closes
 //! > kept E@O BYTES | failed E@O      part of a snapshot is on disk; the snapshot is invalid
 //! > resign                           the state machine requests a resignation
+//! > avoid                            the operator sets kraftd.leadership=avoid
 //! > add | remove | update            changes of voters: see `voters.rs`
 //! > kraft N                          upgrades kraft.version to N
 //! ```
@@ -305,6 +306,7 @@ impl Stage {
                 self.handle(Input::SnapshotLoaded(loaded), trace);
             }
             "clean" => self.handle(Input::Clean(args.snapshot()), trace),
+            "avoid" => self.handle(Input::AvoidLeading(true), trace),
             "shutdown" => self.handle(Input::Shutdown, trace),
             unknown => panic!("unknown command {unknown}"),
         }

@@ -84,7 +84,7 @@ impl Raft {
     /// Whether this node leads, and commits follow each other closely.
     pub fn has_stream_of_writes(&self, now: Instant) -> bool {
         let leader = self.leadership();
-        leader.is_some_and(|leader| leader.stream.end(now).is_some())
+        leader.is_some_and(|leader| leader.stream.end(&self.avoidance, now).is_some())
     }
 
     /// All records below it are committed.

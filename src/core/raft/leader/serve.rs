@@ -178,7 +178,7 @@ impl AsLeader<'_> {
             return Some(own);
         }
         self.voters.find(request.replica)?;
-        Some(own.min(self.state.stream.end(now)?))
+        Some(own.min(self.state.stream.end(self.avoidance, now)?))
     }
 
     fn acknowledge(&mut self, request: &FetchRequest, step: &mut Step) {
@@ -230,7 +230,7 @@ impl AsLeader<'_> {
     /// The high watermark has risen.
     pub(super) fn announce_commit(&mut self, step: &mut Step) {
         self.state.stream.note_commit(step.now.instant);
-        let Some(end) = self.state.stream.end(step.now.instant) else {
+        let Some(end) = self.state.stream.end(self.avoidance, step.now.instant) else {
             return self.complete_waiting_fetches(step);
         };
         let can_wait = |request: &FetchRequest| {

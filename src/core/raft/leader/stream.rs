@@ -3,7 +3,11 @@
 //! Messages and syncs then limit the rate, so a leader saves both: a voter learns of a commit with
 //! the next records, and the next batch waits for the commit of the one before it. Single writes
 //! wait for nothing, and brokers always learn of a commit at once.
+//!
+//! A wanted handover ends a stream. The leader hands over when a voter fetches from the end of a
+//! committed log, and a voter that waits for the next records never sends such a fetch.
 
+use crate::raft::election::avoidance::Avoidance;
 use crate::types::Instant;
 
 /// So many commits begin a stream.
@@ -25,7 +29,8 @@ impl Stream {
     }
 
     /// When the stream ends without a further commit; `None` if there is no stream.
-    pub(in crate::raft) fn end(&self, now: Instant) -> Option<Instant> {
-        (self.commits >= COMMITS_MIN && now < self.end).then_some(self.end)
+    pub(in crate::raft) fn end(&self, avoidance: &Avoidance, now: Instant) -> Option<Instant> {
+        let is_running = self.commits >= COMMITS_MIN && now < self.end;
+        (is_running && !avoidance.wants_handover(now)).then_some(self.end)
     }
 }
