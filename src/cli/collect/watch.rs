@@ -164,7 +164,7 @@ impl Clock {
         let is_measured = facts.all_active(image, BrokerFacts::is_replication_measured);
         let (offset, level) = (facts.source.offset, facts.quorum.disk_warn_percent(image));
         loop {
-            running.tick(running.present(image, offset, level)).await;
+            running.tick(|| (image.clone(), offset), level).await;
             let present = running.present(image, offset, level);
             let limit = match running.meter.wait(present, is_measured) {
                 Wait::Long => LIMIT,
@@ -184,7 +184,7 @@ impl Clock {
         image: &Image,
     ) -> (Vec<(BrokerEpoch, Diagnosis)>, Fact<Suspects>) {
         let found = loop {
-            let found = rounds.next(image).await;
+            let found = rounds.next(|| image.clone()).await;
             let is_clear =
                 found.iter().any(|known| known.illness.is_grave()) || !rounds.has_suspicion(image);
             if is_clear || self.start.elapsed() > LIMIT {

@@ -2,6 +2,8 @@
 
 mod jobs;
 mod sickness;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -80,17 +82,32 @@ impl Measurement {
 
     /// Starts the jobs that are due, and takes results for one tick. A late result counts in a
     /// later tick.
-    pub async fn tick(&mut self, present: Present<'_>) {
-        for job in self.meter.due(present) {
-            let runner = Runner::new(&self.pool, present.image, &job);
-            self.jobs.spawn(Box::pin(runner.run(job)));
-        }
+    ///
+    /// `metadata` returns the current image with its offset. No image is kept during a wait: the
+    /// node would then hold each partition twice that changes meanwhile.
+    pub async fn tick(
+        &mut self,
+        metadata: impl Fn() -> (Image, Option<Offset>),
+        warn_percent: i64,
+    ) {
+        self.start_jobs(&metadata, warn_percent);
+
         let end = Instant::now() + TICK;
         while let Ok(Some(Ok((job, outcome)))) = timeout_at(end, self.jobs.join_next()).await {
-            let now = self.now();
-            self.meter.learn(job, outcome, Present { now, ..present });
+            let (image, offset) = metadata();
+            let present = self.present(&image, offset, warn_percent);
+            self.meter.learn(job, outcome, present);
         }
         tokio::time::sleep_until(end).await;
+    }
+
+    fn start_jobs(&mut self, metadata: impl Fn() -> (Image, Option<Offset>), warn_percent: i64) {
+        let (image, offset) = metadata();
+        let present = self.present(&image, offset, warn_percent);
+        for job in self.meter.due(present) {
+            let runner = Runner::new(&self.pool, &image, &job);
+            self.jobs.spawn(Box::pin(runner.run(job)));
+        }
     }
 }
 
@@ -188,15 +205,16 @@ impl Duty {
                 };
                 Measurement::new(Meter::new(plan, BTreeSet::new()), self.pool(&live))
             });
-            for _ in 0..TICKS_PER_REPORT {
+            let metadata = || {
                 let published = live.published();
-                let offset = live.log_offset(&published);
-                let present = running.present(&published.image, offset, warn_percent);
-                running.tick(present).await;
+                (published.image.clone(), live.log_offset(&published))
+            };
+            for _ in 0..TICKS_PER_REPORT {
+                running.tick(metadata, warn_percent).await;
             }
-            let published = live.published();
-            let offset = live.log_offset(&published);
-            let present = running.present(&published.image, offset, warn_percent);
+
+            let (image, offset) = metadata();
+            let present = running.present(&image, offset, warn_percent);
             let brokers = running.meter.facts(present);
             let report = report::encode(&brokers, warn_percent, open);
             live.set_measured(brokers, report);

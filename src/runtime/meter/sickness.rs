@@ -18,16 +18,15 @@ const WARN_PAUSE: Duration = Duration::from_secs(3_600);
 pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<Pool>) {
     let (mut rounds, mut next_warning) = (None, Instant::now());
     while let Some(live) = live.upgrade() {
-        let (published, quorum) = (live.published(), live.quorum_facts(&live.status()).quorum);
-        if !published.is_current || !quorum.needs_outside_watch(&published.image) {
-            drop((published, rounds.take()));
+        if !is_needed(&live) {
+            rounds = None;
             live.set_sampled(Fact::default());
             sleep(PAUSE).await;
             continue;
         }
         let rounds = rounds.get_or_insert_with(|| Rounds::new(pool(&live), Watch::PARTITIONS));
         let found = Sampled {
-            diagnoses: rounds.next(&published.image).await,
+            diagnoses: rounds.next(|| live.published().image.clone()).await,
             stalled: rounds.stalled(),
         };
         let obstacle = rounds.take_obstacle();
@@ -39,4 +38,10 @@ pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<P
         }
         live.set_sampled(Fact::new(found, obstacle));
     }
+}
+
+pub(super) fn is_needed(live: &Live) -> bool {
+    let published = live.published();
+    let quorum = live.quorum_facts(&live.status()).quorum;
+    published.is_current && quorum.needs_outside_watch(&published.image)
 }

@@ -85,16 +85,19 @@ impl Rounds {
     }
 
     /// Waits until the next round is due, and runs it. A late answer counts in a later round.
-    pub async fn next(&mut self, image: &Image) -> Vec<Diagnosis> {
+    ///
+    /// `image` returns the current metadata. No image is kept during a wait: the node would then
+    /// hold each partition twice that changes meanwhile.
+    pub async fn next(&mut self, image: impl Fn() -> Image) -> Vec<Diagnosis> {
         sleep_until(self.next.unwrap_or(self.start)).await;
         let period = Duration::from_millis(self.watch.period_ms());
         let end = Instant::now() + self.next.map_or(FIRST_PAUSE, |_| period);
         self.next = Some(end);
-        self.send(image);
+        self.send(&image());
         while let Ok(Some(Ok(visit))) = timeout_at(end, self.visits.join_next()).await {
-            self.receive(image, visit);
+            self.receive(&image(), visit);
         }
-        self.watch.diagnoses(image, self.now())
+        self.watch.diagnoses(&image(), self.now())
     }
 
     fn send(&mut self, image: &Image) {

@@ -175,12 +175,13 @@ impl DynamicLimits {
                 _ = period.tick() => {}
                 _ = stop.wait_for(|stop| *stop) => return,
             }
-            let published = dispatch.core.published();
-            let values = self.values(&published.image);
+            let values = self.values(&dispatch.core.published().image);
             if values != applied {
                 self.apply(&values).await;
                 applied = values;
             }
+
+            let published = dispatch.core.published();
             let warnings = warnings(&published.image, &dispatch.settings, &applied);
             for warning in warnings.difference(&logged).take(WARNINGS_MAX) {
                 tracing::warn!("{warning}");
