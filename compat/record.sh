@@ -16,6 +16,7 @@
 #   compat/record.sh oauth       only the results of OAUTHBEARER logins
 #   compat/record.sh secure      only what Java answers to logins on secure listeners
 #   compat/record.sh log-ends    only what brokers answer about the ends of their logs
+#   compat/record.sh diverged    only how brokers describe configs that differ from the metadata
 #   compat/record.sh mistakes    only what mistakes on a voter do to Java's quorum
 #   compat/record.sh tls         only the chains and stores that Java accepts (needs openssl 3)
 #   compat/record.sh manifest    only the manifest
@@ -119,6 +120,12 @@ if [ "$what" = all ] || [ "$what" = log-ends ]; then
   COMPAT=full LOG_ENDS=record cargo test --test compat-long -- log_ends::files
 fi
 
+if [ "$what" = all ] || [ "$what" = diverged ]; then
+  for version in 3.9.2 4.4.0; do
+    DESCRIPTIONS=record KAFKA=$version cargo test --test compat-promises --test compat-suites -- diverged::
+  done
+fi
+
 if [ "$what" = all ] || [ "$what" = mistakes ]; then
   MISTAKES=record make quorum-twins KAFKA=4.4.0
   MISTAKES=record make quorum-twins KAFKA=3.9.2
@@ -145,6 +152,7 @@ made_by() {
     */tls/*) echo "SslFactory of kafka-clients, called by tls.TlsRecorder" ;;
     */secure/*) echo "kafka.Kafka as the controller, asked by compat/secure/cases" ;;
     */log-ends.tsv) echo "kafka.Kafka as brokers, asked by compat/brokers/log_ends" ;;
+    */diverged/*) echo "kafka.Kafka as a broker, asked by compat/agreement/descriptions.rs" ;;
     */quorum-mistakes.tsv) echo "kafka.Kafka as controllers and brokers, watched by compat/mistakes" ;;
     */levels/*) echo "controllers formatted at each metadata.version, asked by kraftd.compat.LevelRecorder" ;;
     */batches/*) echo "org.apache.kafka.common.record.internal.MemoryRecords, by kraftd.compat.BatchRecorder" ;;

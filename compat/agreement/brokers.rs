@@ -11,6 +11,7 @@ use super::number;
 use super::workload::{BROKERS, LASTING, Workload};
 use crate::harness::{Kind, release, within};
 
+const REQUESTS: u64 = 2_000;
 /// After so many requests, the brokers are compared with the controller.
 const ROUND: u64 = 400;
 /// A disagreement that lasts so long is no delay.
@@ -42,13 +43,13 @@ fn lasting_disagreements(cluster: &mut Compared) -> Vec<Disagreement> {
 }
 
 /// Returns the disagreements and the number of lost messages.
-fn play(kind: Kind) -> (BTreeSet<Disagreement>, usize) {
+fn play(kind: Kind, requests: u64) -> (BTreeSet<Disagreement>, usize) {
     let mut cluster = Compared::launch(&[kind], &BROKERS);
     let (mut workload, mut found) = (Workload::new(number("SEED", 1)), BTreeSet::new());
     for topic in LASTING {
         assert!(cluster.controller().create(topic, &BROKERS, &[]));
     }
-    for round in 0..number("COUNT", 2_000).div_ceil(ROUND) {
+    for round in 0..requests.div_ceil(ROUND) {
         let id = BROKERS[(round as usize + 1) % BROKERS.len()];
         send(&mut cluster, &mut workload, true, round * ROUND + ROUND / 2);
         let mut stopping = cluster.take(id);
@@ -91,9 +92,18 @@ fn is_listed(disagreement: &Disagreement) -> bool {
     disagreement.subject == Subject::User && disagreement.at_broker.is_none()
 }
 
+#[runs::in_promises]
+fn brokers_agree_with_kraftd_after_a_restart() {
+    expect_agreement(ROUND);
+}
+
 #[runs::in_own_target]
 fn brokers_agree_with_kraftd_and_keep_all_messages() {
-    let (mut found, lost) = play(Kind::Kraftd);
+    expect_agreement(number("COUNT", REQUESTS));
+}
+
+fn expect_agreement(requests: u64) {
+    let (mut found, lost) = play(Kind::Kraftd, requests);
     found.retain(|disagreement| !is_listed(disagreement));
     assert_eq!((found, lost), (BTreeSet::new(), 0));
 }
@@ -101,6 +111,6 @@ fn brokers_agree_with_kraftd_and_keep_all_messages() {
 /// Shows that the judge can fail, and that kraftd's further records are still needed.
 #[runs::in_own_target]
 fn brokers_inherit_settings_under_java() {
-    let (found, _) = play(Kind::Java(release()));
+    let (found, _) = play(Kind::Java(release()), number("COUNT", REQUESTS));
     assert!(found.iter().any(|one| one.subject == Subject::TopicSetting));
 }

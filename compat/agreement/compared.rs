@@ -46,13 +46,24 @@ extends_cluster!(Compared);
 
 impl Compared {
     pub(super) fn launch(voters: &[Kind], ids: &[i32]) -> Self {
+        Self::launch_with(voters, ids, &[], &[])
+    }
+
+    /// With further lines for the brokers' files, and options for `format`.
+    pub(super) fn launch_with(
+        voters: &[Kind],
+        ids: &[i32],
+        lines: &[&str],
+        format: &[&str],
+    ) -> Self {
         let cluster = Builder::quorum(Voters::Static, voters)
             .lines(&AUTHORIZER)
             .controller_lines(&["broker.session.timeout.ms=6000"])
             .brokers(release(), ids)
             .broker_lines(&BROKER_LINES)
+            .broker_lines(lines)
             .two_disks()
-            .launch(&[]);
+            .launch(format);
         Self { cluster }
     }
 

@@ -11,7 +11,8 @@ const BROKER: i32 = 11;
 const PAGE: &str = "inherited-settings.md";
 const LIST: Block = block(PAGE, "Find an inherited setting", 0);
 const COMPARE: Block = block(PAGE, "Find an inherited setting", 1);
-const CURE: Block = block(PAGE, "Remove an inherited setting", 0);
+const DEFAULTS: Block = block(PAGE, "Remove an inherited setting", 0);
+const CURE: Block = block(PAGE, "Remove an inherited setting", 1);
 /// Stands for the hour between two snapshots.
 const SNAPSHOTS: &str = "metadata.log.max.snapshot.interval.ms=2000";
 
@@ -29,8 +30,8 @@ fn command(cluster: &Compared, script: &str, variables: &[(&str, &str)]) -> Ende
     let common = [
         ("BROKER", &*broker),
         ("BROKER_LOGIN", "/dev/null"),
-        ("KEY", "retention.ms"),
-        ("VALUE", "604800000"),
+        ("KEYS", "retention.ms"),
+        ("CONFIGS", "retention.ms=604800000"),
     ];
     cluster.try_sh(script, &[&common, variables].concat())
 }
@@ -70,6 +71,12 @@ fn guide_finds_and_removes_an_inherited_setting() {
     cluster.add_to(BROKER, SNAPSHOTS);
     cluster.restart(BROKER);
     until_found(&cluster, &["later", "orders"]);
+
+    let defaults = command(&cluster, &DEFAULTS.text(), &[("ID", &BROKER.to_string())]);
+    assert!(
+        defaults.out.contains(" log.retention.hours=168 "),
+        "{defaults:?}"
+    );
 
     // The slip: the operator only deletes the key.
     let cure = CURE.text();

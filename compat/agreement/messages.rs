@@ -13,16 +13,17 @@ use super::compared::{Compared, Peer, TIMEOUT};
 use crate::differential::generate::topic_name;
 use crate::harness::until;
 
-/// Each message is an hour old, so this retention erases it at the broker's next check.
+/// Each message is at least an hour old, so this retention erases it at the broker's next check.
 pub(super) const SHORT_RETENTION: (&str, &str) = ("retention.ms", "60000");
-const AGE_MS: i64 = 3_600_000;
+const HOUR_MS: i64 = 3_600_000;
 
 impl Peer {
     /// Returns whether all replicas in sync have acknowledged the message.
-    fn produce(&mut self, topic: &str, value: &[u8], timeout_ms: i32) -> bool {
-        let time = Timestamp(jiff::Timestamp::now().as_millisecond() - AGE_MS);
+    fn produce(&mut self, topic: &str, value: &[u8], age_ms: i64, timeout_ms: i32) -> bool {
+        let time = Timestamp(jiff::Timestamp::now().as_millisecond() - age_ms);
         let mut batch = BatchBuilder::data(Offset::ZERO, Epoch(0), time);
-        batch.push(None, Some(value));
+        // A compacted topic rejects a message without a key.
+        batch.push(Some(value), Some(value));
         let partition =
             PartitionProduceData::default().with_records(Some(batch.build().into_bytes()));
         let topic = TopicProduceData::default()
@@ -67,19 +68,29 @@ impl Peer {
 pub(super) struct Messages {
     by_topic: BTreeMap<String, BTreeSet<Bytes>>,
     sent: usize,
+    /// The age of a new message, beyond one hour.
+    age_days: i64,
     pub(super) acknowledged: usize,
     pub(super) lost: usize,
 }
 
 impl Messages {
+    pub(super) fn of_age(age_days: i64) -> Self {
+        Self {
+            age_days,
+            ..Self::default()
+        }
+    }
+
     /// One attempt at each running broker, until one succeeds.
     pub(super) fn try_write(&mut self, cluster: &Compared, topic: &str, timeout_ms: i32) -> bool {
         self.sent += 1;
         let (value, mut ids) = (self.sent.to_string(), cluster.started_brokers().into_iter());
+        let age_ms = (1 + 24 * self.age_days) * HOUR_MS;
         let is_written = ids.any(|id| {
             cluster
                 .broker(id)
-                .produce(topic, value.as_bytes(), timeout_ms)
+                .produce(topic, value.as_bytes(), age_ms, timeout_ms)
         });
         if is_written {
             self.by_topic

@@ -8,6 +8,8 @@ mod beliefs;
 mod brokers;
 mod compared;
 mod cures;
+mod descriptions;
+mod diverged;
 mod images;
 mod messages;
 mod remedies;

@@ -11,6 +11,12 @@ pub fn in_ci(_: TokenStream, function: TokenStream) -> TokenStream {
     test_of(&["compat", "protocol"], function)
 }
 
+/// A test of `compat-promises`, which `make promises` and CI run.
+#[proc_macro_attribute]
+pub fn in_promises(_: TokenStream, function: TokenStream) -> TokenStream {
+    test_of(&["compat_promises"], function)
+}
+
 /// A test of `compat-long` or `protocol-long`, which `make test-all` runs.
 #[proc_macro_attribute]
 pub fn in_long_form(_: TokenStream, function: TokenStream) -> TokenStream {

@@ -47,7 +47,7 @@ pub struct Layer {
 }
 
 /// Where a value is set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
     /// A value of one topic.
     Topic,

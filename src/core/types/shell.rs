@@ -44,9 +44,10 @@ impl CommandLine {
         Self(format!("{self} ${{{name}:+{option}=\"${name}\"}}"))
     }
 
-    /// Gives the command this line on its standard input.
-    pub fn reading(self, line: &str) -> Self {
-        Self(format!("printf '%s\\n' {} | {self}", word(line)))
+    /// Gives the command these lines on its standard input.
+    pub fn reading(self, lines: &[String]) -> Self {
+        let words = Vec::from_iter(lines.iter().map(|line| word(line)));
+        Self(format!("printf '%s\\n' {} | {self}", words.join(" ")))
     }
 
     /// Redirects its output.

@@ -1,9 +1,13 @@
 //! Settings that a broker applies although the metadata log has others.
+//!
+//! No command here erases messages, even if the operator stops after the first one. A config whose
+//! correction could do that gets a warning instead, and the operator decides.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::image::ConfigResource;
+use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
+use kraftd_core::types::layers::Place;
 use kraftd_core::types::{NodeId, quote};
 
 use super::table::Check;
@@ -11,16 +15,20 @@ use crate::facts::broker::Difference;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::Finding;
-use crate::remedies::Action;
+use crate::remedies::{Action, Remedy, retention};
 
 /// A broker lets one change at most double or halve these numbers.
-const THREADS: [&str; 6] = [
+const THREADS: [&str; 10] = [
     "background.threads",
     "log.cleaner.threads",
     "num.io.threads",
     "num.network.threads",
     "num.recovery.threads.per.data.dir",
     "num.replica.fetchers",
+    "remote.log.manager.copier.thread.pool.size",
+    "remote.log.manager.expiration.thread.pool.size",
+    "remote.log.manager.follower.thread.pool.size",
+    "remote.log.reader.threads",
 ];
 
 /// One finding for each topic, and for each broker with settings of its own that differ.
@@ -35,7 +43,9 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         let current = all.filter(|own| is_active && own.holds(subject, id));
         let (of_broker, of_topics): (Vec<_>, Vec<_>) =
             current.partition(|own| own.topic.is_empty());
-        found.extend(refused(id, &of_broker).filter(|_| subject.concerns(&[id])));
+        if !of_broker.is_empty() && subject.concerns(&[id]) {
+            found.push(broker_finding(subject.image(), id, of_broker));
+        }
         for own in of_topics {
             topics.entry(&*own.topic).or_default().push((id, own));
         }
@@ -45,8 +55,44 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         Scope::Topic(only) => *name == only,
         Scope::Broker(only) => all.iter().any(|(id, _)| *id == only),
     });
-    found.extend(topics.into_iter().map(|(name, all)| inherited(name, &all)));
+    for (name, all) in topics {
+        found.push(topic_finding(subject.image(), name, &all));
+    }
     found
+}
+
+impl Difference {
+    /// What the broker applies now, and what it will apply once it agrees with the metadata.
+    fn change(&self) -> [Option<&str>; 2] {
+        [&self.in_force, &self.logged].map(|value| match value.as_str() {
+            "" => self.default.as_deref(),
+            value => Some(value),
+        })
+    }
+
+    /// Whether only the operator can tell if the topic's messages may follow the metadata.
+    fn needs_decision(&self) -> bool {
+        let [before, after] = self.change();
+        retention::is_cleanup_policy(&self.key) || retention::may_erase(&self.key, before, after)
+    }
+}
+
+/// Why no command corrects these configs. Empty without any.
+fn warning(undecided: &[&Difference]) -> String {
+    if undecided.is_empty() {
+        return String::new();
+    }
+    let changes = undecided.iter().take(EXAMPLES_MAX).map(|own| {
+        let key = quote(&own.key);
+        match own.change() {
+            [_, Some(after)] => format!("{key} would become {}", quote(after)),
+            [_, None] => format!("the default of {key} is unknown"),
+        }
+    });
+    format!(
+        " Decide yourself where a correction could erase messages: {}.",
+        Vec::from_iter(changes).join("; ")
+    )
 }
 
 fn clauses(all: &[&Difference]) -> String {
@@ -66,11 +112,11 @@ fn clauses(all: &[&Difference]) -> String {
     Vec::from_iter(texts).join("; ") + more
 }
 
-fn inherited(topic: &str, all: &[(i32, &Difference)]) -> Finding {
+fn topic_finding(image: &Image, topic: &str, all: &[(i32, &Difference)]) -> Finding {
     let mut brokers = Vec::from_iter(all.iter().map(|(id, _)| *id));
     brokers.dedup();
-    let by_key = BTreeMap::from_iter(all.iter().map(|(_, own)| (&own.key, *own)));
-    let differences = Vec::from_iter(by_key.into_values());
+    let examples_by_key = BTreeMap::from_iter(all.iter().map(|(_, own)| (&own.key, *own)));
+    let differences = Vec::from_iter(examples_by_key.into_values());
     let text = format!(
         "{} {} {} other settings to topic {} than the metadata has: {}.",
         form(brokers.len(), "Broker", "Brokers"),
@@ -79,72 +125,176 @@ fn inherited(topic: &str, all: &[(i32, &Difference)]) -> Finding {
         quote(topic),
         clauses(&differences)
     );
-    // The controller ignores the removal of a key that it lacks, and a value that it has already.
-    let resource = ConfigResource::topic(topic);
-    let extra = differences.iter().filter(|own| own.logged.is_empty());
-    let actions = Vec::from_iter(extra.flat_map(|own| {
-        let set = Action::SetConfig(resource.clone(), own.key.clone(), own.default.clone());
-        [
-            set,
-            Action::DeleteConfigs(resource.clone(), vec![own.key.clone()]),
-        ]
-    }));
-    let advice = match actions.is_empty() {
-        true => "Give the key another value with kafka-configs.sh, and then the right one.",
-        false => {
-            "A broker can inherit the settings of a deleted topic of that name, and a short \
-             retention then erases messages. Set each key to its default, and then remove it:"
+
+    let mut by_key = BTreeMap::<&str, Vec<&Difference>>::new();
+    for (_, own) in all.iter().filter(|(_, own)| own.logged.is_empty()) {
+        by_key.entry(&own.key).or_default().push(own);
+    }
+    let replica_count = count_brokers(image, topic);
+    let mut interim = Vec::new();
+    let mut undecided = Vec::new();
+    for (key, inherited) in &by_key {
+        let is_open = |own: &&&Difference| own.default.is_none() || own.needs_decision();
+        match inherited.iter().find(is_open) {
+            Some(own) => undecided.push(*own),
+            None => interim.extend(
+                interim_value(key, inherited, replica_count)
+                    .map(|value| ((*key).to_owned(), value)),
+            ),
         }
-    };
+    }
+
+    let mut advice = if by_key.is_empty() {
+        "Give the config another value that keeps at least as many messages, with \
+         kafka-configs.sh, and then the right one."
+    } else {
+        "A broker can inherit the configs of a deleted topic of that name, and a short retention \
+         then erases messages."
+    }
+    .to_owned();
+    advice += &warning(&undecided);
+    if !undecided.is_empty() {
+        advice += " See docs/guide/inherited-settings.md#remove-an-inherited-setting.";
+    }
+
+    // The controller ignores the removal of a config that it lacks, so the config is set first.
+    let mut remedies = Vec::new();
+    if !interim.is_empty() {
+        advice += " These commands set the configs for a moment, and then remove them:";
+        let resource = ConfigResource::topic(topic);
+        let keys = Vec::from_iter(interim.iter().map(|(key, _)| key.clone()));
+        remedies.push(Action::SetConfigs(resource.clone(), interim).into());
+        remedies.push(Action::DeleteConfigs(resource, keys).into());
+    }
+
     Finding {
         brokers,
         topics: vec![topic.into()],
-        remedies: actions.into_iter().map(Into::into).collect(),
-        ..Finding::of(Check::SettingDiverged, text, advice)
+        remedies,
+        ..Finding::of(Check::SettingDiverged, text, &advice)
+    }
+}
+
+/// The number of brokers with a replica of the topic.
+fn count_brokers(image: &Image, topic: &str) -> usize {
+    let topic = image.topic_by_name(topic);
+    let partitions = topic.iter().flat_map(|topic| topic.partitions());
+    let replicas = partitions.flat_map(|(_, state)| state.replicas().to_vec());
+    BTreeSet::from_iter(replicas).len()
+}
+
+/// The value that a topic has between the two commands. All of its `replica_count` brokers apply
+/// it, and `inherited` has the defaults of only those that differ.
+fn interim_value(key: &str, inherited: &[&Difference], replica_count: usize) -> Option<String> {
+    let mut defaults = inherited.iter().filter_map(|own| own.default.clone());
+    match retention::unlimited_value(key) {
+        None => defaults.next(),
+        // Another broker may keep its messages longer than any of these.
+        Some(unlimited) if inherited.len() < replica_count => Some(unlimited.to_string()),
+        Some(_) => defaults.max_by_key(|value| retention::limit(value)),
     }
 }
 
 /// The largest step towards a number of threads that the broker has refused.
 fn step(own: &Difference) -> Option<u32> {
-    let (now, wanted): (u32, u32) = (own.in_force.parse().ok()?, own.logged.parse().ok()?);
+    let now: u32 = own.in_force.parse().ok()?;
+    let wanted: u32 = own.logged.parse().ok()?;
     let step = wanted.clamp(now / 2, now.saturating_mul(2));
     (THREADS.contains(&&*own.key) && step != wanted).then_some(step)
 }
 
-fn refused(id: i32, all: &[&Difference]) -> Option<Finding> {
-    let steps = Vec::from_iter(all.iter().filter_map(|own| Some((*own, step(own)?))));
-    let mut all = all.to_vec();
+/// The resource from which the metadata has removed a config that the broker still has there.
+fn removed_from(image: &Image, id: i32, own: &Difference) -> Option<ConfigResource> {
+    let resource = match own.source? {
+        Place::Broker => ConfigResource::broker(NodeId(id)),
+        Place::Cluster => ConfigResource::all_brokers(),
+        Place::Topic | Place::File | Place::Default => return None,
+    };
+    let logged = image.config(&resource).and_then(|all| all.get(&own.key));
+    logged.is_none().then_some(resource)
+}
+
+fn broker_finding(image: &Image, id: i32, mut all: Vec<&Difference>) -> Finding {
     all.sort_by_key(|own| step(own).is_none());
-    all.first()?;
     let text = format!(
         "Broker {id} applies other settings than the metadata has: {}.",
         clauses(&all)
     );
-    let cure = match steps.first() {
-        Some((own, _)) => format!(
-            "One change may only double or halve {}. The command below makes a step that the \
-             broker accepts. Go on to {} in such steps, and put that value into the broker's \
-             file, or the next restart repeats the refusal:",
-            own.key,
-            quote(&own.logged)
-        ),
-        None => {
-            "Its log names the key: search for \"Error updating\" or \"could not be applied\", \
-                 and correct that key with kafka-configs.sh."
-                .to_owned()
-        }
+
+    // A broker that refuses its configs refuses a removal too, so the refusal comes first.
+    let has_refused = all.iter().any(|own| removed_from(image, id, own).is_none());
+    let (advice, remedies) = if has_refused {
+        fix_refusal(id, &all)
+    } else {
+        remove_again(image, id, &all)
     };
-    let advice = format!(
-        "A broker that refuses one dynamic setting applies none, so the retention of its file can \
-         erase messages. {cure}"
-    );
-    let resource = ConfigResource::broker(NodeId(id));
-    let actions = steps.iter().map(|(own, step)| {
-        Action::SetConfig(resource.clone(), own.key.clone(), step.to_string()).into()
-    });
-    Some(Finding {
+    Finding {
         brokers: vec![id],
-        remedies: actions.collect(),
+        remedies,
         ..Finding::of(Check::SettingDiverged, text, &advice)
-    })
+    }
+}
+
+fn fix_refusal(id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
+    let mut advice = "A broker that refuses one dynamic config applies none, so the retention in \
+                      its server.properties can erase messages."
+        .to_owned();
+
+    // The end of the refusal applies all of these configs.
+    let undecided = Vec::from_iter(all.iter().copied().filter(|own| own.needs_decision()));
+    advice += &warning(&undecided);
+
+    let steps = all
+        .iter()
+        .filter_map(|own| Some((own.key.clone(), step(own)?.to_string())));
+    let steps = Vec::from_iter(steps);
+    if steps.is_empty() {
+        advice += " Its log names the config: search for \"Error updating\" or \"could not be \
+                   applied\", and correct that config with kafka-configs.sh.";
+        return (advice, Vec::new());
+    }
+
+    let entries = Vec::from_iter(steps.iter().map(|(key, value)| format!("{key}={value}")));
+    advice += &format!(
+        " One change may only double or halve a number of threads, so this broker accepts {}. Go \
+         on to the metadata's values in such steps, and put them into its server.properties, or \
+         the next restart repeats the refusal",
+        entries.join(",")
+    );
+    if !undecided.is_empty() {
+        return (advice + ".", Vec::new());
+    }
+
+    // The broker validates all of its configs for each request, so it refuses one step alone.
+    let action = Action::SetConfigs(ConfigResource::broker(NodeId(id)), steps);
+    (advice + ":", vec![action.into()])
+}
+
+/// Since Kafka 4.1, a broker starts with the dynamic configs of its newest snapshot. It misses a
+/// later removal if that has left the broker or the cluster without any dynamic config.
+fn remove_again(image: &Image, id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
+    let (undecided, harmless): (Vec<_>, Vec<_>) = all.iter().partition(|own| own.needs_decision());
+    let mut advice = "After a restart, a broker can get a removed config back from its metadata \
+                      snapshot. A second removal with kafka-configs.sh reaches it."
+        .to_owned();
+    advice += &warning(&undecided);
+
+    let mut keys = BTreeMap::<ConfigResource, Vec<String>>::new();
+    for own in harmless {
+        if let Some(resource) = removed_from(image, id, own) {
+            keys.entry(resource).or_default().push(own.key.clone());
+        }
+    }
+
+    // Any change of a resource makes the broker read all of its configs again, so one removal
+    // would also remove the configs that need a decision.
+    for own in undecided {
+        if let Some(resource) = removed_from(image, id, own) {
+            keys.remove(&resource);
+        }
+    }
+    let removals = keys
+        .into_iter()
+        .map(|(resource, keys)| Action::DeleteConfigs(resource, keys));
+    (advice, removals.map(Remedy::from).collect())
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kraftd_core::records::readings::{Disk, Progress, Settings, Slowness, Stall};
 use kraftd_core::types::certificate::Validity;
+use kraftd_core::types::layers::Place;
 
 use super::fact::Fact;
 
@@ -22,8 +23,10 @@ pub struct Difference {
     /// Empty for none, like `logged`.
     pub in_force: String,
     pub logged: String,
-    /// What the topic has without a value of its own.
-    pub default: String,
+    /// What this broker applies without such a value. `None` unless the broker has shown it.
+    pub default: Option<String>,
+    /// Where the broker says that the effective value is set, if that is a dynamic config.
+    pub source: Option<Place>,
     /// The broker's metadata had reached this offset when the difference first showed.
     pub offset: i64,
 }

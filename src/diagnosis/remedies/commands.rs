@@ -79,25 +79,21 @@ impl Remedy {
                 replicas,
                 assignment,
                 configs,
-            } => {
-                let tool = at.tool("kafka-topics.sh", &["--create", "--topic", name])?;
-                let tool = match assignment {
-                    Some(assignment) => tool.option("--replica-assignment", assignment),
-                    None => tool
-                        .option("--partitions", partitions)
-                        .option("--replication-factor", replicas),
-                };
-                let pairs = configs.iter().map(|(key, value)| format!("{key}={value}"));
-                pairs.fold(tool, |tool, pair| tool.option("--config", pair))
-            }
+            } => at.create_topic(name, *partitions, *replicas, assignment.as_deref(), configs)?,
             Action::SetConfig(resource, key, value) => {
-                at.alter(&of_config(resource)?, &[key], Some(value))?
+                at.add_configs(&of_config(resource)?, &[(key.clone(), value.clone())])?
+            }
+            Action::SetConfigs(resource, configs) => {
+                at.add_configs(&of_config(resource)?, configs)?
             }
             Action::DeleteConfigs(resource, keys) => {
-                at.alter(&of_config(resource)?, &Vec::from_iter(keys), None)?
+                at.delete_configs(&of_config(resource)?, keys)?
             }
-            Action::SetQuota(entity, key, value) => {
-                at.alter(&of_quota(entity)?, &[key], value.as_deref())?
+            Action::SetQuota(entity, key, Some(value)) => {
+                at.add_configs(&of_quota(entity)?, &[(key.clone(), value.clone())])?
+            }
+            Action::SetQuota(entity, key, None) => {
+                at.delete_configs(&of_quota(entity)?, std::slice::from_ref(key))?
             }
             Action::AddAcl(acl) => at.acl(&["--add"], acl)?,
             Action::RemoveAcl(acl) => at.acl(&["--remove", "--force"], acl)?,
@@ -163,6 +159,25 @@ impl Bootstrap<'_> {
             return Err(UNSUPPORTED);
         }
         Ok(self.at_brokers(start).args(arguments))
+    }
+
+    fn create_topic(
+        self,
+        name: &str,
+        partitions: usize,
+        replicas: usize,
+        assignment: Option<&str>,
+        configs: &[(String, String)],
+    ) -> Result<CommandLine> {
+        let tool = self.tool("kafka-topics.sh", &["--create", "--topic", name])?;
+        let tool = match assignment {
+            Some(assignment) => tool.option("--replica-assignment", assignment),
+            None => tool
+                .option("--partitions", partitions)
+                .option("--replication-factor", replicas),
+        };
+        let pairs = configs.iter().map(|(key, value)| format!("{key}={value}"));
+        Ok(pairs.fold(tool, |tool, pair| tool.option("--config", pair)))
     }
 
     /// Without a throttle, for which the tool would wait for a broker that does not run.
@@ -242,16 +257,49 @@ impl Bootstrap<'_> {
         Ok(tool.option("--partition", partition.index))
     }
 
-    /// Sets one key to `value`, or removes the keys.
-    fn alter(
+    fn add_configs(
         self,
         entities: &[Entity<'_>],
-        keys: &[&String],
-        value: Option<&str>,
+        configs: &[(String, String)],
     ) -> Result<CommandLine> {
-        if keys.iter().any(|it| !is_plain(it) || it.contains(',')) {
+        let tool = self.alter(entities, configs.iter().map(|(key, _)| key))?;
+
+        // The tool would change such a value in an argument, but not in a file.
+        if configs.iter().any(|(_, value)| !is_plain(value)) {
+            let line =
+                |(key, value): &(String, String)| format!("{}={}", property(key), property(value));
+            let tool = tool.option("--add-config-file", "/dev/stdin");
+            return Ok(tool.reading(&Vec::from_iter(configs.iter().map(line))));
+        }
+
+        let entries = configs.iter().map(|(key, value)| {
+            if value.contains(',') {
+                format!("{key}=[{value}]")
+            } else {
+                format!("{key}={value}")
+            }
+        });
+        Ok(tool.option("--add-config", Vec::from_iter(entries).join(",")))
+    }
+
+    fn delete_configs(self, entities: &[Entity<'_>], keys: &[String]) -> Result<CommandLine> {
+        let tool = self.alter(entities, keys)?;
+        Ok(tool.option("--delete-config", keys.join(",")))
+    }
+
+    /// The start of a command that changes these keys.
+    fn alter<'a>(
+        self,
+        entities: &[Entity<'_>],
+        keys: impl IntoIterator<Item = &'a String>,
+    ) -> Result<CommandLine> {
+        if keys
+            .into_iter()
+            .any(|key| !is_plain(key) || key.contains(','))
+        {
             return Err(UNSUPPORTED);
         }
+
         // Brokers do not show these defaults, and the tool removes only a key that it sees.
         let is_apart = entities == of_config(&APART)?;
         let mut arguments = vec!["--alter"];
@@ -262,23 +310,10 @@ impl Bootstrap<'_> {
                 None => arguments.push("--entity-default"),
             }
         }
-        let tool = match is_apart {
-            true => self.at_quorum(CONFIGS).args(arguments),
-            false => self.tool(CONFIGS, &arguments)?,
-        };
-        let key = Vec::from_iter(keys.iter().map(|it| it.as_str())).join(",");
-        Ok(match value {
-            None => tool.option("--delete-config", key),
-            Some(value) if !is_plain(value) => {
-                let line = format!("{}={}", property(&key), property(value));
-                tool.option("--add-config-file", "/dev/stdin")
-                    .reading(&line)
-            }
-            Some(value) if value.contains(',') => {
-                tool.option("--add-config", format!("{key}=[{value}]"))
-            }
-            Some(value) => tool.option("--add-config", format!("{key}={value}")),
-        })
+        if is_apart {
+            return Ok(self.at_quorum(CONFIGS).args(arguments));
+        }
+        self.tool(CONFIGS, &arguments)
     }
 
     fn acl(self, action: &[&str], acl: &Acl) -> Result<CommandLine> {

@@ -5,6 +5,7 @@ pub(super) mod candidates;
 mod commands;
 pub mod explain;
 pub(crate) mod premise;
+pub mod retention;
 mod shared;
 
 use kraftd_core::image::{Acl, ConfigResource, QuotaEntity};
@@ -74,6 +75,8 @@ pub enum Action {
     },
     /// With key and value.
     SetConfig(ConfigResource, String, String),
+    /// Several keys with their values in one request, so that brokers apply all of them or none.
+    SetConfigs(ConfigResource, Vec<(String, String)>),
     DeleteConfigs(ConfigResource, Vec<String>),
     /// With key and value; `None` removes the key.
     SetQuota(QuotaEntity, String, Option<String>),
@@ -91,13 +94,13 @@ pub enum Action {
 
 /// The names of the actions in JSON, and the list of all.
 macro_rules! names {
-    ($($variant:ident $name:literal)*) => {
+    ($($($variant:ident)|+ $name:literal)*) => {
         impl Action {
             pub const NAMES: &[&str] = &[$($name),*];
 
             pub const fn name(&self) -> &'static str {
                 match self {
-                    $(Self::$variant { .. } => $name,)*
+                    $($(Self::$variant { .. })|+ => $name,)*
                 }
             }
         }
@@ -109,7 +112,8 @@ names! {
     WaitFor "wait" Inspect "inspect-broker" Drain "drain-broker" Abandon "abandon-partition"
     ElectUnclean "elect-unclean" ElectPreferred "elect-preferred"
     CompareReplicas "compare-replicas" AwaitComparison "await-comparison"
-    CancelReassignments "cancel-reassignments" CreateTopic "create-topic" SetConfig "set-config"
+    CancelReassignments "cancel-reassignments" CreateTopic "create-topic"
+    SetConfig | SetConfigs "set-config"
     DeleteConfigs "delete-configs" SetQuota "set-quota" AddAcl "add-acl" RemoveAcl "remove-acl"
     UnregisterBroker "unregister-broker" UpgradeFeature "upgrade-feature"
     CompareControllers "compare-controllers" UnregisterController "unregister-controller"

@@ -1,4 +1,5 @@
-//! The settings in force at a model broker, beside those of the log.
+//! The effective configs of a broker, beside those of the log. The broker answers what real brokers
+//! have answered in the scenes of `compat/agreement/diverged.rs`.
 
 use std::collections::BTreeSet;
 
@@ -10,70 +11,113 @@ use crate::facts::meter::Meter;
 use crate::facts::meter::job::{Outcome, Plan, TICK_MS, Task};
 use crate::facts::report;
 
-/// A key, its value, and where the broker says that it is set.
-type Line = (&'static str, &'static str, Place);
+const DIVERGED: &str = "setting-diverged";
 
-const WEEK: Line = ("log.retention.hours", "168", Place::Default);
-const INHERITED: Line = ("retention.ms", "2000", Place::Topic);
+/// The broker's file keeps messages for 30 days, and rolls segments after 20, both in hours.
+const INHERITED: [&str; 2] = [
+    include_str!("../../../fixtures/3.9.2/diverged/inherited.tsv"),
+    include_str!("../../../fixtures/4.4.0/diverged/inherited.tsv"),
+];
+/// The broker has Kafka's defaults, and has refused all cluster-wide configs.
+const REFUSED: [&str; 2] = [
+    include_str!("../../../fixtures/3.9.2/diverged/refused.tsv"),
+    include_str!("../../../fixtures/4.4.0/diverged/refused.tsv"),
+];
+/// The broker's file keeps messages for 30 days, and a removed retention of 14 days is back.
+const RETURNED: &str = include_str!("../../../fixtures/4.4.0/diverged/returned.tsv");
+const RECORDED_BROKER: &str = "11";
 
 struct Watch {
     cluster: Cluster,
     meter: Meter,
     now: Instant,
-    own: Vec<Line>,
-    /// The layers of the first key, for the topic `orders`.
-    orders: Vec<Line>,
+    /// What broker 1 answers. Another broker has no config that differs.
+    answers: String,
     /// The records that the broker has not applied.
     lag: i64,
     topics_read: usize,
 }
 
-fn layer(&(key, value, place): &Line) -> Layer {
-    let (key, value) = (key.to_owned(), value.to_owned());
-    Layer { key, value, place }
+/// From `SOURCE NAME VALUE`.
+fn layer(field: &str) -> Option<Layer> {
+    let [source, key, value] = Vec::from_iter(field.splitn(3, ' '))[..] else {
+        panic!("not a config: {field}");
+    };
+    let place = match source {
+        "1" => Place::Topic,
+        "2" => Place::Broker,
+        "3" => Place::Cluster,
+        "4" => Place::File,
+        _ => Place::Default,
+    };
+    (value != "null").then(|| Layer {
+        key: key.to_owned(),
+        value: value.to_owned(),
+        place,
+    })
+}
+
+fn layers(answers: &str, resource: &str, with_synonyms: bool) -> Layers {
+    let rows = answers.lines().map(|line| Vec::from_iter(line.split('\t')));
+    let configs = rows.filter(|row| row[0] == resource).map(|row| {
+        let name = row[1].split(' ').nth(1).unwrap();
+        let has_synonyms = with_synonyms && row.len() > 2;
+        let shown = if has_synonyms { &row[2..] } else { &row[1..2] };
+        (
+            name.to_owned(),
+            shown.iter().copied().filter_map(layer).collect(),
+        )
+    });
+    configs.collect()
 }
 
 impl Watch {
-    fn new() -> Self {
+    /// The topic has its only replica on broker 1.
+    fn new(answers: &str, topic: &str) -> Self {
         let mut cluster = Cluster::new("-");
-        cluster.topic("orders", &[&[1]]);
+        cluster.topic(topic, &[&[1]]);
         Self {
             cluster,
             meter: Meter::new(Plan::default(), BTreeSet::new()),
             now: Instant(0),
-            own: Vec::new(),
-            orders: Vec::new(),
+            answers: answers.to_owned(),
             lag: 0,
             topics_read: 0,
         }
     }
 
-    fn describe(&mut self, question: &Question) -> Description {
-        let shown = if question.with_synonyms {
-            usize::MAX
-        } else {
-            1
-        };
-        let orders = self.orders.first().map(|(key, ..)| {
-            (
-                (*key).to_owned(),
-                self.orders.iter().take(shown).map(layer).collect(),
-            )
-        });
+    fn describe(&mut self, broker: i32, question: &Question) -> Description {
         self.topics_read += question.topics.len();
-        let topics = question.topics.iter().map(|name| {
-            let layers = Layers::from_iter(orders.clone().filter(|_| name == "orders"));
-            (name.clone(), Ok(layers))
-        });
-        let own = self
-            .own
-            .iter()
-            .map(|line| (layer(line).key, vec![layer(line)]));
+        let answers = if broker == 1 { &self.answers } else { "" };
+        let of = |resource: &str| layers(answers, resource, question.with_synonyms);
+        let topics = question.topics.iter();
         Description {
             offset: self.cluster.end.0 - 1 - self.lag,
-            broker: own.collect(),
-            topics: topics.collect(),
+            broker: of(RECORDED_BROKER),
+            topics: topics.map(|name| (name.clone(), Ok(of(name)))).collect(),
         }
+    }
+
+    /// The options of each command, from the type of the entity on.
+    fn await_commands(&mut self) -> Vec<String> {
+        assert!(self.run(8), "no finding");
+        self.commands()
+    }
+
+    fn commands(&self) -> Vec<String> {
+        let shorten = |line: &String| {
+            let (start, rest) = line.split_once("kafka-configs.sh").unwrap();
+            format!("{start}{}", rest.split_once("--entity-type ").unwrap().1)
+        };
+        self.cluster
+            .commands(DIVERGED)
+            .iter()
+            .map(shorten)
+            .collect()
+    }
+
+    fn advice(&self) -> String {
+        self.cluster.finding(DIVERGED).advice
     }
 
     /// Returns whether the finding has appeared in that time. The facts pass the leader's report.
@@ -84,7 +128,9 @@ impl Watch {
             self.now = self.now.plus_ms(TICK_MS);
             for job in self.meter.due(self.cluster.present(self.now)) {
                 let outcome = match &job.task {
-                    Task::Describe(question) => Outcome::Described(Ok(self.describe(question))),
+                    Task::Describe(question) => {
+                        Outcome::Described(Ok(self.describe(job.broker, question)))
+                    }
                     _ => Outcome::Disks(Err(Reason::Unanswered)),
                 };
                 self.meter
@@ -111,89 +157,185 @@ impl Watch {
 }
 
 #[test]
-fn inherited_retention_is_found_with_its_remedy_and_ends_with_the_cure() {
-    let mut watch = Watch::new();
-    watch.orders = vec![INHERITED, WEEK];
-    assert!(watch.run(5));
-    let found = watch.cluster.finding("setting-diverged");
-    assert_eq!(
-        (found.brokers, found.topics),
-        (vec![1], vec!["orders".into()])
-    );
-    let commands = watch.cluster.commands("setting-diverged");
-    assert!(
-        commands[0].ends_with("orders --add-config retention.ms=604800000"),
-        "{commands:?}"
-    );
-    assert!(commands[1].ends_with("orders --delete-config retention.ms"));
-    watch.orders.clear();
-    watch.run(11);
-    assert!(!watch.has_finding() && watch.is_checked());
+fn inherited_configs_get_the_brokers_own_defaults_in_one_command() {
+    for answers in INHERITED {
+        let mut watch = Watch::new(answers, "orders");
+        assert_eq!(
+            watch.await_commands(),
+            [
+                "printf '%s\\n' leader.replication.throttled.replicas= retention.bytes=-1 \
+                 retention.ms=2592000000 segment.ms=1728000000 | \
+                 topics --entity-name orders --add-config-file /dev/stdin",
+                "topics --entity-name orders --delete-config \
+                 leader.replication.throttled.replicas,retention.bytes,retention.ms,segment.ms"
+            ]
+        );
+        let found = watch.cluster.finding(DIVERGED);
+        assert_eq!(found.brokers, [1]);
+        assert_eq!(found.topics, ["orders".into()]);
+
+        watch.answers.clear();
+        watch.run(11);
+        assert!(!watch.has_finding() && watch.is_checked());
+    }
 }
 
 #[test]
-fn equal_values_in_another_notation_and_unknown_keys_agree() {
-    for (key, logged, in_force) in [
-        ("min.cleanable.dirty.ratio", ".50", "0.5"),
-        ("cleanup.policy", " compact , delete", "compact,delete"),
-        ("preallocate", "TRUE", "true"),
-        ("segment.bytes", "100000", "100000"),
-        ("key.of.a.vendor", "1", "2"),
-    ] {
-        let mut watch = Watch::new();
-        watch.cluster.set(configs::TOPIC, "orders", key, logged);
-        watch.orders = vec![(key, in_force, Place::Topic)];
-        assert!(!watch.run(10) && watch.is_checked(), "{key}");
+fn no_command_shortens_a_retention_or_changes_a_cleanup_policy() {
+    for answers in INHERITED {
+        let mut longer = Watch::new(answers, "longer");
+        assert_eq!(longer.await_commands(), [""; 0]);
+        assert!(
+            longer
+                .advice()
+                .contains("retention.ms would become 2592000000")
+        );
+
+        let mut compacted = Watch::new(answers, "compacted");
+        assert_eq!(
+            compacted.await_commands(),
+            [
+                "topics --entity-name compacted --add-config retention.ms=2592000000",
+                "topics --entity-name compacted --delete-config retention.ms"
+            ]
+        );
+        assert!(
+            compacted
+                .advice()
+                .contains("cleanup.policy would become delete")
+        );
+    }
+}
+
+#[test]
+fn retention_is_unlimited_between_the_commands_if_another_brokers_default_is_unread() {
+    let mut watch = Watch::new(INHERITED[1], "other");
+    watch.cluster = Cluster::new("--");
+    watch.cluster.topic("compacted", &[&[1, 2]]);
+    let commands = watch.await_commands();
+    assert!(
+        commands[0].ends_with("--add-config retention.ms=-1"),
+        "{commands:?}"
+    );
+}
+
+#[test]
+fn kafkas_default_never_stands_in_for_one_that_the_broker_has_not_shown() {
+    let lines = INHERITED[1].split_inclusive('\n');
+    let answers = String::from_iter(lines.filter(|line| !line.starts_with(RECORDED_BROKER)));
+    let mut watch = Watch::new(&answers, "compacted");
+    assert_eq!(watch.await_commands(), [""; 0]);
+    assert!(
+        watch
+            .advice()
+            .contains("the default of retention.ms is unknown")
+    );
+}
+
+#[test]
+fn equal_values_in_another_notation_agree() {
+    for answers in INHERITED {
+        let mut watch = Watch::new(answers, "agreeing");
+        for (key, logged) in [
+            ("min.cleanable.dirty.ratio", ".50"),
+            ("cleanup.policy", " compact , delete"),
+            ("key.of.a.vendor", "1"),
+        ] {
+            watch.cluster.set(configs::TOPIC, "agreeing", key, logged);
+        }
+        assert!(!watch.run(10) && watch.is_checked());
     }
 }
 
 #[test]
 fn difference_needs_a_current_broker_and_a_second_reading() {
-    let mut watch = Watch::new();
-    (watch.orders, watch.lag) = (vec![INHERITED], 1);
-    assert!(!watch.run(30) && !watch.is_checked());
+    let inherited = || Watch::new(INHERITED[1], "orders");
+    let mut behind = inherited();
+    behind.lag = 1;
+    assert!(!behind.run(30) && !behind.is_checked());
+
     // The broker is ahead of this node's copy of the log.
-    let mut watch = Watch::new();
-    (watch.orders, watch.lag) = (vec![INHERITED], -1);
-    assert!(!watch.run(30));
-    let mut watch = Watch::new();
-    watch.orders = vec![INHERITED];
-    assert!(!watch.run(2) && !watch.is_checked());
-    watch.orders.clear();
-    assert!(!watch.run(30) && watch.is_checked());
+    let mut ahead = inherited();
+    ahead.lag = -1;
+    assert!(!ahead.run(30));
+
+    let mut passing = inherited();
+    assert!(!passing.run(2) && !passing.is_checked());
+    passing.answers.clear();
+    assert!(!passing.run(30) && passing.is_checked());
 }
 
-#[test]
-fn refused_step_of_threads_comes_first_and_gets_a_smaller_step() {
-    let mut watch = Watch::new();
+fn refusing(answers: &str, retention_ms: &str) -> Watch {
+    let mut watch = Watch::new(answers, "orders");
     for (key, value) in [
-        ("log.retention.ms", "864000000"),
+        ("log.retention.ms", retention_ms),
+        ("num.io.threads", "32"),
         ("num.replica.fetchers", "4"),
     ] {
         watch.cluster.set(configs::BROKER, "", key, value);
     }
-    watch.own = vec![
-        ("log.retention.ms", "2000", Place::Cluster),
-        ("num.replica.fetchers", "1", Place::Cluster),
-        ("num.io.threads", "8", Place::File),
-    ];
-    assert!(watch.run(5));
-    let text = watch.cluster.finding("setting-diverged").text;
-    let (threads, retention) = (
-        text.find("num.replica.fetchers"),
-        text.find("log.retention.ms"),
+    watch
+}
+
+#[test]
+fn refused_numbers_of_threads_come_first_and_get_their_steps_in_one_command() {
+    for answers in REFUSED {
+        let mut watch = refusing(answers, "5184000000");
+        assert_eq!(
+            watch.await_commands(),
+            ["brokers --entity-name 1 --add-config num.io.threads=16,num.replica.fetchers=2"]
+        );
+        let text = watch.cluster.finding(DIVERGED).text;
+        let position = |key| text.find(key).unwrap();
+        assert!(position("num.replica.fetchers") < position("log.retention.ms"));
+    }
+}
+
+#[test]
+fn refusal_that_keeps_a_shorter_retention_away_gets_no_command() {
+    let mut watch = refusing(REFUSED[1], "60000");
+    assert_eq!(watch.await_commands(), [""; 0]);
+    let advice = watch.advice();
+    assert!(
+        advice.contains("log.retention.ms would become 60000"),
+        "{advice}"
     );
     assert!(
-        threads.is_some() && threads < retention && !text.contains("num.io"),
-        "{text}"
+        advice.contains("num.io.threads=16,num.replica.fetchers=2"),
+        "{advice}"
     );
-    let commands = watch.cluster.commands("setting-diverged");
-    assert!(commands[0].ends_with("--entity-name 1 --add-config num.replica.fetchers=2"));
+}
+
+#[test]
+fn returned_configs_are_removed_again_where_they_were_set() {
+    assert_eq!(
+        Watch::new(RETURNED, "orders").await_commands(),
+        [
+            "brokers --entity-default --delete-config message.max.bytes",
+            "brokers --entity-name 1 --delete-config \
+             leader.replication.throttled.rate,log.retention.ms"
+        ]
+    );
+}
+
+/// Any removal at the broker would take the longer retention along.
+#[test]
+fn returned_retention_that_is_longer_than_the_files_stays() {
+    let mut watch = Watch::new(&RETURNED.replace("hours 720", "hours 24"), "orders");
+    assert_eq!(
+        watch.await_commands(),
+        ["brokers --entity-default --delete-config message.max.bytes"]
+    );
+    assert!(
+        watch
+            .advice()
+            .contains("log.retention.ms would become 86400000")
+    );
 }
 
 #[test]
 fn node_reads_at_most_fifty_topics_a_second_until_it_has_all() {
-    let mut watch = Watch::new();
+    let mut watch = Watch::new(INHERITED[1], "first");
     for number in 0..400 {
         watch.cluster.topic(&format!("t{number}"), &[&[1]]);
     }

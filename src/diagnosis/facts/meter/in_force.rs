@@ -1,5 +1,6 @@
 //! Whether the settings in force at a broker are those of the metadata log. A broker can keep the
-//! settings of a deleted topic, and can refuse all cluster-wide settings at its start.
+//! configs of a deleted topic, get a removed config back from its snapshot, and refuse all
+//! cluster-wide configs at its start.
 //!
 //! A first reading that differs is only a suspicion. The difference counts once a second reading
 //! has shown it again, from a broker that has applied all that the log had at the first one.
@@ -15,6 +16,7 @@ use kraftd_core::types::pause::Pause;
 use kraftd_core::types::reason::{Reason, Right};
 use kraftd_core::types::{ErrorCode, Instant, NodeId};
 
+use super::defaults::{self, TopicDefaults};
 use super::gauge::{Gauge, Moment, Reported, Wait};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::{BrokerFacts, Difference};
@@ -38,10 +40,24 @@ const QUICK_TOPICS: usize = 250;
 /// Limits the memory and the report.
 const SUSPECTS_MAX: usize = 20;
 const VALUE_CHARS_MAX: usize = 200;
+/// The places of dynamic configs, with their names in a report.
+const SOURCES: [(Place, &str); 3] = [
+    (Place::Topic, "topic"),
+    (Place::Broker, "broker"),
+    (Place::Cluster, "cluster"),
+];
+
+fn source_name(place: Place) -> Option<&'static str> {
+    let found = SOURCES.iter().find(|(known, _)| *known == place);
+    found.map(|(_, name)| *name)
+}
 
 impl Difference {
     fn is_same(&self, other: &Self) -> bool {
-        (&self.key, &self.in_force, &self.logged) == (&other.key, &other.in_force, &other.logged)
+        self.key == other.key
+            && self.in_force == other.in_force
+            && self.logged == other.logged
+            && self.source == other.source
     }
 
     /// Whether the log has reached the reading, and has not changed the key since.
@@ -82,19 +98,6 @@ fn differ(key: &Key, in_force: Option<&str>, logged: Option<&str>) -> bool {
     !logged.is_some_and(|text| text.contains("${")) && in_force.map(parse) != logged.map(parse)
 }
 
-/// In the unit of the topic's key.
-fn default_of(key: &Key, layers: &[Layer]) -> String {
-    let inherited = layers.iter().find(|layer| layer.place != Place::Topic);
-    match inherited.map(|layer| (layer.value.parse::<i64>(), layer)) {
-        Some((Ok(number), layer)) if keys::factor(&layer.key) > 1 => number
-            .saturating_mul(keys::factor(&layer.key))
-            .max(-1)
-            .to_string(),
-        Some((_, layer)) => cut(Some(&layer.value)),
-        None => cut(key.default),
-    }
-}
-
 fn compare(topic: &str, described: &Layers, offset: i64, at: &Moment<'_>) -> Vec<Difference> {
     let kind = if topic.is_empty() { BROKER } else { TOPIC };
     let differences = described.iter().filter_map(|(name, layers)| {
@@ -127,7 +130,10 @@ fn compare(topic: &str, described: &Layers, offset: i64, at: &Moment<'_>) -> Vec
             key: name.clone(),
             in_force: cut(in_force),
             logged: cut(logged),
-            default: default_of(key, layers),
+            default: None,
+            source: first
+                .map(|layer| layer.place)
+                .filter(|place| source_name(*place).is_some()),
             offset,
         })
     });
@@ -149,6 +155,9 @@ pub(super) struct InForce {
     suspects: BTreeMap<String, Suspect>,
     /// The defaults of all brokers, and the broker's own values.
     dynamic: [Option<ConfigMap>; 2],
+    topic_defaults: TopicDefaults,
+    /// For each of the broker's own configs that differs: [`Difference::default`].
+    broker_defaults: BTreeMap<String, Option<String>>,
     next_own: Instant,
     next_sweep: Instant,
     /// The rest of the running sweep.
@@ -192,6 +201,43 @@ impl InForce {
         batch.iter().map(ToString::to_string).collect()
     }
 
+    /// Returns the topics of a failed request to the sweep. A suspect stays due by itself.
+    fn ask_again(&mut self, topics: &[String], now: Instant) {
+        for name in topics
+            .iter()
+            .filter(|name| !self.suspects.contains_key(*name))
+        {
+            self.queue.push(Arc::from(name.as_str()));
+            self.next_sweep = self.next_sweep.min(now);
+        }
+    }
+
+    /// The differences in the broker's own configs.
+    fn own_differences(&self) -> &[Difference] {
+        self.suspects.get("").map_or(&[], |own| &own.differences)
+    }
+
+    fn lacks_broker_defaults(&self) -> bool {
+        let mut differences = self.own_differences().iter();
+        differences.any(|own| !self.broker_defaults.contains_key(&own.key))
+    }
+
+    fn with_default(&self, difference: &Difference) -> Difference {
+        let default = if difference.topic.is_empty() {
+            self.broker_defaults
+                .get(&difference.key)
+                .and_then(Option::as_ref)
+        } else {
+            self.topic_defaults.get(difference.key.as_str())
+        };
+        Difference {
+            default: default
+                .filter(|value| value.len() <= VALUE_CHARS_MAX)
+                .cloned(),
+            ..difference.clone()
+        }
+    }
+
     fn judge(&mut self, name: &str, mut found: Vec<Difference>, offset: i64, at: &Moment<'_>) {
         let old = self.suspects.remove(name);
         if found.is_empty() || self.suspects.len() >= SUSPECTS_MAX {
@@ -233,8 +279,16 @@ impl InForce {
 
     fn add_answer(&mut self, question: &Question, answer: &Description, at: &Moment<'_>) {
         let offset = answer.offset;
+        if *question == Question::BROKER {
+            let differences = self.own_differences().iter();
+            let found =
+                differences.map(|own| (own.key.clone(), defaults::below(&answer.broker, own)));
+            self.broker_defaults = found.collect();
+            return;
+        }
         if question.topics.is_empty() {
             self.next_own = at.now.plus_ms(OWN_MS);
+            self.topic_defaults = defaults::of_topics(&answer.broker);
             return self.judge("", compare("", &answer.broker, offset, at), offset, at);
         }
         for name in &question.topics {
@@ -271,10 +325,12 @@ impl Gauge for InForce {
         let present = at.dynamic_settings();
         if present != self.dynamic {
             self.dynamic = present;
+            self.broker_defaults.clear();
             self.next_own = self.next_own.min(at.now.plus_ms(SETTLE_MS));
         }
-        let is_urgent =
-            self.next_own <= at.now || self.suspects.values().any(|own| own.next <= at.now);
+        let is_urgent = self.next_own <= at.now
+            || self.lacks_broker_defaults()
+            || self.suspects.values().any(|own| own.next <= at.now);
         let since = if is_urgent {
             Instant(0)
         } else {
@@ -284,9 +340,13 @@ impl Gauge for InForce {
     }
 
     fn task(&mut self, at: &Moment<'_>) -> Option<Task> {
+        // Only the synonyms show the static config that a dynamic one hides.
+        if self.lacks_broker_defaults() {
+            return Some(Task::Describe(Question::BROKER));
+        }
+
         let due = self.suspects.iter().filter(|(_, own)| own.next <= at.now);
         let mut topics = Vec::from_iter(due.map(|(name, _)| name.clone()));
-        let with_synonyms = !topics.is_empty();
         if self.next_own <= at.now || topics.contains(&String::new()) {
             // With synonyms, a broker shows the values that it has refused.
             return Some(Task::Describe(Question {
@@ -300,7 +360,7 @@ impl Gauge for InForce {
         (!topics.is_empty()).then_some(Task::Describe(Question {
             topics,
             keys: None,
-            with_synonyms,
+            with_synonyms: false,
         }))
     }
 
@@ -320,19 +380,15 @@ impl Gauge for InForce {
         self.paused_until = at.now.plus_ms(self.pause.after_ms(failure, 0));
         match &result {
             Ok(answer) => self.add_answer(&question, answer, at),
-            Err(_) if question.with_synonyms || question.topics.is_empty() => {}
-            Err(_) => {
-                self.queue
-                    .extend(question.topics.iter().map(|name| Arc::from(&**name)));
-                self.next_sweep = self.next_sweep.min(at.now);
-            }
+            Err(_) => self.ask_again(&question.topics, at.now),
         }
     }
 
     fn add_to(&self, facts: &mut BrokerFacts, at: &Moment<'_>) {
         if Self::is_wanted(at) {
             let confirmed = self.suspects.values().filter(|own| own.is_confirmed);
-            let differences = confirmed.flat_map(|own| own.differences.iter().cloned());
+            let differences = confirmed.flat_map(|own| &own.differences);
+            let differences = differences.map(|own| self.with_default(own));
             facts.in_force = Fact::new(differences.take(SUSPECTS_MAX).collect(), self.gap(at));
         }
     }
@@ -369,14 +425,17 @@ impl Reported for InForce {
     fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
         let (value, gap) = entry.fitting(&facts.in_force);
         let rows = value.into_iter().flatten().cloned().map(|own| {
-            let offset = own.offset.to_string();
+            let source = own.source.and_then(source_name).unwrap_or_default();
+            let has_default = own.default.is_some();
             vec![
                 own.topic,
                 own.key,
                 own.in_force,
                 own.logged,
-                own.default,
-                offset,
+                own.default.unwrap_or_default(),
+                own.offset.to_string(),
+                source.to_owned(),
+                has_default.to_string(),
             ]
         });
         entry.part(NAME, gap, rows.collect());
@@ -385,12 +444,19 @@ impl Reported for InForce {
     fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
         facts.in_force = entry.part(NAME, |words| {
             let [topic, key, in_force, logged, default, offset] = words.first_chunk()?.clone();
+
+            // The row of 0.6.0 ends here. Its default can be Kafka's, where the broker has another.
+            let word = |position: usize| words.get(position).map(String::as_str);
+            let source = SOURCES.iter().find(|(_, name)| Some(*name) == word(6));
+            let has_default = word(7) == Some("true");
+
             Some(Difference {
                 topic,
                 key,
                 in_force,
                 logged,
-                default,
+                default: has_default.then_some(default),
+                source: source.map(|(place, _)| *place),
                 offset: offset.parse().ok()?,
             })
         });

@@ -6,6 +6,7 @@
 
 mod catch_up;
 pub(super) mod coordinators;
+mod defaults;
 pub(super) mod disks;
 pub(super) mod entrance;
 pub(super) mod file;

@@ -1,0 +1,3 @@
+//! One scene for each promise of the README that `make test` leaves to models: `make promises`.
+
+include!("main.rs");

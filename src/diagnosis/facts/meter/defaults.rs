@@ -1,0 +1,73 @@
+//! What one broker applies where the metadata sets no value.
+//!
+//! Only the description of the broker itself shows that. The description of a topic lists the
+//! broker's value as a synonym of `retention.ms` only if that value has the unit milliseconds, and
+//! most brokers set `log.retention.hours`.
+
+use std::collections::BTreeMap;
+
+use kraftd_core::keys::{self, Key, TOPIC_KEYS};
+use kraftd_core::types::layers::{Layer, Layers, Place};
+
+use crate::facts::broker::Difference;
+
+/// By the name of the topic's config.
+pub(super) type TopicDefaults = BTreeMap<&'static str, String>;
+
+/// `described` has the effective configs of a broker, without synonyms.
+pub(super) fn of_topics(described: &Layers) -> TopicDefaults {
+    let default = |key: &Key| {
+        // No broker can change the default of such a config.
+        if key.fallbacks.is_empty() {
+            return key.default.map(str::to_owned);
+        }
+        first_value(described, key.fallbacks, |_| true)
+    };
+    let known = TOPIC_KEYS
+        .iter()
+        .filter_map(|key| Some((key.name, default(key)?)));
+    known.collect()
+}
+
+/// What lies below the dynamic config of a broker that differs. `described` has the configs of that
+/// broker with their synonyms.
+pub(super) fn below(described: &Layers, difference: &Difference) -> Option<String> {
+    let name = difference.key.as_str();
+    let own_name = [name];
+    let mut synonyms = TOPIC_KEYS.iter().map(|key| key.fallbacks);
+    let names = synonyms.find(|names| names.first() == Some(&name));
+
+    // The broker can have kept a cluster-wide value too, which its own value hides. A cluster-wide
+    // value of the metadata does not count, because the broker lists it even after a refusal.
+    let hides_cluster = difference.source == Some(Place::Broker) && difference.logged.is_empty();
+    first_value(described, names.unwrap_or(&own_name), |place| match place {
+        Place::File | Place::Default => true,
+        Place::Cluster => hides_cluster,
+        Place::Broker | Place::Topic => false,
+    })
+}
+
+/// The value of the first of `names` that has one, in the unit of the first name.
+fn first_value(
+    described: &Layers,
+    names: &[&str],
+    counts: impl Fn(Place) -> bool,
+) -> Option<String> {
+    let found = names.iter().find_map(|name| {
+        let mut layers = described.get(*name)?.iter();
+        layers.find(|layer| layer.key == *name && counts(layer.place))
+    });
+    found.map(in_milliseconds)
+}
+
+/// Converts hours and minutes, and leaves any other value as it is.
+fn in_milliseconds(layer: &Layer) -> String {
+    let factor = keys::factor(&layer.key);
+    match layer.value.trim().parse::<i64>() {
+        // Each negative retention means "no limit", but a topic accepts only -1.
+        Ok(number) if factor > 1 || layer.key == "log.retention.ms" => {
+            number.saturating_mul(factor).max(-1).to_string()
+        }
+        _ => layer.value.trim().to_owned(),
+    }
+}
