@@ -203,7 +203,8 @@ impl Report<'_> {
         match steps.iter().any(|it| !it.remedies.is_empty()) {
             true => writeln!(
                 out,
-                "# The newest change is first. {}\n: \"${{BOOTSTRAP:?}}\"",
+                "# The newest change is first, and what can delete messages is last. {}\n\
+                 : \"${{BOOTSTRAP:?}}\"",
                 undo::PREFACE
             )?,
             false => writeln!(out, "# No listed change can be undone.")?,

@@ -177,6 +177,10 @@ fn cure(
             "Correct the file. Without the dynamic value, brokers can delete messages that they \
              keep today."
         }
+        Winner::Broker | Winner::Cluster if key == UNCLEAN => {
+            "Correct the file. Without the dynamic value, the controllers' files decide about \
+             unclean elections, and the brokers' files do not."
+        }
         Winner::Broker => {
             "Correct the file. If the file is right, remove the dynamic value with \
              kafka-configs.sh --delete-config. Check first that the cluster has no dynamic default \
@@ -198,8 +202,8 @@ fn cure(
              acknowledged messages."
         }
         Winner::Controller => {
-            "Remove the line. If you want its value for the whole cluster, put the line into the \
-             controllers' files, and restart them one at a time."
+            "If you want its value for the whole cluster, put the line into the controllers' \
+             files, and restart them one at a time. Otherwise remove the line."
         }
     };
     (advice, None)

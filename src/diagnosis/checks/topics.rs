@@ -16,6 +16,7 @@ use crate::facts::condition::Condition;
 use crate::facts::layout::{
     CLEANUP, INTERNAL, SEGMENT_BYTES, THROTTLED, TOPIC_SIZE_LIMITS, Weakness, is_too_small,
 };
+use crate::facts::needs::Need;
 use crate::facts::subject::Subject;
 use crate::facts::survey::{Scope, Survey};
 use crate::finding::Finding;
@@ -104,6 +105,8 @@ fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Acti
     Some(match weakness {
         // The change would stop writes, or clear the eligible leaders of an offline partition.
         Weakness::WeakMinIsr if subject.counts.of_name(topic).is_some() => return None,
+        // The topic can have a higher minimum that kraftd may not read.
+        Weakness::WeakMinIsr if subject.lacks(Need::TopicSettings) => return None,
         Weakness::WeakMinIsr => Action::SetConfig(resource, MIN_ISR.into(), "2".into()),
         Weakness::UncleanElection => Action::SetConfig(resource, UNCLEAN.into(), "false".into()),
         // Any application can use the name `_schemas`.

@@ -50,8 +50,10 @@ fn min_isr_in_files(subject: &Subject<'_>) -> Option<Finding> {
          {ELR_VERSION} replaces that value by the controller's, which is 1 unless its file has \
          another."
     );
-    let mut all = subject.facts.broker_settings(image);
-    let are_equal = all.all(|(_, own)| own.get(MIN_ISR) == Some(&value.to_string()));
+    // A stopped broker can have a higher value, which the command would lower.
+    let all = subject.facts.broker_settings(image);
+    let equal = all.filter(|(_, own)| own.get(MIN_ISR) == Some(&value.to_string()));
+    let are_equal = equal.count() == image.brokers().len();
     let advice = match are_equal {
         true => "Before that step of a Kafka upgrade, store the value as the default:",
         false => {

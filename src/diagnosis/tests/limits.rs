@@ -85,6 +85,23 @@ fn size_limit_without_its_zeros_is_a_problem_wherever_it_is_set() {
 }
 
 #[test]
+fn no_command_sets_a_minimum_that_can_be_below_an_unread_one() {
+    let mut cluster = Cluster::new("--").with_files(&[(MIN_ISR, "2")]);
+    cluster.topic("t", &[&[1]]);
+    cluster.feature(ELR_VERSION, 0);
+    cluster.change_broker(2, 1, 0);
+    cluster.facts.brokers.remove(&2);
+    assert_eq!(cluster.commands("min-isr-in-files"), [""; 0]);
+
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    cluster.set(configs::BROKER, "", MIN_ISR, "1");
+    assert_eq!(cluster.commands("weak-min-isr").len(), 1);
+    cluster.seen_by_a_client().topics_without_settings = 1;
+    assert_eq!(cluster.commands("weak-min-isr"), [""; 0]);
+}
+
+#[test]
 fn upgrade_advice_names_small_segments_and_a_minimum_that_only_files_have() {
     let mut cluster = Cluster::new("-").with_files(&[(MIN_ISR, "2")]);
     cluster.topic("t", &[&[1]]);

@@ -460,3 +460,50 @@ fn reassignment_and_its_throttles_are_one_line_each() {
         ]
     );
 }
+
+#[test]
+fn no_retention_meets_the_wrong_policy_between_two_commands() {
+    let policy = |value| config(configs::TOPIC, "a", "cleanup.policy", value);
+    let of_cluster = |value| config(configs::BROKER, "", "log.retention.ms", value);
+    let limit = config(configs::TOPIC, "a", "retention.bytes", "-1");
+    let cluster_limit = |value| config(configs::BROKER, "", "log.retention.bytes", value);
+
+    // The state at first, the two changes to undo, and the ends of the commands.
+    for (first, older, newer, expected) in [
+        (
+            policy("delete"),
+            retention("a", "1000"),
+            policy("compact"),
+            ["retention.ms=604800000", "cleanup.policy=delete"],
+        ),
+        (
+            policy("compact"),
+            policy("delete"),
+            retention("a", "-1"),
+            ["cleanup.policy=compact", "retention.ms=604800000"],
+        ),
+        (
+            cluster_limit("9000"),
+            cluster_limit("1000"),
+            limit,
+            [
+                "log.retention.bytes=9000",
+                "--delete-config retention.bytes",
+            ],
+        ),
+        (
+            of_cluster("1000"),
+            retention("a", "-1"),
+            of_cluster("9000"),
+            ["retention.ms=604800000", "log.retention.ms=1000"],
+        ),
+    ] {
+        let batches = [create("a", 7, 1), vec![first], vec![older], vec![newer]];
+        let mut lines = undone(2..=3, &batches);
+        lines.retain(|line| line.contains("kafka-configs"));
+        assert_eq!(lines.len(), expected.len(), "{lines:#?}");
+        for (line, end) in lines.iter().zip(expected) {
+            assert!(line.ends_with(end), "{lines:#?}");
+        }
+    }
+}

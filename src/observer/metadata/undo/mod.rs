@@ -40,8 +40,8 @@ pub fn is_relevant(change: &Change) -> bool {
 }
 
 /// The steps from `now`, the current metadata, to the state before the events. The events and the
-/// steps are in the order from the newest to the oldest. `topic` is the only one that the user
-/// has asked for.
+/// steps are in the order from the newest to the oldest, but the steps that can erase messages come
+/// last. `topic` is the only one that the user has asked for.
 pub fn steps<'e>(
     now: &Image,
     topic: Option<&str>,
@@ -96,6 +96,7 @@ pub fn steps<'e>(
         confine(&mut steps, topic);
     }
     last_acl::mark(now.acls(), &mut steps);
+    steps.sort_by_cached_key(|step| risk::Turn::of(now, step));
     steps
 }
 

@@ -1,11 +1,14 @@
 //! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
 
+use std::cmp::Reverse;
+
 use kraftd_core::controller::configs::own::APART;
 use kraftd_core::controller::partitions::election::UNCLEAN;
-use kraftd_core::controller::partitions::stop::{allows_unclean, is_true};
-use kraftd_core::image::{Image, configs};
-use kraftd_core::keys::TRUSTED_DISKS;
+use kraftd_core::controller::partitions::stop::is_true;
+use kraftd_core::image::{ConfigResource, Image, configs};
+use kraftd_core::keys::{COMPARE_MS, PROTECTIONS, TRUSTED_DISKS};
 use kraftd_core::types::NodeId;
+use kraftd_diagnosis::remedies::retention::{is_cleanup_policy, may_erase};
 use kraftd_diagnosis::remedies::{Action, MayLose};
 
 use super::step::Step;
@@ -16,11 +19,12 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
     let (Change::Config(change), [remedy]) = (&step.event.change, &mut step.remedies[..]) else {
         return;
     };
-    if matches!(&remedy.action, Action::SetConfig(_, key, _) if key == TRUSTED_DISKS) {
+    if let Action::SetConfig(_, key, value) = &remedy.action
+        && let Some(effect) = lost_protection(key, value)
+    {
         remedy.may_lose = MayLose::Messages;
-        let note = "That lets an empty disk lead, and erase the other replicas. To accept that, \
-                    remove the # below.";
-        step.notes.push(note.to_owned());
+        let note = format!("That {effect}. To accept that, remove the # below.");
+        step.notes.push(note);
     }
     if let Action::SetConfig(target, ..) | Action::DeleteConfigs(target, _) = &remedy.action
         && *target == *APART
@@ -34,7 +38,7 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
     let key = match resource.kind {
         // A topic that the script creates is empty.
         configs::TOPIC if now.topic_by_name(&resource.name).is_some() => &*change.key,
-        configs::BROKER => change.key.strip_prefix("log.").unwrap_or(&change.key),
+        configs::BROKER => &*change.key,
         _ => return,
     };
     // The tool sends the request to that broker, and waits for it.
@@ -47,13 +51,87 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
              --bootstrap-controller."
         ));
     }
-    let inherits_unclean = resource.kind == configs::TOPIC && allows_unclean(now)(None);
+    // Below the cluster's default lies the controllers' file, which kraftd has not read here.
+    let cluster = now.config(&ConfigResource::all_brokers());
+    let cluster_default = cluster.and_then(|all| all.get(UNCLEAN));
+    let inherits_unclean = resource.kind != configs::TOPIC || cluster_default.is_none_or(is_true);
     if let Some(risk) = risk(key, present, old, inherits_unclean) {
         remedy.may_lose = MayLose::Messages;
         let unless = old.map_or(", depending on the brokers' default", |_| "");
         (step.notes).push(format!(
             "That can {risk}{unless}. To accept that, remove the # below."
         ));
+    }
+}
+
+/// What this value of one of kraftd's configs does, if it turns a protection of messages off.
+fn lost_protection(key: &str, value: &str) -> Option<&'static str> {
+    match key {
+        TRUSTED_DISKS => Some("lets an empty disk lead, and erase the other replicas"),
+        PROTECTIONS if !is_true(value) => Some("turns the protections off"),
+        COMPARE_MS if value.trim() == "0" => Some("lets Kafka elect without comparing the logs"),
+        _ => None,
+    }
+}
+
+/// The place of a step in the script. The steps that can erase messages come last, in an order in
+/// which no topic loses more between two commands than it does at the end.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Turn {
+    Harmless,
+    /// The policy `delete` ends before a shorter retention arrives.
+    DeletionEnds,
+    /// A value arrives before the one that it hides changes.
+    Sets(Level),
+    /// A value goes after the one below it has changed.
+    Removes(Reverse<Level>),
+    /// The policy `delete` begins after each retention has its final value.
+    DeletionMayBegin,
+}
+
+/// In the order of precedence.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Level {
+    Topic,
+    Broker,
+    Cluster,
+}
+
+impl Turn {
+    pub(super) fn of(now: &Image, step: &Step<'_>) -> Self {
+        let Change::Config(change) = &step.event.change else {
+            return Self::Harmless;
+        };
+        let (resource, key) = (&change.resource, &*change.key);
+        let present = now.config(resource).and_then(|all| all.get(key));
+        let old = change.values.before.as_deref();
+        let is_comment = step
+            .remedies
+            .iter()
+            .any(|own| own.may_lose != MayLose::Nothing);
+        if !is_comment || !may_erase(key, present, old) {
+            return Self::Harmless;
+        }
+
+        if is_cleanup_policy(key) {
+            let deletes = |policy: &str| policy.contains("delete");
+            let may_begin = old.is_none_or(deletes) && !present.is_some_and(deletes);
+            return if may_begin {
+                Self::DeletionMayBegin
+            } else {
+                Self::DeletionEnds
+            };
+        }
+
+        let level = match resource.kind {
+            configs::TOPIC => Level::Topic,
+            _ if resource.name.is_empty() => Level::Cluster,
+            _ => Level::Broker,
+        };
+        match old {
+            Some(_) => Self::Sets(level),
+            None => Self::Removes(Reverse(level)),
+        }
     }
 }
 
@@ -64,39 +142,33 @@ fn risk(
     old: Option<&str>,
     inherits_unclean: bool,
 ) -> Option<&'static str> {
-    // -1 is no limit; -2 is the limit of another key.
-    let limit = |text: Option<&str>| match text?.trim().parse::<i64>().ok()? {
-        -1 => Some(i64::MAX),
-        other => Some(other).filter(|it| *it >= 0),
-    };
-    let deletes = match key.strip_prefix("cleaner.").unwrap_or(key) {
-        UNCLEAN => {
-            let risk = "lose acknowledged messages in an unclean election";
-            return old.map_or(inherits_unclean, is_true).then_some(risk);
-        }
-        "retention.ms"
-        | "retention.bytes"
-        | "delete.retention.ms"
-        | "min.compaction.lag.ms"
-        | "max.compaction.lag.ms" => {
-            limit(old).is_none_or(|old| old < limit(present).unwrap_or(i64::MAX))
-        }
-        "cleanup.policy" => {
-            let has = |text: &str, policy: &str| text.split(',').any(|it| it.trim() == policy);
-            let is_new = |it| !present.is_some_and(|text| has(text, it));
-            let applies = |it| old.is_none_or(|text| has(text, it));
-            (["delete", "compact"].into_iter()).any(|it| applies(it) && is_new(it))
-        }
-        "remote.storage.enable" => present.is_some_and(is_true),
-        "remote.log.delete.on.disable" => old.is_some_and(is_true),
-        _ => false,
-    };
-    deletes.then_some("delete messages")
+    if key == UNCLEAN {
+        let risk = "lose acknowledged messages in an unclean election";
+        let was_allowed = present.is_some_and(is_true);
+        return (!was_allowed && old.map_or(inherits_unclean, is_true)).then_some(risk);
+    }
+    may_erase(key, present, old).then_some("delete messages")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_value_that_ends_a_protection_needs_consent() {
+        for (key, value, ends_one) in [
+            (PROTECTIONS, "false", true),
+            (PROTECTIONS, "true", false),
+            (COMPARE_MS, "0", true),
+            (COMPARE_MS, "60000", false),
+        ] {
+            assert_eq!(
+                lost_protection(key, value).is_some(),
+                ends_one,
+                "{key}={value}"
+            );
+        }
+    }
 
     #[test]
     fn old_value_is_risky_unless_it_is_known_to_keep_as_much() {
@@ -116,7 +188,7 @@ mod tests {
             ("remote.storage.enable", "false", "true", false),
             (UNCLEAN, "false", "true", true),
             (UNCLEAN, "true", "", false),
-            ("cleaner.delete.retention.ms", "2000", "1000", true),
+            ("log.cleaner.delete.retention.ms", "2000", "1000", true),
             ("min.compaction.lag.ms", "1000", "2000", false),
             ("max.compaction.lag.ms", "2000", "1000", true),
             ("segment.ms", "2000", "1000", false),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 
 use super::file::NodeFile;
@@ -40,6 +41,8 @@ pub(super) fn combined(
         );
     }
     let mut conflicts = BTreeSet::from(ACCESS);
+    // Only a controller reads this one, so the broker's line had no effect so far.
+    conflicts.insert(UNCLEAN);
     conflicts.retain(|key| broker.effective(key) != voter.effective(key));
     if broker.controller_listeners().first() != voter.controller_listeners().first() {
         conflicts.insert(CONTROLLER_NAMES);
@@ -62,8 +65,13 @@ pub(super) fn combined(
         secure(&mut file, broker, voter, &prefix);
     }
     let describe = |key: &&str| {
+        let warning = if key.contains("retention") || key.contains("cleanup.policy") {
+            "; any other choice than the broker's can delete its messages"
+        } else {
+            ""
+        };
         format!(
-            "\n  the broker has {}, and the controller has {}",
+            "\n  the broker has {}, and the controller has {}{warning}",
             broker.shown(key),
             voter.shown(key)
         )

@@ -199,6 +199,15 @@ fn way_back_needs_a_choice_between_two_values() {
 }
 
 #[test]
+fn way_back_does_not_give_a_brokers_idle_line_to_the_controller() {
+    let line = "unclean.leader.election.enable=true";
+    let files = combined(|text| format!("{text}{line}\n"));
+    let apart = moved(&files, APART, &["unclean.leader.election.enable"]).unwrap();
+    let why = refusal(&apart, BACK, &[]);
+    assert!(why.contains(&format!("the broker has {line}")), "{why}");
+}
+
+#[test]
 fn unset_key_stays_in_the_file_of_the_broker() {
     let key = "create.topic.policy.class.name";
     let new = moved(&combined(|text| text + POLICY), APART, &[key]).unwrap();
