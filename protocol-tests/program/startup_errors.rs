@@ -3,17 +3,21 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use kraftd::observer::metadata::past::{self, At};
+use kraftd_core::records::batch::BatchBuilder;
+use kraftd_core::records::{Record, ZkMigrationStateRecord};
 use kraftd_core::types::Epoch;
 
 use crate::harness::fixture::{content, edit};
 use crate::harness::node::{CLUSTER, Node};
 use crate::harness::process::{Ended, run};
-use crate::harness::program::{BINARY, command};
+use crate::harness::program::{BINARY, command, output};
 
 fn formatted() -> Node {
     let node = Node::new();
@@ -85,12 +89,80 @@ fn invalid_meta_properties_rejected() {
     let text = fs::read_to_string(&meta).unwrap();
     let version_9 = format!("version=9\nnode.id=1\ncluster.id={CLUSTER}\n");
     for (text, word) in [
-        (text.replace("node.id=1", "node.id=7"), "7"),
-        ("hello\n".to_owned(), ""),
-        (version_9, "9"),
+        (text.replace("node.id=1", "node.id=7"), "node id 7"),
+        ("hello\n".to_owned(), "cluster.id"),
+        (version_9, "version '9'"),
     ] {
         fs::write(&meta, text).unwrap();
         assert_rejected(&node, &["meta.properties", word]);
+    }
+}
+
+const MIGRATION: &str = "zookeeper.metadata.migration.enable";
+
+/// Adds the record with which the Java controller of 3.9 notes the state of a migration.
+fn note_migration(node: &Node, state: i8) {
+    let end = past::load(Path::new(node.root()), At::NEWEST, &mut |_, _| ());
+    let last = end.unwrap().provenance;
+    let record = Record::from(ZkMigrationStateRecord {
+        zk_migration_state: state,
+        ..ZkMigrationStateRecord::default()
+    });
+    let mut batch = BatchBuilder::data(last.offset.next(), last.epoch, last.time);
+    batch.push_record(&record.at(0)).unwrap();
+    let mut log = fs::File::options().append(true).open(node.log()).unwrap();
+    log.write_all(&batch.build().into_bytes()).unwrap();
+}
+
+#[test]
+fn migration_from_zookeeper_is_refused_until_the_log_shows_its_end() {
+    const PRE_MIGRATION: i8 = 2;
+    const MIGRATING: i8 = 1;
+    const POST_MIGRATION: i8 = 3;
+    let check = |node: &Node| output(&["check-config", &node.config]);
+
+    let new = formatted();
+    new.configure(&format!("{MIGRATION}= TRUE"));
+    assert_rejected(&new, &[MIGRATION, "is empty", "with the Java controller"]);
+    check(&new).assert(2, "");
+    new.configure(&format!("{MIGRATION}=false"));
+    check(&new).assert(0, "");
+
+    let node = Node::lived("dynamic-stopped");
+    node.configure(&format!("{MIGRATION}=true"));
+    for state in [PRE_MIGRATION, MIGRATING] {
+        note_migration(&node, state);
+        assert_rejected(
+            &node,
+            &[MIGRATION, "unfinished", "with the Java controller"],
+        );
+    }
+    note_migration(&node, POST_MIGRATION);
+    let report = &check(&node).assert(0, "").out.clone();
+    assert!(
+        report.contains(&format!("warning     {MIGRATION}")),
+        "{report}"
+    );
+    node.run_until("kraftd started");
+}
+
+/// Only a controller loads these classes, so a broker's file cannot keep them alive.
+#[test]
+fn refusal_of_a_plugin_does_not_send_it_to_the_brokers() {
+    let node = formatted();
+    for key in [
+        "create.topic.policy.class.name",
+        "alter.config.policy.class.name",
+        "client.quota.callback.class",
+        "principal.builder.class",
+    ] {
+        node.configure(&format!("{key}=com.example.Plugin"));
+        assert_rejected(&node, &[key, "keep the Java controller"]);
+        let ended = output(&["check-config", &node.config]);
+        assert!(
+            !ended.assert(2, "").out.contains("for brokers"),
+            "{ended:?}"
+        );
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use kraftd_shell::config::{self, Finding, Loaded};
 
+use super::migration;
 use crate::runtime::{self, Logins};
 
 /// Reads the file at `path`, applies `overrides` and runs all checks.
@@ -13,6 +14,15 @@ use crate::runtime::{self, Logins};
 /// All findings, including warnings, if one of them prevents the start.
 pub(super) fn load(path: &Path, overrides: &[String]) -> Result<(Loaded, Logins), Vec<Finding>> {
     let mut loaded = config::load(path, overrides)?;
+    if let Some(refusal) = migration::refusal(&loaded.config) {
+        // The Java controller still needs the properties that these warnings would remove.
+        loaded
+            .warnings
+            .retain(|warning| !warning.key.starts_with("zookeeper."));
+        loaded.warnings.push(refusal);
+        return Err(loaded.warnings);
+    }
+
     #[cfg(feature = "gssapi")]
     restart_with_keytab(&loaded.config);
     match runtime::secure(&loaded.config) {

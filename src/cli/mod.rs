@@ -24,6 +24,7 @@ mod ignore;
 mod launcher;
 mod logging;
 mod manual;
+mod migration;
 mod network;
 mod observe;
 mod overview;

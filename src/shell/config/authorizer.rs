@@ -31,7 +31,7 @@ impl Review<'_> {
                 for key in [SUPER_USERS, ALLOW_EVERYONE] {
                     if self.values.is_set(key) {
                         let rule = "has no effect without authorizer.class.name";
-                        self.warn(key, rule, "remove it");
+                        self.warn(key, rule, "set that property, or remove this one");
                     }
                 }
             }

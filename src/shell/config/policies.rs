@@ -18,7 +18,7 @@ const RESOURCES: &str = "kraftd.alter.config.policy.resources";
 const ALLOWED_KEYS: &str = "kraftd.alter.config.policy.allowed.keys";
 const DENIED_KEYS: &str = "kraftd.alter.config.policy.denied.keys";
 
-const FIX: &str = "correct it, or remove it";
+const FIX: &str = "correct it";
 /// How many keys of a list a finding names.
 const SHOWN_MAX: usize = 10;
 

@@ -55,10 +55,11 @@ fn plugin(key: &Key, value: &Value) -> Option<Problem> {
         return None;
     }
     let rule = "this class is a Java plugin, which kraftd cannot load";
+    // Without a handler, OAUTHBEARER accepts unsigned tokens, so the fix is not to remove the line.
     problem(
         Unsupported,
         rule,
-        "remove it, or use a class of Kafka itself",
+        "use a class of Kafka itself that checks as much, or keep the Java controller",
     )
 }
 

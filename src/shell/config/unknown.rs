@@ -10,7 +10,7 @@ pub(super) const REPORTER_LISTENER: &str = "prometheus.metrics.reporter.listener
 
 /// Keys that 4.0 removed, by their beginning, and what to do about them.
 #[rustfmt::skip]
-const REMOVED: [(&str, &str); 15] = [
+const REMOVED: [(&str, &str); 16] = [
     ("broker.id.generation.enable", "KRaft has no generated ids, set node.id"),
     ("control.plane.listener.name", "KRaft has controller.listener.names instead"),
     ("controlled.shutdown.", "KRaft brokers do not read it, remove it"),
@@ -26,6 +26,7 @@ const REMOVED: [(&str, &str); 15] = [
     ("offsets.commit.required.acks", "4.0 dropped it, keep it only for 3.9"),
     ("password.encoder.", "KRaft stores dynamic passwords without an encoder, remove it"),
     ("reserved.broker.max.id", "KRaft has no generated ids, set node.id"),
+    ("zookeeper.metadata.migration.enable", "remove it once the migration has finished"),
     ("zookeeper.", "ZooKeeper was removed in 4.0, remove it"),
 ];
 

@@ -195,7 +195,16 @@ impl Values {
 
 /// What to do about an invalid value.
 pub(crate) fn correction(key: &Key) -> String {
+    // Without such a line, a protection ends, or a broker that shares the file deletes messages.
+    let protective = [
+        "retention",
+        "cleanup.policy",
+        "kraftd.protected.",
+        ".policy.",
+        "client.auth",
+    ];
     match key.default {
+        _ if protective.iter().any(|part| key.name.contains(part)) => "correct it".to_owned(),
         Some(text) if !text.is_empty() => {
             format!("correct it, or remove it for the default {text}")
         }
@@ -208,6 +217,21 @@ pub(crate) fn correction(key: &Key) -> String {
 pub(crate) fn is_default(key: &Key, value: Option<&Value>) -> bool {
     let is_empty = value.is_some_and(|value| value.to_string().is_empty());
     value == key.default_value().as_ref() || (is_empty && key.kind == Kind::Password)
+}
+
+/// What to do about a Java class that the controller would load. A broker cannot do its work.
+fn plugin_fix(key: &Key) -> &'static str {
+    match key.name {
+        "alter.config.policy.class.name" | "create.topic.policy.class.name" => {
+            "write its rules with those properties before you remove it, or keep the Java \
+             controller; brokers do not enforce a policy"
+        }
+        "client.quota.callback.class" => {
+            "keep the Java controller, or remove it here if it need not limit the creation and \
+             deletion of partitions"
+        }
+        _ => "keep the Java controller; without the class, ACLs can meet other principals",
+    }
 }
 
 /// Severity, rule and fix for a key that kraftd does not use as Java does.
@@ -226,11 +250,7 @@ pub(crate) fn usage(
             "turns controller_mutation_rate off, as in Java; its own quotas concern only brokers",
             "set it only for brokers if that quota must apply",
         )),
-        Reader::Plugins if !is_default => Some((
-            Severity::Unsupported,
-            key.about,
-            "set it only for brokers, or keep Java's controller",
-        )),
+        Reader::Plugins if !is_default => Some((Severity::Unsupported, key.about, plugin_fix(key))),
         Reader::Java if !is_default => Some((
             Severity::Warning,
             "has no effect in kraftd",

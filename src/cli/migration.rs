@@ -1,0 +1,44 @@
+//! Refuses the file of a controller that must still migrate a cluster from ZooKeeper.
+//!
+//! kraftd copies nothing from ZooKeeper. It would lead a cluster without topics, and a broker that
+//! restarts in KRaft mode would then drop all of its partitions.
+
+use kraftd_core::controller::partitions::stop::is_true;
+use kraftd_core::image::ZkMigration;
+use kraftd_core::types::Offset;
+use kraftd_shell::config::{Config, Finding, Severity};
+
+use crate::observer::metadata::origin::Origin;
+
+const KEY: &str = "zookeeper.metadata.migration.enable";
+
+/// `None` if the file asks for no migration, or if the log shows that none is left to do.
+pub(super) fn refusal(config: &Config) -> Option<Finding> {
+    let value = config.originals.get(KEY)?;
+    if !is_true(&value.0) {
+        return None;
+    }
+
+    let log = Origin::Files(config.metadata_log_dir.clone())
+        .load(None, &mut |_, _| ())
+        .ok();
+    let log = log.filter(|log| {
+        // The records of `format`, or of an election alone, are no cluster yet.
+        log.provenance.offset >= Offset::ZERO && log.image.features().metadata_version().is_some()
+    });
+    let state = match log.map(|log| log.image.zk_migration()) {
+        Some(ZkMigration::Done) => return None,
+        Some(ZkMigration::Waiting | ZkMigration::Running) => "has an unfinished migration",
+        None => "is empty or unreadable",
+    };
+
+    Some(Finding {
+        severity: Severity::Unsupported,
+        key: KEY.to_owned(),
+        value: Some("true".to_owned()),
+        rule: format!("kraftd cannot migrate from ZooKeeper, and this node's metadata log {state}"),
+        fix: "finish the migration with the Java controller of Kafka 3.9; give kraftd a file without \
+              this property only after that"
+            .to_owned(),
+    })
+}
