@@ -241,10 +241,18 @@ fn control_characters_in_file_names_escaped() {
     let dir = tempfile::tempdir().unwrap();
     let odd = dir.path().join("a\u{1b}[31mred.log");
     fs::write(&odd, [0xa5; 100]).unwrap();
-    for command in ["state", "dump", "fsck", "check-config"] {
-        let ended = output(&[command, odd.to_str().unwrap()]);
-        let is_escaped = !ended.err.contains('\u{1b}');
-        assert!(ended.code.is_some() && is_escaped, "{command}: {ended:?}");
+    for (words, code) in [
+        (&["state"][..], 1),
+        (&["dump"], 0),
+        (&["dump", "--verify"], 2),
+        (&["fsck"], 1),
+        (&["check-config"], 2),
+    ] {
+        let ended = output(&[words, &[odd.to_str().unwrap()]].concat());
+        let printed = format!("{}{}", ended.out, ended.err);
+        assert_eq!(ended.code, Some(code), "{words:?}: {ended:?}");
+        assert!(printed.contains("[31mred.log"), "{words:?}: {ended:?}");
+        assert!(!printed.contains('\u{1b}'), "{words:?}: {ended:?}");
     }
 }
 

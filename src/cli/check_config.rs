@@ -103,7 +103,7 @@ fn print_text(
     writeln!(
         out,
         "{}: kraftd {result} with it, {}, {}",
-        path.display(),
+        OneLine(&path.to_string_lossy()),
         counted(refusals, "refusal"),
         counted(warnings, "warning"),
     )

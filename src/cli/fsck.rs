@@ -129,7 +129,7 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     writeln!(
         out,
         "{}: log {} to {} ({}, {}), {}{newest}{}",
-        report.path.display(),
+        OneLine(&report.path.to_string_lossy()),
         log.start,
         log.end,
         counted(log.segments, "segment"),
@@ -144,7 +144,7 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     writeln!(
         out,
         "{}: {verdict}, {}: {meaning}",
-        report.path.display(),
+        OneLine(&report.path.to_string_lossy()),
         counted(findings, "finding"),
     )
 }

@@ -6,6 +6,7 @@ use kraftd_core::records::batch::{Batch, BatchHeader, RawRecord};
 use kraftd_core::records::text::text;
 use kraftd_core::records::wire::Reader;
 use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::types::OneLine;
 use kraftd_shell::storage::reader::{Damage, DamageKind, MetadataFile, Role};
 use kraftd_shell::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use serde_json::{Map, Value, json};
@@ -55,7 +56,7 @@ impl Printer {
         if self.json {
             return Ok(());
         }
-        writeln!(out, "Dumping {}", self.file)?;
+        writeln!(out, "Dumping {}", OneLine(&self.file))?;
         let is_bootstrap = file
             .path
             .file_name()
@@ -252,7 +253,7 @@ impl Printer {
             self.end_batch(out)?;
         }
         if !self.json {
-            return writeln!(out, "{}: {}", name(damage.kind), damage.sentence);
+            return writeln!(out, "{}: {}", name(damage.kind), OneLine(&damage.sentence));
         }
         let next = damage.next_batch.as_ref();
         let object = json!({

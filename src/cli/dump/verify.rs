@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::text::text;
-use kraftd_core::types::counted;
+use kraftd_core::types::{OneLine, counted};
 use kraftd_shell::storage::StorageFault;
 use kraftd_shell::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
 use serde_json::json;
@@ -130,13 +130,13 @@ fn print(path: &Path, verdict: &Verdict, json: bool, out: &mut dyn Write) -> io:
         return Ok(sound);
     }
     for (kind, sentence) in findings {
-        writeln!(out, "{kind}: {sentence}")?;
+        writeln!(out, "{kind}: {}", OneLine(sentence))?;
     }
     let result = if sound { "sound" } else { "not sound" };
     writeln!(
         out,
         "{}: {result}, {}, {}, {}",
-        path.display(),
+        OneLine(&path.to_string_lossy()),
         counted(verdict.batches, "batch"),
         counted(verdict.records, "record"),
         counted(verdict.findings.len() as u64 + verdict.left_out, "finding")

@@ -1,5 +1,8 @@
 //! Requests with so many items that they are not decoded.
 
+use std::collections::BTreeSet;
+
+use kafka_protocol::protocol::{HeaderVersion, Message};
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 
 use super::envelope::ANONYMOUS;
@@ -16,9 +19,49 @@ fn too_many(api: &Api, version: i16) -> Option<Bytes> {
     Some(frame(api.key, version, 9, &body))
 }
 
-fn contains(response: &[u8], code: ErrorCode) -> bool {
-    let code = code.code().to_be_bytes();
-    response.windows(2).any(|it| it == code)
+/// The `Debug` text of a decoded response, which is the only view that all APIs share.
+fn decoded<R>(frame: &Bytes, version: i16) -> String
+where
+    R: Decodable + HeaderVersion + Message + std::fmt::Debug,
+{
+    // The newer versions that kraftd serves change only the request.
+    let version = version.min(R::VERSIONS.max);
+    let mut rest = frame.slice(4..);
+    m::ResponseHeader::decode(&mut rest, R::header_version(version)).unwrap();
+    let response = R::decode(&mut rest, version).unwrap();
+    assert!(rest.is_empty(), "bytes follow {response:?}");
+    format!("{response:?}")
+}
+
+/// The errors of a response, at the top level and in its items.
+fn errors(api: &Api, version: i16, frame: &Bytes) -> BTreeSet<i16> {
+    macro_rules! one_of {
+        ($($response:ident)*) => {
+            match format!("{}Response", api.name).as_str() {
+                $(stringify!($response) => decoded::<m::$response>(frame, version),)*
+                other => panic!("{other} is not listed"),
+            }
+        };
+    }
+    let text = one_of! {
+        FetchResponse CreateTopicsResponse DeleteTopicsResponse CreateAclsResponse
+        DeleteAclsResponse DescribeConfigsResponse AlterConfigsResponse CreatePartitionsResponse
+        CreateDelegationTokenResponse DescribeDelegationTokenResponse ElectLeadersResponse
+        IncrementalAlterConfigsResponse AlterPartitionReassignmentsResponse
+        ListPartitionReassignmentsResponse AlterClientQuotasResponse
+        DescribeUserScramCredentialsResponse AlterUserScramCredentialsResponse VoteResponse
+        BeginQuorumEpochResponse EndQuorumEpochResponse DescribeQuorumResponse
+        AlterPartitionResponse UpdateFeaturesResponse FetchSnapshotResponse
+        BrokerRegistrationResponse BrokerHeartbeatResponse ControllerRegistrationResponse
+        AssignReplicasToDirsResponse AddRaftVoterResponse UpdateRaftVoterResponse
+    };
+    let fields = text.split("error_code: ").skip(1);
+    let codes = fields.map(|rest| rest.split(',').next().unwrap().parse().unwrap());
+    codes.filter(|code| *code != 0).collect()
+}
+
+fn only(code: ErrorCode) -> BTreeSet<i16> {
+    BTreeSet::from([code.code()])
 }
 
 /// The response to a request that is not decoded.
@@ -41,7 +84,7 @@ fn every_api_rejects_too_many_items_without_decoding_them() {
             let response = rejection(frame);
             // Below version 7 Fetch has no error code at the top level.
             let has_code = api.name != "Fetch" || version >= 7;
-            let is_rejected = contains(&response, ErrorCode::PolicyViolation);
+            let is_rejected = errors(api, version, &response) == only(ErrorCode::PolicyViolation);
             assert_eq!(is_rejected, has_code, "{} v{version}", api.name);
             assert!(response.len() < 500, "{} v{version}", api.name);
             apis += u32::from(version == api.max);
@@ -85,9 +128,12 @@ fn missing_permission_is_reported_first() {
         ..Settings::clone(&at.dispatch.settings)
     };
     at.dispatch.settings = Arc::new(settings);
-    let frame = too_many(api_table::find(56).unwrap(), 3).unwrap();
-    let response = ready(completed(at.start(frame)));
-    assert!(contains(&response, ErrorCode::ClusterAuthorizationFailed));
+    let api = api_table::find(56).unwrap();
+    let response = ready(completed(at.start(too_many(api, 3).unwrap())));
+    assert_eq!(
+        errors(api, 3, &response),
+        only(ErrorCode::ClusterAuthorizationFailed)
+    );
 }
 
 /// See `first_items`.
@@ -186,5 +232,10 @@ fn partition_cost_covers_the_rejection() {
     assert!(cost >= needed, "{cost} for {needed}");
 
     let response = rejection(request(200_000));
-    assert!(contains(&response, ErrorCode::PolicyViolation) && response.len() < 500);
+    let elect_leaders = api_table::find(43).unwrap();
+    assert_eq!(
+        errors(elect_leaders, 2, &response),
+        only(ErrorCode::PolicyViolation)
+    );
+    assert!(response.len() < 500);
 }
