@@ -19,6 +19,10 @@ const PROGRESS_EVERY: u64 = 5_000;
 /// `EVENT: N` requires the event N times.
 const EXPECTED_EVENTS: &str = include_str!("events.txt");
 
+/// Each exception of a law, as `EVENT: N`. The fixed run may use it at most N times, so that an
+/// exception cannot grow unnoticed.
+const EXCUSES: &str = include_str!("excuses.txt");
+
 /// Seed, and the script if the seed does not select one.
 pub(crate) type Case = (u64, Option<Scenario>);
 
@@ -122,6 +126,25 @@ impl Score {
             if count < least.parse().expect("a number") {
                 self.fail(&format!(
                     "occurred {count} times instead of {least}: {what}"
+                ));
+            }
+        }
+    }
+
+    /// An exception that the list lacks may never occur.
+    pub(crate) fn limit_excuses(&mut self) {
+        let rows = EXCUSES
+            .lines()
+            .map(|line| line.rsplit_once(": ").expect("EVENT: N"));
+        let ceilings = BTreeMap::from_iter(rows);
+
+        for (what, count) in self.counts.clone() {
+            let most: u64 = ceilings
+                .get(what)
+                .map_or(0, |text| text.parse().expect("a number"));
+            if what.starts_with("excused ") && count > most {
+                self.fail(&format!(
+                    "occurred {count} times, and excuses.txt allows {most}: {what}"
                 ));
             }
         }

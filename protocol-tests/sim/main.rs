@@ -198,6 +198,10 @@ fn main() -> ExitCode {
     {
         score.expect_events();
     }
+    // The short run is a part of the fixed one.
+    if (is_fixed || args.is_short) && args.per_script.is_none() && !args.ends_at_failure {
+        score.limit_excuses();
+    }
     if score.passed + score.failed == 0 {
         score.fail("no seed has run");
     }
