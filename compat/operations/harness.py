@@ -88,6 +88,11 @@ def configure(path, settings):
     Path(path).write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
 
 
+def broker_defaults(count):
+    """With fewer than three brokers and Kafka's default, `status` rightly reports that no group can work."""
+    return {"offsets.topic.replication.factor": min(count, 3)}
+
+
 def blocks(page):
     """The shell blocks of a page, by heading and number below it."""
     return {

@@ -11,7 +11,7 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-from harness import CLUSTER_ID, ROOT, TIMEOUT, free_address, run, sh, start, stop
+from harness import CLUSTER_ID, ROOT, TIMEOUT, broker_defaults, free_address, run, sh, start, stop
 
 RULES = ROOT / 'docs/monitoring/alerts.yml'
 DASHBOARD = ROOT / 'docs/monitoring/dashboard.json'
@@ -42,6 +42,8 @@ class Cluster:
         path.write_text('\n'.join([
             f'node.id={node}', f'log.dirs={node}', f'controller.quorum.voters={voters}',
             'controller.listener.names=CONTROLLER', 'controller.quorum.fetch.timeout.ms=10000',
+            # A busy machine would repeat elections, and KraftFrequentElections would rightly count them.
+            'controller.quorum.election.timeout.ms=5000',
             'process.roles=controller', f'listeners=CONTROLLER://{self.address(node)}', *lines]))
         if not Path(str(node)).exists():
             tool = 'kraftd' if node in HTTP_NODES else 'kafka-storage.sh'
@@ -139,7 +141,8 @@ def monitoring():
                   f'--http {cluster.address("observer", "http")}')
     broker = cluster.address(BROKER)
     cluster.start_java(BROKER, 'process.roles=broker', f'listeners=PLAINTEXT://{broker}',
-                       'log.cleaner.dedupe.buffer.size=2097152', 'offsets.topic.replication.factor=1')
+                       'log.cleaner.dedupe.buffer.size=2097152',
+                       *(f'{key}={value}' for key, value in broker_defaults(1).items()))
     cluster.expect('all nodes are ready', f'sum(kraftd_ready) == {len(HTTP_NODES)}',
                    'kafka_controller_kafkacontroller_activebrokercount == 1')
     sh(f'kafka-topics.sh --bootstrap-server {broker} --create --topic orders')

@@ -13,7 +13,7 @@ from signal import SIGKILL, SIGTERM
 from urllib.request import urlopen
 
 from harness import CLUSTER_ID, KAFKA, ROOT, TARGET, Client, blocks, configure, free_address
-from harness import run, sh, start, stop, until
+from harness import broker_defaults, run, sh, start, stop, until
 
 # deployments.py runs those of install.md, and the tests in Rust the others.
 ELSEWHERE = "install.md", "power-cut.md", "inherited-settings.md", "inspect.md"
@@ -172,7 +172,7 @@ def short_stop(size=3, is_static=True):
     heading = "Move with a short stop"
     old, new = [Node(1 + it, "broker,controller") for it in range(size)], [Node(11 + it) for it in range(size)]
     more = {"authorizer.class.name": AUTHORIZER, "super.users": "User:ANONYMOUS",
-            "offsets.topic.replication.factor": size, "offsets.topic.num.partitions": 1}
+            **broker_defaults(size), "offsets.topic.num.partitions": 1}
     for node in formatted([it.configure(old, is_static, more) for it in old], is_static):
         node.start()
     client, at, sent, users = Client(old[0].broker), f"--bootstrap-server {old[0].broker}", [], []

@@ -38,11 +38,6 @@ impl Trial {
         if self.has_tls {
             lines.extend(self.tls_lines(id));
         }
-        if !self.voters.contains(&id) {
-            // With Kafka's default of 3, `status` rightly reports that no consumer group can work.
-            let factor = self.brokers.len();
-            lines.push(format!("offsets.topic.replication.factor={factor}"));
-        }
         self.cluster.node_mut(id).lines = lines;
         let [admin, guest] = [ADMIN, GUEST].map(|user| {
             let password = password(user);

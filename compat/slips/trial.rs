@@ -48,7 +48,10 @@ impl Trial {
         Self::new(nodes(quorum, Roles::Broker, kind, ids), &BROKERS[..1], ids)
     }
 
-    fn new(cluster: Cluster, brokers: &[i32], voters: &[i32]) -> Self {
+    fn new(mut cluster: Cluster, brokers: &[i32], voters: &[i32]) -> Self {
+        for id in BROKERS {
+            cluster.node_mut(id).is_spare = !brokers.contains(&id);
+        }
         Self {
             brokers: brokers.to_vec(),
             voters: voters.to_vec(),

@@ -102,7 +102,6 @@ impl Builder {
     /// Adds [`SOLE_BROKER`], which serves groups and transactions alone.
     pub(crate) fn sole_broker(self, release: Release) -> Self {
         self.brokers(release, &[SOLE_BROKER]).broker_lines(&[
-            "offsets.topic.replication.factor=1",
             "offsets.topic.num.partitions=1",
             "transaction.state.log.replication.factor=1",
             "transaction.state.log.min.isr=1",

@@ -114,6 +114,15 @@ impl Cluster {
         lines
     }
 
+    /// Kafka wants three replicas for the offsets of consumers. With fewer brokers no group could
+    /// work, and `status` would rightly report that in every scene.
+    fn offsets_line(&self) -> Option<String> {
+        let brokers = self
+            .ids(|node| node.roles != Roles::Controller && !node.is_spare)
+            .len();
+        (brokers < 3).then(|| format!("offsets.topic.replication.factor={brokers}"))
+    }
+
     /// Writes a node's file, and returns its path.
     pub(crate) fn config(&self, id: i32) -> PathBuf {
         let (node, path) = (self.node(id), self.config_path(id));
@@ -130,7 +139,9 @@ impl Cluster {
             false => &self.layout.broker_lines,
         });
         more.extend_from_slice(&node.lines);
-        let (mut minimal, more) = (self.minimal_lines(id), more.join("\n"));
+        let more = more.join("\n");
+        let mut minimal = self.minimal_lines(id);
+        minimal.extend(self.offsets_line().filter(|_| !is_controller));
         // kraftd warns of a key with two values.
         minimal.retain(|line| more.lines().all(|later| key(later) != key(line)));
         let text = format!("{}\n{more}", minimal.join("\n"));

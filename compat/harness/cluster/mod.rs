@@ -50,6 +50,8 @@ pub(crate) struct Node {
     /// The implementation that runs it, or ran it last.
     pub(crate) kind: Kind,
     pub(crate) is_voter: bool,
+    /// It is no part of the cluster at first, and may never start.
+    pub(crate) is_spare: bool,
     pub(crate) host: String,
     /// Of its first listener.
     pub(crate) port: u16,
@@ -135,6 +137,7 @@ impl Cluster {
             roles,
             kind,
             is_voter: roles != Roles::Broker,
+            is_spare: false,
             host: "localhost".to_owned(),
             port,
             quorum_port,
