@@ -11,11 +11,16 @@ REFERENCE := 4.4.0
 export KAFKA ?= $(REFERENCE)
 # `make test` compiles with clippy as the compiler, so that linting needs no pass of its own.
 LINTING := $(CURDIR)/target/clippy-rustc
+CRATES := kraftd kraftd-core kraftd-diagnosis kraftd-shell
 # Cargo with this level of optimisation for the project's own crates, and the debug assertions.
 at_level = env RUSTC_WORKSPACE_WRAPPER= cargo \
-  $(foreach crate,kraftd kraftd-core kraftd-diagnosis kraftd-shell,--config profile.dev.package.$(crate).opt-level=$(1))
+  $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt-level=$(1))
 # The one optimised build of all long tests.
 OPTIMISING := $(call at_level,2)
+# The commit of the last release, from which `make upgrade` rolls.
+PREVIOUS_RELEASE := 8512b176
+# The first seed of the random tests in `make promises`.
+FRESH_SEED := $(shell cat .ci/seed)
 # The programs in protocol-tests/tasks.
 TASKS := target/tasks
 export MAKE
@@ -54,22 +59,30 @@ quick: cargo ## unit tests, protocol-tests, a part of the model twins and 30 see
 	cargo test --lib --test protocol --example release-diff $(if $(WITHOUT_MODELS),,--test twins --test sim) -- --test-threads=4 $(T)
 
 .PHONY: test
-test test-all: export RUSTC_WORKSPACE_WRAPPER := $(LINTING)
-test: cargo java python $(LINTING) $(TASKS) ## lint, quick, compat, sim-short and suite-quick: what CI runs (T=filter)
+test promises test-all: export RUSTC_WORKSPACE_WRAPPER := $(LINTING)
+test: cargo java python $(LINTING) $(TASKS) ## lint, quick, compat, sim-short and suite-quick: the first half of CI (T=filter)
 	@$(MAKE) --no-print-directory -j2 building $(if $(T),compat-jars,suite-jars)
 	@$(MAKE) --no-print-directory -j2 running $(if $(T),,models)
 
-# Each is a target, with its variables after colons. long-compat includes the tests of observer.
-ALL := test rustdoc growth sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000 diff-jdks:COUNT=2000 \
-  long-compat chaos:TIME=120:JAVA_VOTER=1 agreement twins drills:KILLS=3 outages watched slips runbooks suite strimzi kerberos monitoring \
-  power-cuts:CUTS=2 page package deployments
-SOAK := long-sim model-twins planted diff-java diff-jdks long-chaos bench-sick observer drills \
-  drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2 \
+.PHONY: promises
+promises: cargo java python space preload namespaces packages $(LINTING) $(TASKS) ## a scene with real Kafka for each other promise of the README, memory limits and fresh seeds: the second half of CI (T=filter KAFKA=3.9.2)
+	@$(MAKE) --no-print-directory -j2 promise-programs promise-jars
+	@$(MAKE) --no-print-directory -j3 promise-scenes $(if $(T),,promise-scripts fresh-seeds)
+
+# Each is a target, with its variables after colons. ALL has a short form of each suite, and SOAK
+# the variants. The seed 3 of diff-java has other levels and settings than that of CI.
+ALL := test promises upgrade rustdoc sim-fixed model-twins:STEPS=4 power growth diff-java:COUNT=2000:SEED=3 \
+  diff-jdks:COUNT=2000 long-form chaos:TIME=120:JAVA_VOTER=1 agreement:SEEDS=5:COUNT=800 twins:T=differences \
+  quorum-twins drills:KILLS=3 outages watched:SCENES=kraftd/ slips runbooks suite strimzi kerberos \
+  power-cuts:CUTS=2:T=series page package deployments
+SOAK := long-sim model-twins planted diff-java diff-jdks long-compat long-chaos bench-sick observer twins agreement drills \
+  promises:KAFKA=3.9.2 upgrade:KAFKA=3.9.2 drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 \
+  runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2 \
   agreement:KAFKA=3.9.2 quorum-twins:KAFKA=3.9.2 outages:COMPAT=full outages:COMPAT=full:KAFKA=3.9.2 \
   watched:COMPAT=full watched:KAFKA=3.9.2 slips:KAFKA=3.9.2 power-cuts power-cuts:CUTS=3:KAFKA=3.9.2
 
 .PHONY: test-all
-test-all: $(LINTING) $(TASKS) ## make test, then each other test once; continues where it stopped (FRESH=1 starts anew)
+test-all: $(LINTING) $(TASKS) ## what a release runs: CI, then a short form of each other suite; continues where it stopped (FRESH=1 starts anew)
 	@$(TASKS) in-turn $@ $(ALL)
 
 .PHONY: soak
@@ -126,6 +139,10 @@ model-twins: cargo ## all scenes of up to STEPS=5 failures of model brokers, und
 .PHONY: agreement
 agreement: cargo java ## whether Kafka's image classes and real brokers end up with the controller's metadata (T=images SEED=1 SEEDS=20 COUNT=2000 KAFKA=3.9.2 PREVIOUS=older binary)
 	SEEDS=$(or $(SEEDS),20) cargo test --no-fail-fast --test compat --test compat-suites -- --test-threads=1 --nocapture agreement::$(T)
+
+.PHONY: upgrade
+upgrade: target/previous/$(PREVIOUS_RELEASE) ## a rolling upgrade from the previous release, and the way back (KAFKA=3.9.2)
+	PREVIOUS=$(CURDIR)/$< $(MAKE) --no-print-directory agreement T=rolling
 
 .PHONY: twins
 twins: cargo java $(if $(T),,quorum-twins) ## quorum-twins, then failures and everyday operations of Java brokers, under both controllers (T=part of a name)
@@ -187,9 +204,7 @@ outages: cargo java preload ## sick Java brokers: failover, advice and false ala
 	COMPAT_LOGS=$(CURDIR)/target/outages cargo test --test compat-suites -- --test-threads=2 --nocapture outages::
 
 .PHONY: watched
-watched: cargo java preload ## full disks, slow brokers, floods and mistakes: named, remedied, and no false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names")
-	@unshare --map-root-user --mount true 2>/dev/null \
-	  || { echo "This target needs Linux with user namespaces, and 'unshare'." >&2; exit 1; }
+watched: cargo java preload namespaces ## full disks, slow brokers, floods and mistakes: named, remedied, and no false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names")
 	cargo test --test compat-suites --no-run
 	unshare --map-root-user --mount cargo test --test compat-suites -- --test-threads=2 --nocapture watched::
 
@@ -210,8 +225,8 @@ bench-sick: cargo java preload ## the time to the next write with a hung disk, s
 .PHONY: diff-java
 diff-java: cargo java ## random requests to Java's controller and kraftd, responses and records compared (SEED=n COUNT=5000)
 	compat/jars.sh $(REFERENCE)
-	DIFF_SEED=$(or $(SEED),1) DIFF_COUNT=$(or $(COUNT),5000) cargo test --test compat -- --nocapture \
-	  differential::random_requests
+	DIFF_SEED=$(or $(SEED),$(FRESH_SEED)) DIFF_COUNT=$(or $(COUNT),5000) \
+	  cargo test --no-fail-fast --test compat --test compat-promises -- --nocapture differential::random_requests
 
 # The home of a JDK: an installed one, or else one that the target fetches.
 jdk = $(firstword $(patsubst %/bin/javac,%,$(wildcard /usr/lib/jvm/*-$(1)-*/bin/javac)) $(CURDIR)/target/jdk$(1)/lib/jvm)
@@ -248,9 +263,9 @@ kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real 
 	compat/kerberos/run.sh
 
 .PHONY: monitoring
-monitoring: java python test-programs ## the dashboard and the alerts in a real Prometheus; needs prometheus and promtool
+monitoring: java python packages test-programs ## the dashboard and the alerts in a real Prometheus; a part of make promises
 	compat/jars.sh $(REFERENCE)
-	python3 -B compat/operations/monitoring.py target/debug/kraftd
+	@$(MAKE) --no-print-directory alerts
 
 .PHONY: page
 page: export CHROMIUM ?= $(shell command -v chromium)
@@ -278,7 +293,7 @@ package: cargo python ## static binary, Debian package and container image in ta
 	  CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 python3 packaging/build.py
 
 .PHONY: bench
-bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins handshakes http pages answers", "crash", "outages" or "elections", SCALE=partitions)
+bench: cargo java ## benchmarks beside Java's controller; fails on a missed target (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins handshakes http pages answers", "crash", "outages" or "elections", SCALE=partitions)
 ifeq ($(WHAT),crash)
 	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") KILLS=$(KILLS) SCENES="$(SCENES)" cargo test --test compat-benchmarks -- --nocapture crashes::bench
 else ifeq ($(WHAT),outages)
@@ -316,7 +331,7 @@ mutants: cargo cargo-mutants $(TASKS) ## the share of random mutants that tests 
 	@$(TASKS) mutants $(or $(COUNT),150) $(SEED)
 
 .PHONY: fixtures
-fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|mistakes|manifest)
+fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|diverged|mistakes|manifest)
 	compat/record.sh $(WHAT)
 
 .PHONY: release-diff
@@ -335,6 +350,41 @@ running: $(TASKS)
 .PHONY: models
 models: sim-short
 	nice -n 19 cargo test --test twins
+
+# The two halves of `make promises`. No compiler runs beside the scenes.
+.PHONY: promise-programs promise-jars promise-scenes promise-scripts
+promise-programs: $(TASKS)
+	@$(TASKS) stages $(if $(T),,patch-applies all-features) promise-build
+promise-jars: java
+	compat/jars.sh $(REFERENCE) 3.9.2 4.0.2 4.1.2 4.2.1 4.3.1
+	compat/classes.sh $(KAFKA)
+promise-scenes:
+	unshare --map-root-user --mount cargo test --test compat-promises -- --test-threads=$(COMPAT_THREADS) $(T)
+promise-scripts: $(TASKS)
+	@$(TASKS) stages alerts unattended-demo
+
+.PHONY: patch-applies all-features promise-build fresh-seeds alerts unattended-demo
+patch-applies:
+	patch --dry-run --quiet --force -p1 -i protocol-tests/sim/planted.patch
+all-features: cargo packages
+	cargo check --locked --all-features --bin kraftd --example fuzz --test kerberos
+promise-build: cargo
+	cargo test --no-run --test compat-promises --test sim
+	cargo build --example generate
+fresh-seeds: cargo
+	nice -n 19 cargo test --test sim -- --seeds 100 --from $(FRESH_SEED)
+alerts:
+	python3 -B compat/operations/monitoring.py target/debug/kraftd
+unattended-demo:
+	STAY=no compat/demo.sh
+
+# The build shares the libraries. Its own profile keeps its files apart from those of this tree.
+target/previous/$(PREVIOUS_RELEASE): | cargo
+	rm -rf target/previous && mkdir -p target/previous/tree
+	git archive $(PREVIOUS_RELEASE) | tar -xm -C target/previous/tree
+	cd target/previous/tree && CARGO_TARGET_DIR=$(CURDIR)/target $(call at_level,0) \
+	  $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).debug-assertions=false) build --bin kraftd --example generate
+	mv target/debug/kraftd $@
 
 .PHONY: compat-jars
 compat-jars: java
@@ -378,6 +428,10 @@ long-sim: cargo
 	$(FAST_SIM) --seeds 50000
 	$(FAST_SIM) --per-script 200
 
+.PHONY: long-form
+long-form: cargo space compat-jars
+	cargo test --test compat-long -- --test-threads=$(COMPAT_THREADS) $(T)
+
 .PHONY: long-compat
 long-compat:
 	COMPAT=full $(MAKE) compat
@@ -405,6 +459,19 @@ java:
 .PHONY: space
 space:
 	@df -Pk "$${TMPDIR:-/tmp}" | awk 'NR == 2 { exit $$4 * 10 < $$2 }' || { echo "These tests need a tenth of their volume free: make space, or set TMPDIR to another volume." >&2; exit 1; }
+
+.PHONY: namespaces
+namespaces:
+	@unshare --map-root-user --mount true 2>/dev/null \
+	  || { echo "This target needs Linux with user namespaces, and 'unshare'." >&2; exit 1; }
+
+# Prometheus for the alerts, and what the features gssapi and fuzz need to compile.
+PACKAGES := prometheus libkrb5-dev libclang-dev g++ patch
+.PHONY: packages
+packages:
+	@{ type prometheus promtool krb5-config c++ patch && /sbin/ldconfig -p | grep libclang; } &>/dev/null \
+	  || { [[ $$EUID == 0 ]] && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qqy --no-install-recommends $(PACKAGES); } \
+	  || { echo "This target needs these Debian packages, which it installs only as root: $(PACKAGES)." >&2; exit 1; }
 
 .PHONY: preload
 preload:

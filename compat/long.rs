@@ -1,3 +1,4 @@
-//! The tests for which CI has no time: `make compat COMPAT=full`.
+//! The tests for which CI has no time: `make long-form`, or `make compat COMPAT=full` with all
+//! variants.
 
 include!("main.rs");

@@ -4,7 +4,7 @@
 // `COMPAT_CONTROLLER=java` runs the scenarios with Java's controller instead of kraftd, which
 // tests the scenarios themselves.
 //
-// This file is the program of CI. The three programs beside it include it, so its comments cannot
+// This file is the program of CI. The four programs beside it include it, so its comments cannot
 // be documentation. Each test names its program with an attribute of `protocol-tests/runs/`.
 
 mod agreement;
@@ -13,6 +13,7 @@ mod commands;
 mod differential;
 mod files;
 mod harness;
+mod memory;
 mod mistakes;
 mod platforms;
 mod quorum;

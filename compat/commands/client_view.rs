@@ -53,7 +53,7 @@ impl Guarded {
         let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::under_test()])
             .brokers(release(), &[BROKER, SECOND])
             .lines(&[ACLS])
-            .broker_lines(&[FILE, "offsets.topic.replication.factor=2"])
+            .broker_lines(&[FILE])
             .each_broker(listeners)
             .launch(&[]);
         for password in ["right", "wrong"] {
@@ -271,7 +271,7 @@ fn is_explained(status: &Value, partition: &str, state: &str) -> bool {
     items(&status["explanations"]).any(|one| one["partition"] == partition && one["state"] == state)
 }
 
-#[runs::in_long_form]
+#[runs::in_promises]
 fn commands_answer_with_what_the_brokers_tell() {
     let mut cluster = Guarded::launch();
     let (one, pairs) = (

@@ -3,6 +3,7 @@
 mod client_view;
 mod first_run;
 mod history;
+mod listeners;
 mod loggers;
 mod observer;
 mod quorum_command;

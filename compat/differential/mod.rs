@@ -27,6 +27,9 @@ use run::{Outcome, Run};
 /// The seeds of the tests, and the number of requests for each.
 const SEEDS: [u64; 3] = [1, 2, 3];
 const COUNT: usize = 400;
+const COUNT_WITH_DEFAULTS: usize = 1_000;
+/// If the average run is shorter, the exceptions excuse too much.
+const STEPS_PER_RUN_MIN: u64 = 100;
 
 fn number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
@@ -88,16 +91,29 @@ fn random_requests_have_the_same_results_as_in_java() {
     }
 }
 
-/// Only with a chosen seed, as in `make diff-java`.
-#[runs::in_ci]
+/// After a listed exception the two states differ, so the next seed continues with a new pair of
+/// controllers.
+#[runs::in_promises]
 fn random_requests_with_default_settings_differ_only_from_a_listed_exception_on() {
-    if let Some((seed, count)) = number("DIFF_SEED").zip(number("DIFF_COUNT")) {
-        let outcome = Run::with_defaults(seed).go(count as usize, &mut Allowed::random());
-        println!(
-            "seed {seed} with the defaults: {} of {count} requests",
-            outcome.steps
-        );
+    let committed = include_str!("../../.ci/seed").trim().parse();
+    let first = number("DIFF_SEED").unwrap_or_else(|| committed.expect("a number"));
+    let wanted = number("DIFF_COUNT").map_or(COUNT_WITH_DEFAULTS, |count| count as usize);
+
+    let mut compared = 0;
+    for seed in first.. {
+        let outcome = Run::with_defaults(seed).go(wanted - compared, &mut Allowed::random());
+        println!("seed {seed} with the defaults: {} requests", outcome.steps);
         assert!(outcome.reports.is_empty(), "{}", outcome.reports.join("\n"));
+
+        compared += outcome.steps;
+        if compared == wanted {
+            break;
+        }
+        let runs = seed - first + 1;
+        assert!(
+            runs < 5 || compared as u64 >= runs * STEPS_PER_RUN_MIN,
+            "{runs} runs have met an exception within {compared} requests"
+        );
     }
 }
 

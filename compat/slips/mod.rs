@@ -110,3 +110,13 @@ fn combined_node_moves_and_goes_back_with_its_old_file() {
     let record = moves::back_with_old_file(Static).conclude();
     assert_eq!(record.outcome(), Harmless, "{}", record.journal.join("\n"));
 }
+
+#[runs::in_promises]
+fn guide_switches_from_java_and_turns_the_protections_on() {
+    let slip = Slip {
+        name: "switch",
+        expected: Harmless,
+        play: switch::without_a_slip,
+    };
+    slip.judge();
+}

@@ -139,6 +139,13 @@ fn protect(mut trial: Trial) -> Trial {
     trial
 }
 
+pub(super) fn without_a_slip() -> Trial {
+    let mut trial = finish(prepare(1), &[FIRST]);
+    remove_key(&trial);
+    give_login(&mut trial);
+    protect(trial)
+}
+
 pub(super) fn key_skipped() -> Trial {
     let mut trial = begin(1);
     let answer = check(&mut trial);

@@ -4,7 +4,8 @@ use super::play;
 use super::steps::Step::{self, *};
 use super::terms::Fate::{Erased, Offline};
 use super::terms::{A, ALL, B, C, NEWEST};
-use crate::harness::{OLDEST, Release};
+use super::twin::Twin;
+use crate::harness::{Kind, OLDEST, Release, finding, release};
 
 const TWO: &[&str] = &["min.insync.replicas=2"];
 /// In the order of the table's rows.
@@ -55,6 +56,23 @@ fn best_copy_wins_with_elr() {
 #[runs::in_own_target]
 fn best_copy_wins_without_elr() {
     check_table(OLDEST, 4);
+}
+
+/// The last leader has lost half of its log. Kafka would elect it, and so erase the other copies.
+#[runs::in_promises]
+#[rustfmt::skip]
+fn replica_with_more_messages_leads_after_a_power_cut() {
+    let mut twin = Twin::launch(Kind::Kraftd, 1, release(), &[]);
+    for step in [
+        Start(ALL), Create("cut", ALL, TWO), Write, Write,
+        Crash(C), Fenced(C), Crash(B), Fenced(B), Crash(A), CutTail(A, "cut", 50),
+        Start(&[B, C]), Start(&[A]), Count("cut"),
+    ] {
+        step.play(&mut twin);
+    }
+    let status = twin.document(&["status", "--all"]);
+    assert!(finding(&status, "recent-rescue").is_some(), "{status}");
+    assert_eq!(twin.finish().kept["cut"], 100);
 }
 
 /// A loading broker of Kafka 3.9 sends heartbeats. One of 4.4 mostly sends none: its heartbeat

@@ -28,14 +28,15 @@ pub(crate) fn stages(targets: &[&str]) -> Outcome {
     for target in targets {
         let run = make(target)?;
         if !run.has_passed {
-            return Err(format!("make test: {target} has failed").into());
+            return Err(format!("make {target} has failed").into());
         }
-        println!("make test: {target} took {} s", run.seconds);
+        println!("make {target} took {} s", run.seconds);
     }
     Ok(())
 }
 
-/// The results stay in `target/NAME` until all targets have passed, or `FRESH` is set.
+/// The results stay in `target/NAME` until all targets have passed, or `FRESH` is set. The last
+/// table stays in `target/NAME.txt`.
 pub(crate) fn in_turn(name: &str, targets: &[&str]) -> Outcome {
     let results = Path::new("target").join(name);
     if !results.exists() || env::var("FRESH").is_ok_and(|value| !value.is_empty()) {
@@ -45,18 +46,32 @@ pub(crate) fn in_turn(name: &str, targets: &[&str]) -> Outcome {
     let commit = String::from_utf8(described.map(|git| git.stdout).unwrap_or_default())?;
     let mut table = Vec::new();
     for target in targets {
-        let mut row = fs::read_to_string(results.join(target)).unwrap_or_default();
+        let file = results.join(target.replace('/', "-"));
+        let mut row = fs::read_to_string(&file).unwrap_or_default();
         if !row.contains(PASSED) {
             let (run, shown) = (make(target)?, target.replace(':', " "));
             let result = if run.has_passed { PASSED } else { " FAILED " };
-            row = format!("{shown:32}{result}{:5} s  {}\n", run.seconds, commit.trim());
-            fs::write(results.join(target), &row)?;
+            row = format!("{shown:40}{result}{:5} s  {}\n", run.seconds, commit.trim());
+            fs::write(file, &row)?;
         }
         table.push(row);
     }
-    print!("\n{}", table.concat());
+
+    let seconds = table.iter().filter_map(|row| seconds_in(row));
+    let text = format!(
+        "{}{} minutes in all\n",
+        table.concat(),
+        seconds.sum::<u64>() / 60
+    );
+    print!("\n{text}");
+    fs::write(results.with_extension("txt"), text)?;
     match table.iter().all(|row| row.contains(PASSED)) {
         true => Ok(fs::remove_dir_all(results)?),
         false => Err(format!("`make {name}` repeats only the targets that have failed.").into()),
     }
+}
+
+fn seconds_in(row: &str) -> Option<u64> {
+    let (start, _) = row.rsplit_once(" s  ")?;
+    start.rsplit(' ').next()?.parse().ok()
 }

@@ -61,7 +61,7 @@ fn until_moved(cluster: &mut Faulty, fault: Fault) -> Duration {
     start.elapsed()
 }
 
-fn fail_over(cluster: &mut Faulty, fault: Fault, producers: Producers) -> String {
+pub(super) fn fail_over(cluster: &mut Faulty, fault: Fault, producers: Producers) -> String {
     cluster.set_action("failover");
     cluster.forget_faults();
     let (mut load, offset) = (Load::start(cluster, producers), cluster.commit_offset());

@@ -1,6 +1,7 @@
 //! Plays scenes in turn on one cluster, because the start of a broker costs most.
 
-use super::faulty::Faulty;
+use super::faulty::{Access, Fault, Faulty};
+use super::load::ONE;
 use super::scene::Scene;
 use super::{cures, false_alarms};
 use crate::harness::{CONTROLLER, Kind, Scenes, is_full};
@@ -11,6 +12,16 @@ const SHORT: [&str; 4] = [
     "lasting",
     "blind/hung-files",
 ];
+
+/// The rows of the README's table that need `kraftd.sick.broker.action=failover`.
+#[runs::in_promises]
+fn writes_resume_beside_a_hung_or_unreachable_broker() {
+    let mut cluster = Faulty::launch(&[Kind::Kraftd], Access::Login);
+    for fault in Fault::SICK {
+        let figures = cures::fail_over(&mut cluster, fault, ONE);
+        println!("{}: {figures}", fault.name());
+    }
+}
 
 #[runs::in_own_target]
 fn each_outage_ends() {

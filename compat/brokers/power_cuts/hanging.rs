@@ -5,7 +5,7 @@ use super::guide::{ABORT, KEEP_HANGING, LIST};
 use super::powered::{ADMIN, OFFSETS, Powered, STATE, TIMEOUT};
 use super::waiting::end_the_wait;
 use crate::harness::security::GUEST;
-use crate::harness::{Block, Kind, OLDEST, release, until_ok};
+use crate::harness::{Block, Kind, OLDEST, finding, findings, items, release, until_ok};
 
 /// The coordinator loses the start of its open transaction.
 const FORGOTTEN: &str = "forgotten";
@@ -144,6 +144,22 @@ fn restart_the_producers(cluster: &mut Powered) {
         result.expect("a commit");
         until_visible(cluster, id, |values| values == wanted);
     }
+}
+
+#[runs::in_promises]
+fn status_names_the_loss_and_the_guide_frees_the_transactions() {
+    let cluster = &mut lose_the_coordinator();
+    let status = cluster.document(&["status", "--all"]);
+    let mut named =
+        findings(&status, "possible-loss").flat_map(|found| items(&found["partitions"]));
+    assert!(named.any(|name| *name == format!("{STATE}-0")), "{status}");
+    assert!(
+        finding(&status, "transactions-at-risk").is_some(),
+        "{status}"
+    );
+
+    restart(cluster, EARLY, EARLY).expect("a commit");
+    abort_beside_a_live_producer(cluster);
 }
 
 #[runs::in_own_target]

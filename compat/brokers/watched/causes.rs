@@ -10,7 +10,25 @@ use crate::harness::{CONTROLLER, Network, call, connect, finding, items, mention
 
 const JUDGES: [Judge; 2] = [Judge::Node, Judge::Command];
 
-/// A follower has the wrong password for the other brokers.
+/// A follower has the wrong password for the other brokers. An observer calls it sick if it has
+/// seen the stall while the follower was in sync, and else stuck.
+pub(super) fn name_stuck_follower(cluster: &mut Watched) -> String {
+    cluster.start_writes();
+    cluster.add_to(VICTIM, &peer_login("wrong"));
+    cluster.restart(VICTIM);
+    for judge in JUDGES {
+        cluster.until_status(judge, |status| {
+            let found = finding(status, "replica-stuck").or_else(|| finding(status, "broker-sick"));
+            found.is_some_and(|found| found["brokers"] == json!([VICTIM]))
+        });
+    }
+    cluster.add_to(VICTIM, &peer_login("right"));
+    cluster.restart(VICTIM);
+    cluster.stop_writes();
+    "named".to_owned()
+}
+
+/// The same under a kraftd controller, with the advice and with `can-stop`.
 pub(super) fn stuck_follower(cluster: &mut Watched) -> String {
     cluster.start_writes();
     cluster.add_to(VICTIM, &peer_login("wrong"));

@@ -45,6 +45,22 @@ const MEASURES: [Scene; 2] = [
     ("measure/sizes", outages::cost_of_sizes),
 ];
 
+/// On combined nodes, where an observer and the commands are all that kraftd has.
+#[runs::in_promises]
+fn status_names_what_is_wrong_with_a_running_broker() {
+    let mut cluster = Watched::launch(Controllers::Combined);
+    for scene in [
+        disks::full_disk_and_plan,
+        outages::name_slow_broker,
+        outages::name_hung_broker,
+        causes::name_stuck_follower,
+        outages::name_flood,
+    ] {
+        cluster.until_healthy();
+        scene(&mut cluster);
+    }
+}
+
 #[runs::in_own_target]
 fn under_kraftd() {
     play(Controllers::Kraftd);

@@ -36,6 +36,36 @@ pub(super) fn expect_culprit(cluster: &Watched, check: &str, topic: &str) {
     });
 }
 
+/// The observer and the command both blame the victim.
+fn expect_blame(cluster: &Watched, check: &str) {
+    for judge in [Judge::Node, Judge::Command] {
+        let found = cluster.until_finding(judge, check);
+        assert_eq!(found["brokers"], json!([VICTIM]), "{found}");
+    }
+}
+
+/// Unlike [`slow_broker`], this compares no waits, so it also holds on a busy machine.
+pub(super) fn name_slow_broker(cluster: &mut Watched) -> String {
+    cluster.start_writes();
+    until_warm(cluster);
+    cluster.delay_writes(VICTIM, 400);
+    expect_blame(cluster, "broker-slow");
+    expect_culprit(cluster, "broker-slow", "");
+    cluster.delay_writes(VICTIM, 0);
+    cluster.stop_writes();
+    "named".to_owned()
+}
+
+pub(super) fn name_hung_broker(cluster: &mut Watched) -> String {
+    cluster.start_writes();
+    let disk = cluster.log_dir(VICTIM).canonicalize().expect("a directory");
+    cluster.machine(VICTIM).delay_files(&disk, None);
+    expect_blame(cluster, "broker-sick");
+    cluster.machine(VICTIM).heal();
+    cluster.stop_writes();
+    "named".to_owned()
+}
+
 pub(super) fn slow_broker(cluster: &mut Watched) -> String {
     cluster.start_writes();
     until_warm(cluster);
@@ -100,7 +130,8 @@ pub(super) fn start_producers(port: u16, pause: Duration, is_over: impl Fn(usize
     }
 }
 
-pub(super) fn flood(cluster: &mut Watched) -> String {
+/// The finding outlasts the flood by some time.
+pub(super) fn name_flood(cluster: &mut Watched) -> String {
     let (start, port) = (now(), cluster.port(VICTIM));
     let (alive, gone) = channel::<()>();
     let application = thread::spawn(move || {
@@ -114,12 +145,14 @@ pub(super) fn flood(cluster: &mut Watched) -> String {
     expect_culprit(cluster, "producer-flood", "");
     drop(alive);
     application.join().expect("no panic");
+    format!("named after {named:.0?}")
+}
+
+pub(super) fn flood(cluster: &mut Watched) -> String {
+    let named = name_flood(cluster);
     let start = now();
     cluster.until_healthy();
-    format!(
-        "named after {named:.0?}; over {:.0?} after the stop",
-        start.elapsed()
-    )
+    format!("{named}; over {:.0?} after the stop", start.elapsed())
 }
 
 /// What a query of the sizes costs a broker with 2,000 replicas.
