@@ -31,7 +31,7 @@ fn command(cluster: &Compared, script: &str, variables: &[(&str, &str)]) -> Ende
         ("BROKER", &*broker),
         ("BROKER_LOGIN", "/dev/null"),
         ("KEYS", "retention.ms"),
-        ("CONFIGS", "retention.ms=604800000"),
+        ("CONFIGS", "retention.ms=-1"),
     ];
     cluster.try_sh(script, &[&common, variables].concat())
 }

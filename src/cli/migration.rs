@@ -37,8 +37,8 @@ pub(super) fn refusal(config: &Config) -> Option<Finding> {
         key: KEY.to_owned(),
         value: Some("true".to_owned()),
         rule: format!("kraftd cannot migrate from ZooKeeper, and this node's metadata log {state}"),
-        fix: "finish the migration with the Java controller of Kafka 3.9; give kraftd a file without \
-              this property only after that"
+        fix: "finish the migration with the Java controller of Kafka 3.9, and remove this \
+              property for kraftd only if the migration has finished"
             .to_owned(),
     })
 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
 use kraftd_core::types::layers::Place;
@@ -31,6 +32,9 @@ const THREADS: [&str; 10] = [
     "remote.log.reader.threads",
 ];
 
+/// The differences in one config of a topic.
+type ByBroker<'a> = BTreeMap<i32, &'a Difference>;
+
 /// One finding for each topic, and for each broker with settings of its own that differ.
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let (mut found, mut topics) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
@@ -44,7 +48,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         let (of_broker, of_topics): (Vec<_>, Vec<_>) =
             current.partition(|own| own.topic.is_empty());
         if !of_broker.is_empty() && subject.concerns(&[id]) {
-            found.push(broker_finding(subject.image(), id, of_broker));
+            found.push(broker_finding(subject, id, of_broker));
         }
         for own in of_topics {
             topics.entry(&*own.topic).or_default().push((id, own));
@@ -126,20 +130,19 @@ fn topic_finding(image: &Image, topic: &str, all: &[(i32, &Difference)]) -> Find
         clauses(&differences)
     );
 
-    let mut by_key = BTreeMap::<&str, Vec<&Difference>>::new();
-    for (_, own) in all.iter().filter(|(_, own)| own.logged.is_empty()) {
-        by_key.entry(&own.key).or_default().push(own);
+    let mut by_key = BTreeMap::<&str, ByBroker<'_>>::new();
+    for (id, own) in all.iter().filter(|(_, own)| own.logged.is_empty()) {
+        by_key.entry(&own.key).or_default().insert(*id, own);
     }
-    let replica_count = count_brokers(image, topic);
+    let replicas = brokers_of(image, topic);
     let mut interim = Vec::new();
     let mut undecided = Vec::new();
     for (key, inherited) in &by_key {
         let is_open = |own: &&&Difference| own.default.is_none() || own.needs_decision();
-        match inherited.iter().find(is_open) {
+        match inherited.values().find(is_open) {
             Some(own) => undecided.push(*own),
             None => interim.extend(
-                interim_value(key, inherited, replica_count)
-                    .map(|value| ((*key).to_owned(), value)),
+                interim_value(key, inherited, &replicas).map(|value| ((*key).to_owned(), value)),
             ),
         }
     }
@@ -175,23 +178,29 @@ fn topic_finding(image: &Image, topic: &str, all: &[(i32, &Difference)]) -> Find
     }
 }
 
-/// The number of brokers with a replica of the topic.
-fn count_brokers(image: &Image, topic: &str) -> usize {
+/// The brokers with a replica of the topic.
+fn brokers_of(image: &Image, topic: &str) -> BTreeSet<i32> {
     let topic = image.topic_by_name(topic);
     let partitions = topic.iter().flat_map(|topic| topic.partitions());
     let replicas = partitions.flat_map(|(_, state)| state.replicas().to_vec());
-    BTreeSet::from_iter(replicas).len()
+    replicas.collect()
 }
 
-/// The value that a topic has between the two commands. All of its `replica_count` brokers apply
-/// it, and `inherited` has the defaults of only those that differ.
-fn interim_value(key: &str, inherited: &[&Difference], replica_count: usize) -> Option<String> {
-    let mut defaults = inherited.iter().filter_map(|own| own.default.clone());
+/// The value that a topic has between the two commands. All of its `replicas` apply it, and
+/// `inherited` has the defaults of only those that differ.
+fn interim_value(key: &str, inherited: &ByBroker<'_>, replicas: &BTreeSet<i32>) -> Option<String> {
+    // The line in a broker's file has no effect, but the controller would follow the topic's value.
+    if key == UNCLEAN {
+        return Some("false".to_owned());
+    }
+
+    let mut defaults = inherited.values().filter_map(|own| own.default.clone());
+    let has_all_defaults = replicas.iter().all(|id| inherited.contains_key(id));
     match retention::unlimited_value(key) {
         None => defaults.next(),
+        Some(_) if has_all_defaults => defaults.max_by_key(|value| retention::limit(value)),
         // Another broker may keep its messages longer than any of these.
-        Some(unlimited) if inherited.len() < replica_count => Some(unlimited.to_string()),
-        Some(_) => defaults.max_by_key(|value| retention::limit(value)),
+        Some(unlimited) => Some(unlimited.to_string()),
     }
 }
 
@@ -214,7 +223,8 @@ fn removed_from(image: &Image, id: i32, own: &Difference) -> Option<ConfigResour
     logged.is_none().then_some(resource)
 }
 
-fn broker_finding(image: &Image, id: i32, mut all: Vec<&Difference>) -> Finding {
+fn broker_finding(subject: &Subject<'_>, id: i32, mut all: Vec<&Difference>) -> Finding {
+    let image = subject.image();
     all.sort_by_key(|own| step(own).is_none());
     let text = format!(
         "Broker {id} applies other settings than the metadata has: {}.",
@@ -226,7 +236,7 @@ fn broker_finding(image: &Image, id: i32, mut all: Vec<&Difference>) -> Finding 
     let (advice, remedies) = if has_refused {
         fix_refusal(id, &all)
     } else {
-        remove_again(image, id, &all)
+        remove_again(subject, id, &all)
     };
     Finding {
         brokers: vec![id],
@@ -272,7 +282,8 @@ fn fix_refusal(id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
 
 /// Since Kafka 4.1, a broker starts with the dynamic configs of its newest snapshot. It misses a
 /// later removal if that has left the broker or the cluster without any dynamic config.
-fn remove_again(image: &Image, id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
+fn remove_again(subject: &Subject<'_>, id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
+    let image = subject.image();
     let (undecided, harmless): (Vec<_>, Vec<_>) = all.iter().partition(|own| own.needs_decision());
     let mut advice = "After a restart, a broker can get a removed config back from its metadata \
                       snapshot. A second removal with kafka-configs.sh reaches it."
@@ -286,13 +297,17 @@ fn remove_again(image: &Image, id: i32, all: &[&Difference]) -> (String, Vec<Rem
         }
     }
 
-    // Any change of a resource makes the broker read all of its configs again, so one removal
-    // would also remove the configs that need a decision.
-    for own in undecided {
-        if let Some(resource) = removed_from(image, id, own) {
-            keys.remove(&resource);
+    // Any change of a resource makes the brokers read all of its configs again. So one removal
+    // would also remove the configs that need a decision, and a cluster-wide one at every broker.
+    for (&broker, facts) in &subject.facts.brokers {
+        let differences = facts.in_force.value().into_iter().flatten();
+        for own in differences.filter(|own| own.topic.is_empty() && own.needs_decision()) {
+            if let Some(resource) = removed_from(image, broker, own) {
+                keys.remove(&resource);
+            }
         }
     }
+
     let removals = keys
         .into_iter()
         .map(|(resource, keys)| Action::DeleteConfigs(resource, keys));

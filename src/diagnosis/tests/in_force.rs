@@ -31,8 +31,9 @@ struct Watch {
     cluster: Cluster,
     meter: Meter,
     now: Instant,
-    /// What broker 1 answers. Another broker has no config that differs.
+    /// What broker 1 answers, and what any other broker does.
     answers: String,
+    other_answers: String,
     /// The records that the broker has not applied.
     lag: i64,
     topics_read: usize,
@@ -81,6 +82,7 @@ impl Watch {
             meter: Meter::new(Plan::default(), BTreeSet::new()),
             now: Instant(0),
             answers: answers.to_owned(),
+            other_answers: String::new(),
             lag: 0,
             topics_read: 0,
         }
@@ -88,7 +90,11 @@ impl Watch {
 
     fn describe(&mut self, broker: i32, question: &Question) -> Description {
         self.topics_read += question.topics.len();
-        let answers = if broker == 1 { &self.answers } else { "" };
+        let answers = if broker == 1 {
+            &self.answers
+        } else {
+            &self.other_answers
+        };
         let of = |resource: &str| layers(answers, resource, question.with_synonyms);
         let topics = question.topics.iter();
         Description {
@@ -331,6 +337,52 @@ fn returned_retention_that_is_longer_than_the_files_stays() {
             .advice()
             .contains("log.retention.ms would become 86400000")
     );
+}
+
+/// The recording, with the retention among the cluster-wide configs.
+fn returned_to_the_cluster() -> String {
+    RETURNED.replace("2 log.retention.ms", "3 log.retention.ms")
+}
+
+#[test]
+fn cluster_wide_removal_needs_every_broker_to_keep_its_messages() {
+    let mut watch = Watch::new(&returned_to_the_cluster(), "other");
+    watch.cluster = Cluster::new("--");
+    watch.cluster.topic("orders", &[&[1, 2]]);
+    watch.other_answers = watch.answers.replace("hours 720", "hours 24");
+    watch.run(15);
+    assert_eq!(
+        watch.commands(),
+        ["brokers --entity-name 1 --delete-config leader.replication.throttled.rate"]
+    );
+}
+
+#[test]
+fn default_is_read_again_when_a_hidden_value_appears() {
+    let in_file = "\t4 log.retention.hours 720";
+    let hidden = "\t3 log.retention.ms 1209600000\t4 log.retention.hours 24";
+    let mut watch = Watch::new(&RETURNED.replace(in_file, hidden), "orders");
+    assert!(watch.await_commands().concat().contains("log.retention.ms"));
+
+    watch.answers = returned_to_the_cluster().replace("hours 720", "hours 24");
+    watch.run(30);
+    assert!(!watch.commands().concat().contains("--entity-default"));
+    assert!(watch.advice().contains("would become 86400000"));
+}
+
+#[test]
+fn lasting_differences_leave_time_for_the_other_brokers() {
+    let mut watch = Watch::new(RETURNED, "other");
+    watch.cluster = Cluster::new(&"-".repeat(15));
+    watch.cluster.topic("orders", &[&[1]]);
+    watch.other_answers = RETURNED.to_owned();
+    watch.run(120);
+    let findings = watch.cluster.verdict(Scope::Cluster).findings;
+    let diverged = findings
+        .iter()
+        .filter(|found| found.check == Check::SettingDiverged);
+    assert_eq!(diverged.count(), 15);
+    assert!(watch.topics_read > 0);
 }
 
 #[test]

@@ -240,13 +240,18 @@ impl InForce {
 
     fn judge(&mut self, name: &str, mut found: Vec<Difference>, offset: i64, at: &Moment<'_>) {
         let old = self.suspects.remove(name);
-        if found.is_empty() || self.suspects.len() >= SUSPECTS_MAX {
+        let is_full = self.suspects.len() >= SUSPECTS_MAX && !name.is_empty();
+        if found.is_empty() || is_full {
             return;
         }
         let same = old.filter(|old| {
             let mut pairs = old.differences.iter().zip(&found);
             old.differences.len() == found.len() && pairs.all(|(old, new)| old.is_same(new))
         });
+        if same.is_none() && name.is_empty() {
+            // What lies below a config depends on where the broker has that config.
+            self.broker_defaults.clear();
+        }
         let (log_offset, is_confirmed, next) = match same {
             Some(old) => {
                 for new in &mut found {
@@ -320,21 +325,26 @@ impl InForce {
 }
 
 impl Gauge for InForce {
-    /// A suspect and the broker's own settings come before the sweeps of all brokers.
+    /// A new suspect and the broker's own settings come before the sweeps of all brokers.
     fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
         let present = at.dynamic_settings();
         if present != self.dynamic {
             self.dynamic = present;
+            self.topic_defaults.clear();
             self.broker_defaults.clear();
             self.next_own = self.next_own.min(at.now.plus_ms(SETTLE_MS));
         }
+
+        // A confirmed difference can last for days, and must not keep other brokers waiting.
+        let mut unconfirmed = self.suspects.values().filter(|own| !own.is_confirmed);
         let is_urgent = self.next_own <= at.now
             || self.lacks_broker_defaults()
-            || self.suspects.values().any(|own| own.next <= at.now);
+            || unconfirmed.any(|own| own.next <= at.now);
         let since = if is_urgent {
             Instant(0)
         } else {
-            self.next_sweep.plus_ms(1)
+            let repeats = self.suspects.values().map(|own| own.next);
+            repeats.fold(self.next_sweep.plus_ms(1), Instant::min)
         };
         (Self::is_wanted(at) && self.paused_until <= at.now).then_some(since)
     }

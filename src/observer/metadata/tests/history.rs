@@ -465,6 +465,7 @@ fn reassignment_and_its_throttles_are_one_line_each() {
 fn no_retention_meets_the_wrong_policy_between_two_commands() {
     let policy = |value| config(configs::TOPIC, "a", "cleanup.policy", value);
     let of_cluster = |value| config(configs::BROKER, "", "log.retention.ms", value);
+    let cluster_policy = |value| config(configs::BROKER, "", "log.cleanup.policy", value);
     let limit = config(configs::TOPIC, "a", "retention.bytes", "-1");
     let cluster_limit = |value| config(configs::BROKER, "", "log.retention.bytes", value);
 
@@ -489,6 +490,15 @@ fn no_retention_meets_the_wrong_policy_between_two_commands() {
             [
                 "log.retention.bytes=9000",
                 "--delete-config retention.bytes",
+            ],
+        ),
+        (
+            cluster_policy("delete"),
+            cluster_policy("compact"),
+            policy("delete"),
+            [
+                "log.cleanup.policy=delete",
+                "--delete-config cleanup.policy",
             ],
         ),
         (

@@ -2,6 +2,7 @@
 
 mod last_acl;
 mod net;
+mod order;
 mod risk;
 mod step;
 
@@ -96,7 +97,7 @@ pub fn steps<'e>(
         confine(&mut steps, topic);
     }
     last_acl::mark(now.acls(), &mut steps);
-    steps.sort_by_cached_key(|step| risk::Turn::of(now, step));
+    order::sort(now, &mut steps);
     steps
 }
 

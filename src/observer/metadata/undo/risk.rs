@@ -1,14 +1,12 @@
 //! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
 
-use std::cmp::Reverse;
-
 use kraftd_core::controller::configs::own::APART;
 use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::controller::partitions::stop::is_true;
 use kraftd_core::image::{ConfigResource, Image, configs};
 use kraftd_core::keys::{COMPARE_MS, PROTECTIONS, TRUSTED_DISKS};
 use kraftd_core::types::NodeId;
-use kraftd_diagnosis::remedies::retention::{is_cleanup_policy, may_erase};
+use kraftd_diagnosis::remedies::retention::may_erase;
 use kraftd_diagnosis::remedies::{Action, MayLose};
 
 use super::step::Step;
@@ -71,67 +69,6 @@ fn lost_protection(key: &str, value: &str) -> Option<&'static str> {
         PROTECTIONS if !is_true(value) => Some("turns the protections off"),
         COMPARE_MS if value.trim() == "0" => Some("lets Kafka elect without comparing the logs"),
         _ => None,
-    }
-}
-
-/// The place of a step in the script. The steps that can erase messages come last, in an order in
-/// which no topic loses more between two commands than it does at the end.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Turn {
-    Harmless,
-    /// The policy `delete` ends before a shorter retention arrives.
-    DeletionEnds,
-    /// A value arrives before the one that it hides changes.
-    Sets(Level),
-    /// A value goes after the one below it has changed.
-    Removes(Reverse<Level>),
-    /// The policy `delete` begins after each retention has its final value.
-    DeletionMayBegin,
-}
-
-/// In the order of precedence.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Level {
-    Topic,
-    Broker,
-    Cluster,
-}
-
-impl Turn {
-    pub(super) fn of(now: &Image, step: &Step<'_>) -> Self {
-        let Change::Config(change) = &step.event.change else {
-            return Self::Harmless;
-        };
-        let (resource, key) = (&change.resource, &*change.key);
-        let present = now.config(resource).and_then(|all| all.get(key));
-        let old = change.values.before.as_deref();
-        let is_comment = step
-            .remedies
-            .iter()
-            .any(|own| own.may_lose != MayLose::Nothing);
-        if !is_comment || !may_erase(key, present, old) {
-            return Self::Harmless;
-        }
-
-        if is_cleanup_policy(key) {
-            let deletes = |policy: &str| policy.contains("delete");
-            let may_begin = old.is_none_or(deletes) && !present.is_some_and(deletes);
-            return if may_begin {
-                Self::DeletionMayBegin
-            } else {
-                Self::DeletionEnds
-            };
-        }
-
-        let level = match resource.kind {
-            configs::TOPIC => Level::Topic,
-            _ if resource.name.is_empty() => Level::Cluster,
-            _ => Level::Broker,
-        };
-        match old {
-            Some(_) => Self::Sets(level),
-            None => Self::Removes(Reverse(level)),
-        }
     }
 }
 
