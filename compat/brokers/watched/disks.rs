@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::outages::expect_culprit;
 use super::watcher::{DISK_BYTES, Judge, TIMEOUT, VICTIM, Watched};
-use crate::harness::{call, connect, mentions, now, until};
+use crate::harness::{call, connect, finding, mentions, now, until};
 
 const GUIDE: &str = include_str!("../../../docs/guide/alerts.md");
 const JUDGES: [Judge; 3] = [Judge::Node, Judge::Command, Judge::Client];
@@ -130,11 +130,17 @@ pub(super) fn full_disk(cluster: &mut Watched) -> String {
 /// A move to brokers that have space.
 pub(super) fn full_disk_and_plan(cluster: &mut Watched) -> String {
     fill_disk(cluster, "views", &["101"; 8].join(";"), 92);
-    let found = cluster.until_finding(Judge::Command, "disk-filling");
+
+    // Just after the last write, the volume can still grow more than the replicas do. The finding
+    // then blames other files, and no topic.
+    let blames_topic = |found: &Value| found["topics"][0] == "views";
+    let status = cluster.until_status(Judge::Command, |status| {
+        finding(status, "disk-filling").is_some_and(blames_topic)
+    });
+    let found = finding(&status, "disk-filling").expect("the wait ended with one");
     let words = format!("plan --drain {VICTIM} --topic NAME");
-    assert!(mentions(&found, &words), "{found}");
-    let topic = found["topics"][0].as_str().expect("a topic");
-    let ended = cluster.kraftd_says(&words.replace("NAME", topic));
+    assert!(mentions(found, &words), "{found}");
+    let ended = cluster.kraftd_says(&words.replace("NAME", "views"));
     assert!(!ended.err.contains("must fill"), "{ended:?}");
     fs::write(cluster.path("plan.json"), ended.out).expect("a writable directory");
     let script = format!(

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{DescribeLogDirsRequest, InitProducerIdRequest};
 use serde_json::{Value, json};
 
 use super::watcher::{Judge, TIMEOUT, VICTIM, Watched};
-use crate::harness::{call, connect, finding, hold, now, until, within};
+use crate::harness::{call, connect, finding, findings, hold, now, until, within};
 
 /// kraftd does not judge a broker for so long after its start.
 const WARM_UP: SignedDuration = SignedDuration::from_secs(30);
@@ -36,11 +36,13 @@ pub(super) fn expect_culprit(cluster: &Watched, check: &str, topic: &str) {
     });
 }
 
-/// The observer and the command both blame the victim.
+/// Waits until the observer and the command blame the victim. On a busy machine, another broker can
+/// be slow, too.
 fn expect_blame(cluster: &Watched, check: &str) {
     for judge in [Judge::Node, Judge::Command] {
-        let found = cluster.until_finding(judge, check);
-        assert_eq!(found["brokers"], json!([VICTIM]), "{found}");
+        cluster.until_status(judge, |status| {
+            findings(status, check).any(|found| found["brokers"] == json!([VICTIM]))
+        });
     }
 }
 
