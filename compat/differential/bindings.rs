@@ -122,7 +122,7 @@ impl Bindings {
         rule.copied().unwrap_or(Rule::Equal)
     }
 
-    /// Pairs a path or port.
+    /// Pairs a path, a port or a directory id.
     pub(crate) fn place(&mut self, java: String, kraftd: String) {
         self.places.push((kraftd, java));
     }
@@ -252,20 +252,19 @@ impl Bindings {
         for (kraftd, java) in &self.ids.java_by_kraftd {
             text = text.replace(kraftd, java);
         }
-        let (mut out, mut digits) = (String::new(), String::new());
+        let (mut out, mut word) = (String::new(), String::new());
         for c in text.chars().chain(['\n']) {
-            if c.is_ascii_digit() {
-                digits.push(c);
+            // Only a whole word is an epoch: a random id has digits too.
+            if c.is_ascii_alphanumeric() || c == '-' || c == '_' {
+                word.push(c);
                 continue;
             }
-            // Digits with a leading zero belong to an id.
-            let number = digits.parse().ok();
-            let number = number.filter(|number: &i64| number.to_string() == digits);
+            let number = word.parse::<i64>().ok();
             match number.and_then(|epoch| self.epochs.java_by_kraftd.get(&epoch)) {
                 Some(java) => out.push_str(&java.to_string()),
-                None => out.push_str(&digits),
+                None => out.push_str(&word),
             }
-            digits.clear();
+            word.clear();
             out.push(c);
         }
         out.pop();
@@ -372,7 +371,7 @@ mod tests {
         assert_eq!(bindings.differences(&text(8), &text(7)).len(), 1);
         let id = json!({"error_message": "directory a08b"});
         assert!(bindings.differences(&id, &id).is_empty());
-        assert_eq!(bindings.text("directory a09b"), "directory a09b");
+        assert_eq!(bindings.text("directory a9b-9_9"), "directory a9b-9_9");
     }
 
     #[runs::in_ci]

@@ -159,6 +159,9 @@ impl Run {
         let port = |side: &Side| side.cluster.port(CONTROLLER).to_string();
         bindings.place(dir(&java), dir(&kraftd));
         bindings.place(port(&java), port(&kraftd));
+        // The rejection of a change of voters names the voter's random directory id.
+        let directory_id = |side: &Side| side.cluster.directory_id(CONTROLLER);
+        bindings.place(directory_id(&java), directory_id(&kraftd));
         let generator = Generator::new(seed);
         let mut run = Self {
             seed,
