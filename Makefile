@@ -71,11 +71,12 @@ promises: cargo java python space preload namespaces packages $(LINTING) $(TASKS
 
 # Each is a target, with its variables after colons. ALL has a short form of each suite, and SOAK
 # the variants. The seed 3 of diff-java has other levels and settings than that of CI.
-ALL := test promises upgrade rustdoc sim-fixed model-twins:STEPS=4 power growth diff-java:COUNT=2000:SEED=3 \
+ALL := test promises upgrade rustdoc sim-fixed model-twins:STEPS=4 power diff-java:COUNT=2000:SEED=3 \
   diff-jdks:COUNT=2000 long-form chaos:TIME=120:JAVA_VOTER=1 agreement:SEEDS=5:COUNT=800 twins:T=differences \
-  quorum-twins drills:KILLS=3 outages watched:SCENES=kraftd/ slips runbooks suite strimzi kerberos \
-  power-cuts:CUTS=2:T=series page package deployments
-SOAK := long-sim model-twins planted diff-java diff-jdks long-compat long-chaos bench-sick observer twins agreement drills \
+  quorum-twins:SCENES=aged/led/at-once drills:T=each_kind_of outages watched:SCENES=kraftd/outage \
+  slips:SCENES=switch/ runbooks suite strimzi kerberos power-cuts:CUTS=2:T=series page package deployments
+SOAK := long-sim model-twins planted growth diff-java diff-jdks long-compat long-chaos bench-sick observer \
+  twins agreement drills slips \
   promises:KAFKA=3.9.2 upgrade:KAFKA=3.9.2 drills:COMPAT_CONTROLLER=java drills:KILLS=3:KAFKA=3.9.2 \
   runbooks:KAFKA=3.9.2 adoption:KAFKA=3.9.2 \
   agreement:KAFKA=3.9.2 quorum-twins:KAFKA=3.9.2 outages:COMPAT=full outages:COMPAT=full:KAFKA=3.9.2 \
@@ -193,10 +194,12 @@ chaos: cargo java preload ## voters and Java brokers on sick machines, in random
 	CHAOS_TIME=$(or $(TIME),900) CHAOS_SEED=$(SEED) CHAOS_JAVA=$(JAVA_VOTER) COMPAT_LOGS=$(CURDIR)/target/chaos \
 	  cargo test --test compat-suites -- --nocapture sick::chaos
 
+KRAFTD_DRILLS := $(addprefix failures::,undo access settings disks unseen) looks_like_a_crash
+
 .PHONY: drills
-drills: cargo java preload ## advice followed with Java brokers; true and false signs of crashes (KILLS=200 KAFKA=3.9.2 COMPAT_CONTROLLER=java)
-	COMPAT=full KILLS=$(or $(KILLS),200) cargo test --test compat-suites -- --test-threads=1 --nocapture failures::drills \
-	  $(if $(COMPAT_CONTROLLER),,$(addprefix failures::,undo access settings disks unseen) looks_like_a_crash)
+drills: cargo java preload ## advice followed with Java brokers; true and false signs of crashes (T=filter KILLS=200 KAFKA=3.9.2 COMPAT_CONTROLLER=java)
+	COMPAT=full KILLS=$(or $(KILLS),200) cargo test --test compat-suites -- --test-threads=1 --nocapture \
+	  $(or $(T),failures::drills $(if $(COMPAT_CONTROLLER),,$(KRAFTD_DRILLS)))
 
 .PHONY: outages
 outages: cargo java preload ## sick Java brokers: failover, advice and false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names" BURNERS=n)

@@ -24,7 +24,7 @@ pub fn in_long_form(_: TokenStream, function: TokenStream) -> TokenStream {
 }
 
 /// A test of `compat-suites`. It needs the settings of its own target, such as `make chaos`, which
-/// `make test-all` calls.
+/// `make test-all` or `make soak` calls.
 #[proc_macro_attribute]
 pub fn in_own_target(_: TokenStream, function: TokenStream) -> TokenStream {
     test_of(&["compat_suites"], function)
