@@ -12,11 +12,10 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kraftd_core::image::configs::BROKER;
 
 use crate::harness::{
-    Builder, Kind, OLDEST, Voters, call, connect, free_port, hold, kraftd, now, run, until,
+    Builder, Kind, OLDEST, Voters, call, connect, free_port, hold, is_full, kraftd, now, run, until,
 };
 
 const OWN: i32 = 1;
-const STARTS: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// After a leadership below 30 s, a restarted voter suspects a crash, and pauses for minutes.
 const LASTING: Duration = Duration::from_secs(32);
@@ -61,7 +60,8 @@ fn preferred_voter_takes_over_from_java_under_writes() {
             thread::spawn(move || write(port, &sender));
         }
         let own = cluster.port(OWN);
-        for start in 1..=STARTS {
+        let starts = if is_full() { 10 } else { 2 };
+        for start in 1..=starts {
             hold(LASTING);
             cluster.until_caught_up();
             cluster.stop(OWN);
