@@ -75,7 +75,6 @@ pub struct Means<'a> {
     pub authorizer: Option<&'a AuthorizerRules>,
     /// By broker. A broker without an entry was not tried yet.
     pub trials: &'a BTreeMap<i32, Trial>,
-    /// The result of [`rights::doubts`].
     pub doubts: &'a Doubts,
     /// The result of [`without_directory_ids`].
     pub without_ids: &'a [i32],
