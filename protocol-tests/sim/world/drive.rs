@@ -7,7 +7,7 @@ use kraftd_core::raft::{PeerRequest, Request};
 use kraftd_core::types::{Epoch, Instant, Now, Offset, Timestamp};
 
 use super::link::{Call, Caller};
-use super::{Event, World};
+use super::{Event, World, payloads};
 use crate::chance::Chance;
 use crate::host::resolve;
 use crate::laws::liveness;
@@ -81,7 +81,7 @@ impl World {
             if self.trace.has_text() {
                 self.log(at, format_args!("-> {}", describe::effect(&effect)));
             }
-            std::mem::discriminant(&effect).hash(&mut self.trace);
+            payloads::hash_effect(&effect, &mut self.trace);
             self.watch_effect(at, &effect, now);
             self.execute(at, effect);
         }
@@ -114,6 +114,7 @@ impl World {
         };
         let (raft, disk) = (process.node.raft(), &host.disk);
         let (epoch, role, commit) = (raft.epoch(), raft.role_name(), raft.high_watermark());
+        role.as_str().hash(&mut self.trace);
         self.trace.note(
             self.now,
             at,
@@ -121,7 +122,7 @@ impl World {
                 epoch.0 as u64,
                 raft.log_end().0 as u64,
                 commit.map_or(u64::MAX, |commit| commit.0 as u64),
-                role.as_str().len() as u64,
+                process.node.next_wakeup().0,
                 disk.durable.end().0 as u64,
             ],
         );
