@@ -50,6 +50,7 @@ mod journal;
 mod laws;
 mod log;
 mod mishaps;
+mod payloads;
 mod process;
 mod proofs;
 mod scenarios;

@@ -8,6 +8,8 @@ mod stakes;
 mod standalone;
 mod voters;
 
+use std::hash::Hasher;
+
 use kraftd_core::types::split::{Choice, Reach, Split};
 use kraftd_core::types::{Epoch, Offset, majority};
 
@@ -18,13 +20,14 @@ use crate::config::Config;
 use crate::host::{Host, formatted};
 use crate::laws::histories_apart;
 
-/// Returns what the story has excused.
-pub(crate) fn run(config: &Config, seed: u64) -> Vec<&'static str> {
+/// Adds the story to `trace`, and returns what it has excused.
+pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) -> Vec<&'static str> {
     let mut config = config.clone();
     config.snapshots.bytes_between = u64::MAX;
     config.unknown_name = false;
     let mut voters = Voters::new(config, seed);
     play(&mut voters);
+    trace.write_u64(voters.trace.hash());
     voters.excused
 }
 

@@ -1,6 +1,7 @@
 //! An operator runs `kraftd move` several times on one source, and each voter gets the directory of
 //! any run, keeps its old one, or is formatted. The voters start in any order, and far apart.
 
+use std::hash::Hasher;
 use std::path::Path;
 
 use kraftd_core::image::Image;
@@ -35,11 +36,17 @@ struct Run {
     quorum: Quorum,
 }
 
-pub(crate) fn run(config: &Config, seed: u64) {
+/// Plays the story, and adds it to `trace`.
+pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) {
     let mut config = config.clone();
     (config.snapshots.bytes_between, config.snapshots.interval_ms) = (u64::MAX, None);
     config.unknown_name = false;
     let mut voters = Voters::new(config, seed);
+    play(&mut voters);
+    trace.write_u64(voters.trace.hash());
+}
+
+fn play(voters: &mut Voters) {
     let count = voters.hosts.len();
     voters.make_history(&Vec::from_iter(0..count));
     let directories = voters.choose_directories();

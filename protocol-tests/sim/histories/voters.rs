@@ -16,6 +16,8 @@ use crate::brokers::broker::Broker;
 use crate::config::Config;
 use crate::host::{Host, LISTENER, resolve};
 use crate::laws::{histories_apart, liveness, runs_apart};
+use crate::log::Trace;
+use crate::payloads;
 use crate::process::{Clock, Process, Start};
 
 const CLOCK: Clock = Clock { base: 1, drift: 0 };
@@ -43,6 +45,8 @@ pub(super) struct Voters {
     /// Each message to the first voter takes so much longer.
     pub lag_ms: u64,
     pub excused: Vec<&'static str>,
+    /// The hash of everything that the nodes have done.
+    pub trace: Trace,
     now: u64,
     /// Each with its time, its node and the life of that node.
     events: Vec<(u64, usize, u64, Event)>,
@@ -67,6 +71,7 @@ impl Voters {
             commits: None,
             lag_ms: 0,
             excused: Vec::new(),
+            trace: Trace::new(false),
             now: 0,
             events: Vec::new(),
             callers: BTreeMap::new(),
@@ -260,10 +265,13 @@ impl Voters {
         };
         let mut effects = Vec::new();
         process.node.step(now, event, &mut effects);
+        self.trace
+            .note(self.now, at, &[process.node.next_wakeup().0]);
         if let Some(law) = &mut self.commits {
             law.check(at, process.node.raft());
         }
         for mut effect in effects {
+            payloads::hash_effect(&effect, &mut self.trace);
             self.law.effect(at, &effect);
             if self.advertises_in_vain {
                 check_addresses(&mut effect);

@@ -7,11 +7,11 @@ use kraftd_core::raft::{PeerRequest, Request};
 use kraftd_core::types::{Epoch, Instant, Now, Offset, Timestamp};
 
 use super::link::{Call, Caller};
-use super::{Event, World, payloads};
+use super::{Event, World};
 use crate::chance::Chance;
 use crate::host::resolve;
 use crate::laws::liveness;
-use crate::{describe, process::Process};
+use crate::{describe, payloads, process::Process};
 
 impl World {
     pub(super) fn input(&mut self, at: usize, event: node::Event) {

@@ -34,7 +34,6 @@ mod opt_out;
 mod own_draws;
 mod paper;
 mod past_runs;
-mod payloads;
 mod ports;
 mod process;
 mod queries;

@@ -141,11 +141,13 @@ impl Scenario {
             Self::Sick(episode) => world.episode(episode),
             Self::Takeover(scene) => world.takeover(scene),
             Self::TwoHistories => {
-                let excused = crate::histories::run(&world.config, world.rng.faults.next_u64());
+                let seed = world.rng.faults.next_u64();
+                let excused = crate::histories::run(&world.config, seed, &mut world.trace);
                 excused.into_iter().for_each(|event| world.count(event));
             }
             Self::TwoRuns => {
-                crate::histories::runs::run(&world.config, world.rng.faults.next_u64());
+                let seed = world.rng.faults.next_u64();
+                crate::histories::runs::run(&world.config, seed, &mut world.trace);
             }
             Self::Edge(edge) => world.edge(edge),
             Self::Study(study) => world.study(study),

@@ -14,7 +14,7 @@ use kraftd_core::raft::{
 };
 use kraftd_core::types::split::Split;
 
-pub(super) fn hash_effect(effect: &Effect, hash: &mut impl Hasher) {
+pub(crate) fn hash_effect(effect: &Effect, hash: &mut impl Hasher) {
     discriminant(effect).hash(hash);
 
     match effect {
