@@ -8,7 +8,7 @@ use arc_swap::ArcSwap;
 use kraftd::observer::metadata::feed::Feed;
 use kraftd::observer::metadata::live::Live;
 use kraftd_core::controller::Request;
-use kraftd_core::controller::safeguards::{OutsideWatch, Policy, Watch};
+use kraftd_core::controller::safeguards::{BrokerMonitor, ExternalBrokerMonitor, SafeguardPolicy};
 use kraftd_core::image::Image;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::layers::Description;
@@ -283,7 +283,7 @@ fn protections(scene: &mut Scene<'_>, version: i16, request: Request) {
     count(|| {
         doubts.update(image, LOGIN, &mut trials);
         let means = Means {
-            policy: Policy::resolve(image, settings),
+            policy: SafeguardPolicy::resolve(image, settings),
             user: LOGIN,
             authorizer: settings.authorizer.as_ref(),
             trials: &trials,
@@ -350,7 +350,7 @@ fn meter(scene: &mut Scene<'_>) {
 
 /// An observer searches for sick brokers from the outside.
 fn observe(scene: &mut Scene<'_>) {
-    let mut watch = OutsideWatch::new(Watch::PARTITIONS);
+    let mut watch = ExternalBrokerMonitor::new(BrokerMonitor::PARTITIONS);
     let mut rounds = |first: u64| {
         let times = (first..first + 10).map(|round| Instant(round * 1_000));
         let queries = times.map(|now| {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kraftd_core::controller::brokers::register_controller;
-use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::controller::{self, Context, Reply, Settings};
 use kraftd_core::disk::{Command, Completion, SnapshotChunk, StoredSnapshot};
@@ -283,7 +283,7 @@ impl Quorum {
                 Event::Registered(Ok(ErrorCode::None))
             }
             Effect::Probe(probe) => {
-                Event::Broker(Box::new(Sign::Probed(*probe, PortState::Accepts)))
+                Event::Broker(Box::new(CrashSignal::Probed(*probe, PortState::Accepts)))
             }
             Effect::Query(query) => Event::LogEnds(Box::new(answer(*query))),
             Effect::Hangup(_) | Effect::KeepOpen(_) | Effect::Publish(_) => return,

@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
     self as km, alter_partition_request as altered, assign_replicas_to_dirs_request as assigned,
     broker_registration_request as registered,
 };
-use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::controller::{Reply, Request};
 use kraftd_core::image::{Image, Partition};
 use kraftd_core::records::rpc::BrokerHeartbeatRequest;
@@ -110,7 +110,7 @@ impl Broker {
             && let Some(action) = self.planned.pop_front()
         {
             if action == Action::Crash && self.serves() {
-                controller.observe(Sign::Disconnected(NodeId(self.id)));
+                controller.observe(CrashSignal::Disconnected(NodeId(self.id)));
             }
             self.process = match action {
                 Action::Stop if self.serves() => Process::Stopping,

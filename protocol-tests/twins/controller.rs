@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use kraftd_core::controller::brokers::signs;
-use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::controller::{
     self, Context, Reply, Request, Settings, SoftState, View, periodic, works,
 };
@@ -111,7 +111,7 @@ impl<'a> Controller<'a> {
         }
     }
 
-    pub(crate) fn observe(&mut self, sign: Sign) {
+    pub(crate) fn observe(&mut self, sign: CrashSignal) {
         let records = self.rule(|view, soft| signs::observe(view, soft, sign));
         self.append_all(&records);
     }
@@ -145,7 +145,7 @@ impl<'a> Controller<'a> {
             while let Some(mut probe) = self.soft.safeguards.ports().probes.pop() {
                 let state = port(probe.broker.0);
                 probe.address = Some(Ipv4Addr::LOCALHOST.into());
-                self.observe(Sign::Probed(probe, state));
+                self.observe(CrashSignal::Probed(probe, state));
             }
             for query in self.soft.safeguards.take_queries() {
                 if let Some(ends) = ends(&query) {

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use foldhash::HashMap;
-use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::node::{Answer, Effect, Event, Node, Published};
 use kraftd_core::raft::Response;
 use kraftd_core::types::{Instant, Offset, Ticket};
@@ -313,7 +313,7 @@ fn event_of(message: Message, pending: &mut HashMap<Ticket, oneshot::Sender<Answ
                 request,
             }
         }
-        Message::Disconnected(broker) => Event::Broker(Box::new(Sign::Disconnected(broker))),
+        Message::Disconnected(broker) => Event::Broker(Box::new(CrashSignal::Disconnected(broker))),
         Message::Event(event) => event,
     }
 }

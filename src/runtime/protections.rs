@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::safeguards::{Action, Policy};
+use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::image::{Broker, Image, ScanPosition};
 use kraftd_core::types::protection::{Sample, Standing, Trial};
 use kraftd_core::types::{BrokerEpoch, NodeId, Offset};
@@ -33,14 +33,14 @@ const RETRY: Duration = Duration::from_secs(15);
 const REPEAT: Duration = Duration::from_secs(300);
 const RIGHTS_PAUSE: Duration = Duration::from_secs(3);
 
-fn trier(policy: Policy<'_>, login: &PeerSettings, cluster_id: &str) -> Trier {
+fn trier(policy: SafeguardPolicy<'_>, login: &PeerSettings, cluster_id: &str) -> Trier {
     Trier {
         settings: login.clone(),
         cluster_id: cluster_id.to_owned(),
         listener: policy.value(BROKER_CLIENT_LISTENER).map(str::to_owned),
         probes_ports: policy.detects_crashes(),
         sends_queries: policy.sends_queries(),
-        reads_disks: policy.sick_action() != Action::Off,
+        reads_disks: policy.sick_action() != SickBrokerAction::Off,
     }
 }
 
@@ -110,7 +110,7 @@ pub async fn try_file(
         .brokers
         .map_or_else(PeerSettings::for_brokers, |client| client.settings);
     let settings = parts::settings(config, cluster_id);
-    let (policy, mut trials) = (Policy::resolve(image, &settings), BTreeMap::new());
+    let (policy, mut trials) = (SafeguardPolicy::resolve(image, &settings), BTreeMap::new());
     let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
     let (doubts, mut open) = (&Doubts::of(image, user(&login)), usize::MAX);
     let trier = trier(policy, &login, cluster_id);
@@ -363,7 +363,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         }
         let (image, policy) = (
             &published.image,
-            Policy::resolve(&published.image, settings),
+            SafeguardPolicy::resolve(&published.image, settings),
         );
         let trier = trier(policy, login, &settings.cluster_id);
         let wanted = [trier.probes_ports, trier.sends_queries, trier.reads_disks];

@@ -1,6 +1,6 @@
 //! Brokers fall sick and recover, and the operator changes `kraftd.sick.broker.action`.
 
-use kraftd_core::controller::safeguards::queried;
+use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::image::{ConfigResource, FoundPartition};
 use kraftd_core::keys::SICK_ACTION;
 
@@ -53,7 +53,7 @@ impl World {
         }
         // A follower that has missed its role does not even try to fetch.
         for found @ FoundPartition { state: it, .. } in self.laws.images.newest().partitions() {
-            let is_unaware = broker.replica_for(&queried(found, [])).is_err();
+            let is_unaware = broker.replica_for(&queried_partition(found, [])).is_err();
             if is_unaware && it.replicas().contains(&broker.id) && it.leader() != broker.id {
                 self.laws
                     .listed

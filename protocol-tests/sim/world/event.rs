@@ -56,7 +56,11 @@ pub(crate) enum Event {
     StopLate(usize, u64),
     Resume(usize),
     /// A sign of a broker reaches a process.
-    Sign(usize, u64, Box<kraftd_core::controller::safeguards::Sign>),
+    Sign(
+        usize,
+        u64,
+        Box<kraftd_core::controller::safeguards::CrashSignal>,
+    ),
     /// The query of a process reaches its broker.
     Query(usize, u64, Box<LogQuery>),
     LogEnds(usize, u64, Box<Answered>),

@@ -1,6 +1,6 @@
 //! After the faults, the controller must bring the brokers and their partitions back.
 
-use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::{FoundPartition, Partition};
 use kraftd_core::types::NodeId;
 
@@ -62,7 +62,7 @@ impl World {
             "leadership returns to brokers that are not demoted",
             |world| {
                 let demoted =
-                    Policy::resolve(world.laws.images.newest(), &world.settings).demoted();
+                    SafeguardPolicy::resolve(world.laws.images.newest(), &world.settings).demoted();
                 world.all(|it| {
                     it.replicas()
                         .iter()

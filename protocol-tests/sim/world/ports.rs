@@ -1,6 +1,6 @@
 //! What the sockets show of the brokers: true signs of crashes, and during the faults false ones.
 
-use kraftd_core::controller::safeguards::{Probe, Sign};
+use kraftd_core::controller::safeguards::{CrashSignal, PortProbe};
 use kraftd_core::types::{NodeId, PortState};
 
 use super::{Event, Phase, World};
@@ -12,7 +12,7 @@ impl World {
         if Chance(700).hits(&mut self.rng.brokers) {
             for node in Vec::from_iter(self.leaders()) {
                 let (sign, delay) = (
-                    Sign::Disconnected(NodeId(self.brokers[at].id)),
+                    CrashSignal::Disconnected(NodeId(self.brokers[at].id)),
                     self.delay(),
                 );
                 self.at(
@@ -34,17 +34,17 @@ impl World {
         }
     }
 
-    pub(super) fn sign_arrived(&mut self, at: usize, life: u64, sign: Box<Sign>) {
+    pub(super) fn sign_arrived(&mut self, at: usize, life: u64, sign: Box<CrashSignal>) {
         let Some(raft) = self.hosts[at].raft().filter(|_| self.is_life(at, life)) else {
             return;
         };
-        if let Sign::Probed(probe, PortState::Refuses) = &*sign {
+        if let CrashSignal::Probed(probe, PortState::Refuses) = &*sign {
             (self.laws.guard).doubts(raft.epoch(), probe.broker.0, None, self.now);
         }
         self.input(at, kraftd_core::node::Event::Broker(sign));
     }
 
-    pub(super) fn probe(&mut self, node: usize, mut probe: Probe) {
+    pub(super) fn probe(&mut self, node: usize, mut probe: PortProbe) {
         let broker = self.brokers.iter().find(|it| it.id == probe.broker.0);
         let state = match broker {
             _ if self.phase == Phase::Faults && Chance(100).hits(&mut self.rng.brokers) => pick(
@@ -66,7 +66,7 @@ impl World {
             Event::Sign(
                 node,
                 self.hosts[node].lives,
-                Box::new(Sign::Probed(probe, state)),
+                Box::new(CrashSignal::Probed(probe, state)),
             ),
         );
     }

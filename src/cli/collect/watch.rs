@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_core::controller::safeguards::{Action, Policy};
+use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::image::Image;
 use kraftd_core::types::reason::Reason;
 use kraftd_core::types::{BrokerEpoch, Diagnosis, Failure};
@@ -75,7 +75,8 @@ pub(in crate::cli) struct Extent<'a> {
 
 impl Extent<'_> {
     fn examines(&self, facts: &ClusterFacts, image: &Image) -> bool {
-        let is_on = Policy::resolve(image, &facts.quorum).sick_action() != Action::Off;
+        let is_on =
+            SafeguardPolicy::resolve(image, &facts.quorum).sick_action() != SickBrokerAction::Off;
         let is_own_task = self.new_stalls
             || facts.quorum.leader.is_none()
             || facts.quorum.needs_outside_watch(image);

@@ -5,7 +5,7 @@ use super::levels::metadata_version;
 use super::security::tokens;
 pub use super::settings::noop_due;
 use super::{SoftState, View};
-use crate::controller::safeguards::Draft;
+use crate::controller::safeguards::DecisionDraft;
 use crate::records::{NoOpRecord, Record, VersionedRecord};
 use crate::types::Instant;
 
@@ -29,7 +29,7 @@ pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
     soft.safeguards.finish(view, records)
 }
 
-fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut Draft<'_>) {
+fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'_>) {
     let now = view.now.instant;
     soft.safeguards
         .run_timers(view, soft.noop_due.min(soft.fencing_due));

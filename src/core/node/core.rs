@@ -22,7 +22,7 @@ use super::status::counters::Counters;
 use super::status::vitals::Vitals;
 use crate::controller::Settings;
 use crate::controller::audit::Origin;
-use crate::controller::safeguards::Ports;
+use crate::controller::safeguards::PortProber;
 use crate::disk::{Command, Completion, SnapshotPart};
 use crate::image::replayer::Incomplete;
 use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response, Write};
@@ -43,7 +43,7 @@ pub struct Node {
     pub(super) activation: Activation,
     pub(super) leading: Leading,
     /// The soft state has them while this node is the active controller.
-    pub(super) ports: Ports,
+    pub(super) ports: PortProber,
     pub(super) audit: AuditLog,
     /// Set if periodic work failed and ended the last leadership of this node: how often it was
     /// skipped since.
@@ -99,7 +99,7 @@ impl Node {
             registrar: Registrar::new(parts.registration),
             activation: Activation::new(parts.bootstrap, parts.seed),
             leading: Leading::No,
-            ports: Ports::default(),
+            ports: PortProber::default(),
             audit: AuditLog::default(),
             skipped_work: None,
             counters: Counters::default(),

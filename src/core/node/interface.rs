@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{SnapshotRules, StoredFiles};
 use crate::controller::brokers::register_controller::Registration;
-use crate::controller::safeguards::{Probe, Sign};
+use crate::controller::safeguards::{CrashSignal, PortProbe};
 use crate::controller::{self, Settings};
 use crate::disk::{Command, Completion, StoredSnapshot};
 use crate::image::Image;
@@ -54,7 +54,7 @@ pub enum Event {
     /// The result of [`Effect::LoadSnapshot`]; the error is a message.
     SnapshotLoaded(Result<Box<Loaded>, String>),
     /// What the sockets show of a broker.
-    Broker(Box<Sign>),
+    Broker(Box<CrashSignal>),
     /// The result of [`Effect::Query`].
     LogEnds(Box<LogAnswer>),
     /// The operator requests a snapshot.
@@ -144,7 +144,7 @@ pub enum Effect {
         registration: Box<Registration>,
     },
     /// Try the port of a broker; [`Event::Broker`] with the result follows.
-    Probe(Box<Probe>),
+    Probe(Box<PortProbe>),
     /// Query a broker for the log ends of its replicas; [`Event::LogEnds`] follows.
     Query(Box<LogQuery>),
     /// A request to this node timed out: close the connection.

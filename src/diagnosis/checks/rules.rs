@@ -4,7 +4,7 @@
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::levels::metadata_version;
 use kraftd_core::controller::partitions::rules::Rules;
-use kraftd_core::controller::safeguards::{self, BrokerList, Policy};
+use kraftd_core::controller::safeguards::{self, BrokerList, SafeguardPolicy};
 use kraftd_core::image::FoundPartition;
 use kraftd_core::keys::{
     BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
@@ -23,8 +23,8 @@ use crate::remedies::Action;
 const NEAR_PERCENT: usize = 90;
 
 impl<'a> Subject<'a> {
-    pub(crate) fn policy(&self) -> Policy<'a> {
-        Policy::resolve(self.image(), self.quorum())
+    pub(crate) fn policy(&self) -> SafeguardPolicy<'a> {
+        SafeguardPolicy::resolve(self.image(), self.quorum())
     }
 
     pub(crate) fn rules(&self) -> Rules<'a> {
@@ -47,7 +47,7 @@ impl<'a> Subject<'a> {
     }
 
     pub(crate) fn has_failover(&self) -> bool {
-        self.policy().sick_action() == safeguards::Action::Failover
+        self.policy().sick_action() == safeguards::SickBrokerAction::Failover
     }
 
     pub fn demoted(&self) -> BrokerList<'a> {
@@ -133,7 +133,7 @@ fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
     quorum
         .leader
         .filter(|it| !quorum.java_voters.contains(it) && image.brokers().len() > 1)
-        .filter(|_| !subject.policy().implies_off(TRUSTED_DISKS))?;
+        .filter(|_| !subject.policy().is_off_by_opt_out(TRUSTED_DISKS))?;
     let blind = image.brokers().values().filter(|it| {
         let load = subject.counts.brokers.get(&it.id.0);
         it.directories.len() != 1 && load.is_some_and(Load::has_replicas_without_directory)
@@ -161,7 +161,7 @@ fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
     let policy = subject.policy();
     let value = policy
         .dynamic(TRUSTED_DISKS)
-        .filter(|list| !list.is_empty() && policy.protects())?;
+        .filter(|list| !list.is_empty() && policy.protections_enabled())?;
     let text = format!(
         "An empty disk may lead, and erase the other replicas: {TRUSTED_DISKS}={}.",
         quote(value)

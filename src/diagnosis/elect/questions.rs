@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::controller::safeguards::queried;
+use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::log_end::{LogEnd, QueriedPartition, Question};
 use kraftd_core::types::proof::damage;
 
 /// The first query to each replica.
 pub fn first_query(found: FoundPartition<'_>) -> QueriedPartition {
-    queried(found, [Question::Details])
+    queried_partition(found, [Question::Details])
 }
 
 /// The next query to each broker whose answer does not yet relate its log to all others. A broker
@@ -33,5 +33,10 @@ pub fn next_queries<'a>(
         }
     }
     let queries = questions.into_iter();
-    Vec::from_iter(queries.map(|(id, new)| (id, queried(found, logs[&id].answered().chain(new)))))
+    Vec::from_iter(queries.map(|(id, new)| {
+        (
+            id,
+            queried_partition(found, logs[&id].answered().chain(new)),
+        )
+    }))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::controller::safeguards::Action;
+use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::types::reason::{Reason, Right};
 
 use super::broker::BrokerFacts;
@@ -63,7 +63,7 @@ impl Subject<'_> {
     pub(super) fn explained(&self, reason: &Reason) -> Reason {
         let policy = self.policy();
         let is_off = self.facts.node.as_ref().is_some_and(|node| {
-            policy.sick_action() == Action::Off
+            policy.sick_action() == SickBrokerAction::Off
                 || (!policy.sends_queries() && !node.status.only_observes)
         });
         match reason {

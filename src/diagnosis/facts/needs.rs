@@ -1,6 +1,6 @@
 //! The kinds of facts that checks need, and which of them are missing.
 
-use kraftd_core::controller::safeguards::Action;
+use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::types::format::count;
 use kraftd_core::types::reason::Reason;
 
@@ -133,7 +133,7 @@ fn samples(subject: &Subject<'_>) -> Missing {
     if !subject.has_followers() {
         return Vec::new();
     }
-    if subject.policy().sick_action() == Action::Off {
+    if subject.policy().sick_action() == SickBrokerAction::Off {
         return everywhere(Some(Reason::TurnedOff));
     }
     let is_own_task = quorum.leader.is_none() || quorum.needs_outside_watch(image);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kraftd_core::controller::partitions::rules::Rules;
-use kraftd_core::controller::safeguards::{Action, FileValues, Policy};
+use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction, StaticConfigSource};
 use kraftd_core::image::{Broker, Image};
 use kraftd_core::node::Replica;
 use kraftd_core::types::format::age_ms;
@@ -167,7 +167,7 @@ impl QuorumView {
 
     /// The active brokers that wait for their trial. Java neither reads nor updates that list.
     pub fn listed_as_sick<'a>(&self, image: &'a Image) -> impl Iterator<Item = i32> + use<'a> {
-        let list = (!self.is_led_by_java()).then(|| Policy::sick(image));
+        let list = (!self.is_led_by_java()).then(|| SafeguardPolicy::sick_brokers(image));
         let is_active = |id: &i32| image.broker(NodeId(*id)).is_some_and(Broker::is_active);
         list.unwrap_or_default().ids().filter(is_active)
     }
@@ -190,21 +190,21 @@ impl QuorumView {
             Unidentified,
             QueryFailed,
         ];
-        let policy = Policy::resolve(image, self);
+        let policy = SafeguardPolicy::resolve(image, self);
         (self.is_led_by_java()
             || !policy.sends_queries()
             || self.notes.iter().any(|it| obstacles.contains(&it.kind())))
-            && policy.sick_action() != Action::Off
+            && policy.sick_action() != SickBrokerAction::Off
             && image.brokers().len() > 1
     }
 
     pub fn disk_warn_percent(&self, image: &Image) -> i64 {
-        Policy::resolve(image, self).disk_warn_percent()
+        SafeguardPolicy::resolve(image, self).disk_warn_percent()
     }
 
     /// The rules by which the leader elects.
     pub(crate) fn rules<'a>(&'a self, image: &'a Image) -> Rules<'a> {
-        let rules = Rules::new(Policy::resolve(image, self));
+        let rules = Rules::new(SafeguardPolicy::resolve(image, self));
         if self.is_led_by_java() {
             rules.as_java()
         } else {
@@ -239,7 +239,7 @@ impl QuorumView {
     }
 }
 
-impl FileValues for QuorumView {
+impl StaticConfigSource for QuorumView {
     fn node(&self) -> Option<NodeId> {
         self.leader
     }

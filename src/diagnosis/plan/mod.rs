@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use foldhash::fast::FixedState;
 use indexmap::IndexSet;
 use kraftd_core::controller::configs::min_isr::Defaults;
-use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::{Broker, FoundPartition, Image};
 use kraftd_core::keys::{BROKER_PARTITIONS_MAX, DISK_WARN};
 use kraftd_core::types::format::{bytes, count};
@@ -175,7 +175,7 @@ impl<'a> Plan<'a> {
             failures: failures(&partitions, &placement, request.goal),
             warnings: [
                 warnings(image, request, &moves, &placement),
-                cautions(Policy::resolve(image, request.quorum), &moves),
+                cautions(SafeguardPolicy::resolve(image, request.quorum), &moves),
                 lack_of_space(space, &loads, &moves),
             ]
             .concat(),
@@ -493,7 +493,7 @@ fn warnings(
 }
 
 /// What the plan does against racks, demotions and the limit of replicas.
-fn cautions(policy: Policy<'_>, moves: &[Move<'_>]) -> Vec<String> {
+fn cautions(policy: SafeguardPolicy<'_>, moves: &[Move<'_>]) -> Vec<String> {
     let image = policy.image;
     let racks = |ids: &[i32]| {
         let brokers = ids.iter().filter_map(|id| image.broker(NodeId(*id)));

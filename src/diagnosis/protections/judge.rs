@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::controller::levels::metadata_version;
 use kraftd_core::controller::partitions::election::UNCLEAN;
-use kraftd_core::controller::safeguards::{Action, Policy};
+use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::image::Image;
 use kraftd_core::keys::{
@@ -68,7 +68,7 @@ fn lack(force: Force, reason: impl Into<String>, remedy: impl Into<String>) -> C
 
 /// What one controller knows.
 pub struct Means<'a> {
-    pub policy: Policy<'a>,
+    pub policy: SafeguardPolicy<'a>,
     /// Of the login at the brokers, if it has a name.
     pub user: Option<&'a str>,
     /// Those of this controller.
@@ -122,13 +122,13 @@ impl Means<'_> {
             Protection::CrashDetection => policy.detects_crashes(),
             Protection::ReplacedDisks => policy.trusted_disks().0 == Some(""),
             Protection::SickReport | Protection::OutageReport => {
-                has_login && policy.sends_queries() && policy.sick_action() != Action::Off
+                has_login && policy.sends_queries() && policy.sick_action() != SickBrokerAction::Off
             }
             Protection::SickFailover | Protection::ShutdownGuard | Protection::ProtectedTopics => {
                 true
             }
         };
-        !policy.protects() && !is_requested
+        !policy.protections_enabled() && !is_requested
     }
 
     fn check(&self, protection: Protection) -> Checked {
@@ -148,12 +148,13 @@ impl Means<'_> {
             Protection::OutageReport => self.check_watch(false).and_then(|()| self.check_disks()),
             Protection::SickFailover => {
                 let line = format!("{SICK_ACTION}=failover");
-                chosen(policy.sick_action() == Action::Failover, line)?;
+                chosen(policy.sick_action() == SickBrokerAction::Failover, line)?;
                 self.check_watch(true)
             }
-            Protection::ShutdownGuard => {
-                chosen(policy.guard_ms() > 0, format!("{SHUTDOWN_GUARD}=120000"))
-            }
+            Protection::ShutdownGuard => chosen(
+                policy.shutdown_guard_ms() > 0,
+                format!("{SHUTDOWN_GUARD}=120000"),
+            ),
             Protection::ProtectedTopics => chosen(
                 policy
                     .value(PROTECTED_TOPICS)
@@ -240,7 +241,10 @@ impl Means<'_> {
     }
 
     fn check_watch(&self, needs_read: bool) -> Checked {
-        self.check_key(SICK_ACTION, self.policy.sick_action() != Action::Off)?;
+        self.check_key(
+            SICK_ACTION,
+            self.policy.sick_action() != SickBrokerAction::Off,
+        )?;
         self.check_logs(needs_read)
     }
 

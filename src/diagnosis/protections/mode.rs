@@ -22,10 +22,14 @@ impl JavaMode {
             .leader
             .and_then(|id| quorum.force_at(id, Protection::ReplacedDisks));
         // A leader of release 0.5.0 ignores the key.
-        let is_ignored =
-            policy.implies_off(TRUSTED_DISKS) && matches!(reported, Some(Force::On | Force::Off));
-        let exceptions = || policy.departures().map(|(key, value)| (key, quote(value)));
-        (!policy.protects() && !is_ignored).then(|| Self {
+        let is_ignored = policy.is_off_by_opt_out(TRUSTED_DISKS)
+            && matches!(reported, Some(Force::On | Force::Off));
+        let exceptions = || {
+            policy
+                .configs_departing_from_kafka()
+                .map(|(key, value)| (key, quote(value)))
+        };
+        (!policy.protections_enabled() && !is_ignored).then(|| Self {
             exceptions: exceptions().collect(),
         })
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use kraftd_core::controller::safeguards::queried;
+use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::controller::security::authorize::{
     ALLOW, AuthorizerRules, Operation, Reason, Resource, WILDCARD, decide,
 };
@@ -216,7 +216,9 @@ pub(super) fn sample_with<'a>(
         has_unlisted_topic: chosen.keys().any(is_open),
         is_cluster_unlisted: is_unlisted(acls, Resource::Cluster),
         probe: PROBES.into_iter().find(is_open),
-        partitions: Vec::from_iter(partitions.map(|found| queried(*found, [Question::Details]))),
+        partitions: Vec::from_iter(
+            partitions.map(|found| queried_partition(*found, [Question::Details])),
+        ),
         offset,
     }
 }

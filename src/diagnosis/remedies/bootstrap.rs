@@ -1,6 +1,6 @@
 //! The address and the login in a printed command.
 
-use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::Image;
 use kraftd_core::node::Replica;
 use kraftd_core::records::Endpoint;
@@ -63,7 +63,7 @@ impl Connection {
         }
         let own = login.map_or(PLAINTEXT, |it| it.protocol.id());
         let brokers = image.into_iter().flat_map(|it| it.brokers().values());
-        let sick = image.map(Policy::sick).unwrap_or_default();
+        let sick = image.map(SafeguardPolicy::sick_brokers).unwrap_or_default();
         let endpoints = brokers
             .filter(|it| it.is_active() && !sick.contains(it.id.0))
             .flat_map(|it| &it.endpoints);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::keys::{
     BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTIONS, SICK_ACTION, TRUSTED_DISKS,
 };
@@ -29,7 +29,7 @@ fn passed() -> Trial {
 /// Broker 1 has passed its trial.
 fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
     let trials = BTreeMap::from_iter([(1, passed())].into_iter().chain(Some(2).zip(second)));
-    let policy = Policy::resolve(&cluster.image, &cluster.facts.quorum);
+    let policy = SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum);
     Means {
         policy,
         user: None,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::controller::safeguards::Policy;
+use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::image::Acl;
 use kraftd_core::keys::BROKER_CLIENT_CONFIG;
@@ -51,7 +51,7 @@ fn remedy(acls: &str, what: &str, keys: &str) -> String {
         ..Trial::default()
     };
     let means = Means {
-        policy: Policy::resolve(&cluster.image, &cluster.facts.quorum),
+        policy: SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: Some(&AuthorizerRules {
             allow_everyone_if_no_acl_found: keys[2] == "on",
@@ -150,7 +150,7 @@ fn pass(cluster: &Cluster, trial: &mut Trial) {
 
 fn best_copy(cluster: &Cluster, trial: &Trial) -> Force {
     let means = Means {
-        policy: Policy::resolve(&cluster.image, &cluster.facts.quorum),
+        policy: SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: None,
         trials: &BTreeMap::from([(1, trial.clone()), (2, Trial::default())]),

@@ -1,6 +1,6 @@
 //! Sick brokers in `status` and `can-stop`, and the watch beside Java's controllers.
 
-use kraftd_core::controller::safeguards::{OutsideWatch, Reaction};
+use kraftd_core::controller::safeguards::{ExternalBrokerMonitor, OffsetQueryResult};
 use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
 use kraftd_core::types::Illness::{self, Hung, Lagging, Outdated, Unknown, Unreachable};
 use kraftd_core::types::log_end::{LogAnswer, LogEnd, QueriedPartition, QueryFailure, Wanted};
@@ -182,7 +182,8 @@ fn preferred_election_is_not_offered_if_a_sick_broker_would_lead() {
 /// names replicas such as `b1`. Each broker works (`w`), has outdated metadata (`o`), is silent
 /// (`s`), or cannot be reached from here (`f`).
 fn watch(cluster: &Cluster, behind: &str, brokers: &str) -> (u64, Vec<(i32, Illness)>) {
-    let (image, mut watch, mut found) = (&cluster.image, OutsideWatch::new(100), Vec::new());
+    let (image, mut watch, mut found) =
+        (&cluster.image, ExternalBrokerMonitor::new(100), Vec::new());
     let (state, mut rounds) = (|id: NodeId| brokers.as_bytes()[id.0 as usize - 1], 0);
     while rounds < 12 && watch.has_suspicion(image) {
         let now = Instant(rounds * 1_000);
@@ -205,10 +206,10 @@ fn watch(cluster: &Cluster, behind: &str, brokers: &str) -> (u64, Vec<(i32, Illn
         }
         for &id in image.brokers().keys() {
             let reaction = match state(id) {
-                b'w' => Reaction::Applied(5_000 + 2 * rounds as i64),
-                b'o' => Reaction::Applied(100),
-                b's' => Reaction::Silent,
-                _ => Reaction::Failed,
+                b'w' => OffsetQueryResult::Applied(5_000 + 2 * rounds as i64),
+                b'o' => OffsetQueryResult::Applied(100),
+                b's' => OffsetQueryResult::Silent,
+                _ => OffsetQueryResult::Failed,
             };
             watch.reacted(id, reaction);
         }

@@ -10,7 +10,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::safeguards::{Action, FileValues as _, Policy};
+use kraftd_core::controller::safeguards::{
+    SafeguardPolicy, SickBrokerAction, StaticConfigSource as _,
+};
 use kraftd_core::image::Image;
 use kraftd_core::types::{self, Offset};
 use kraftd_diagnosis::facts::broker::Brokers;
@@ -225,12 +227,12 @@ impl Duty {
     fn warn_percent(&self, live: &Live) -> Option<i64> {
         let (published, status) = (live.published(), live.status());
         let quorum = quorum_view(&status);
-        let policy = Policy::resolve(&published.image, &quorum);
+        let policy = SafeguardPolicy::resolve(&published.image, &quorum);
         let may_query = status.only_observes || policy.sends_queries();
         let is_wanted = (self.has_http || status.is_active)
             && published.is_current
             && published.image.partition_count() > 0;
-        (is_wanted && may_query && policy.sick_action() != Action::Off)
+        (is_wanted && may_query && policy.sick_action() != SickBrokerAction::Off)
             .then(|| policy.disk_warn_percent())
     }
 }

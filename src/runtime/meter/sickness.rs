@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use kraftd_core::controller::safeguards::Watch;
+use kraftd_core::controller::safeguards::BrokerMonitor;
 use kraftd_diagnosis::Fact;
 use kraftd_shell::server::brokers::{Pool, Rounds};
 use tokio::time::{Instant, sleep};
@@ -24,7 +24,8 @@ pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<P
             sleep(PAUSE).await;
             continue;
         }
-        let rounds = rounds.get_or_insert_with(|| Rounds::new(pool(&live), Watch::PARTITIONS));
+        let rounds =
+            rounds.get_or_insert_with(|| Rounds::new(pool(&live), BrokerMonitor::PARTITIONS));
         let found = Sampled {
             diagnoses: rounds.next(|| live.published().image.clone()).await,
             stalled: rounds.stalled(),

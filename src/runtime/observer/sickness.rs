@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_core::controller::safeguards::Action;
+use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::Failure;
 use kraftd_core::types::NodeId;
@@ -41,7 +41,7 @@ pub(super) fn measures(own: &Client) -> bool {
         .originals
         .get(SICK_ACTION)
         .map(|value| value.0.trim());
-    own.secured.http.is_some() && Action::of(action) != Action::Off
+    own.secured.http.is_some() && SickBrokerAction::of(action) != SickBrokerAction::Off
 }
 
 /// The task ends with the process.

@@ -28,7 +28,7 @@ pub trait Core: Send + Sync + 'static {
         Duration::MAX
     }
 
-    /// See [`kraftd_core::controller::safeguards::Sign::Disconnected`].
+    /// See [`kraftd_core::controller::safeguards::CrashSignal::Disconnected`].
     /// It follows the requests of those connections.
     fn disconnected(&self, _broker: NodeId) {}
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::keys::CRASH_DETECTION;
 use kraftd_core::records::Record;
 use kraftd_core::types::PortState;
@@ -16,9 +16,9 @@ use super::model::{self, Found};
 use super::partitions_changed::Plan;
 use super::{Decision, Soft};
 
-pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
+pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) {
     let (probe, state) = match sign {
-        Sign::Disconnected(id) => {
+        CrashSignal::Disconnected(id) => {
             soft.evidence.entry(id.0).or_default().is_disconnected = true;
             law!(
                 it.records.is_empty(),
@@ -27,7 +27,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &Sign) {
             );
             return;
         }
-        Sign::Probed(probe, state) => (probe, *state),
+        CrashSignal::Probed(probe, state) => (probe, *state),
     };
     let (id, now) = (probe.broker.0, it.now.instant.0);
     for (suspect, evidence) in &mut soft.evidence {

@@ -33,7 +33,7 @@ mod sick_brokers_moved;
 use std::collections::VecDeque;
 
 use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
-use kraftd_core::controller::safeguards::Sign;
+use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::controller::{Reply, Request, Settings};
 use kraftd_core::types::log_end::LogQuery;
 use kraftd_core::types::{ApiError, Epoch, ErrorCode, NodeId, Now, Offset, Ticket};
@@ -46,7 +46,7 @@ pub(crate) enum Cause {
     Activation,
     /// With its version.
     Request(Ticket, i16, Box<Request>),
-    Sign(Box<Sign>),
+    Sign(Box<CrashSignal>),
     Query(Box<LogQuery>),
     /// A node has fetched the metadata.
     Fetch(NodeId),

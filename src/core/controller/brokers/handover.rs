@@ -30,7 +30,7 @@ use std::collections::{BTreeSet, VecDeque};
 use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::partitions::leaders::{self, CHECKS_MAX, Cause, registration_change};
-use crate::controller::safeguards::Draft;
+use crate::controller::safeguards::DecisionDraft;
 use crate::image::{Broker, FoundPartition, Image, ScanPosition};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset, Uuid};
@@ -117,7 +117,7 @@ impl Handovers {
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) -> bool {
         let task = self.resume(broker, Goal::Fence);
         self.run(view, task, records)
@@ -128,7 +128,7 @@ impl Handovers {
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) -> bool {
         if !broker.in_controlled_shutdown {
             records.push(shutdown_record(broker));
@@ -143,7 +143,7 @@ impl Handovers {
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) -> bool {
         records.push(registration_change(0, broker.id, broker.epoch, |record| {
             record.fenced = UNFENCE;
@@ -165,7 +165,7 @@ impl Handovers {
         view: &View<'_>,
         broker: &Broker,
         offline: &[Uuid],
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) {
         let offline: BTreeSet<&Uuid> = offline.iter().collect();
         let known = broker.directories.iter().copied();
@@ -229,7 +229,7 @@ impl Handovers {
     }
 
     /// Runs one step of a task. Returns true if it is done; otherwise the task is queued again.
-    fn run(&mut self, view: &View<'_>, mut task: Task, records: &mut Draft<'_>) -> bool {
+    fn run(&mut self, view: &View<'_>, mut task: Task, records: &mut DecisionDraft<'_>) -> bool {
         let next = match (task.broker, &task.goal) {
             (Some((id, _)), Goal::Fence | Goal::Shutdown) => leave(view, id, &mut task, records),
             (Some((id, _)), Goal::RemoveDirectories(lost)) => {
@@ -302,7 +302,7 @@ pub(in crate::controller) fn step(
     view: &View<'_>,
     handovers: &mut Handovers,
     brokers: &mut Sessions,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) {
     let Some(task) = handovers.tasks.pop_front() else {
         return;
@@ -330,7 +330,7 @@ fn leave(
     view: &View<'_>,
     id: NodeId,
     task: &mut Task,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let (start, count) = (ScanPosition::default(), records.len());
     if task.all_checked {
@@ -377,7 +377,7 @@ fn leave_directories(
     id: NodeId,
     lost: &[Uuid],
     task: &Task,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let (image, cause, from) = (view.image, Cause::Leaves(id), task.position);
     if task.all_checked {
@@ -410,7 +410,7 @@ fn elect(
     cause: Cause,
     all: bool,
     from: ScanPosition,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let may_lead = |id| all || view.image.broker(id).is_some_and(Broker::is_active);
     let leaderless = view.image.partitions_without_leader_from(may_lead, from);

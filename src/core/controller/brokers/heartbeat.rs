@@ -10,7 +10,7 @@ use super::register_broker::check_epoch;
 use super::sessions::BrokerState;
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
-use crate::controller::safeguards::{Heartbeat, Policy};
+use crate::controller::safeguards::{HeartbeatOutcome, SafeguardPolicy};
 use crate::controller::{Decision, Reply, Request, SoftState, View};
 use crate::image::Broker;
 use crate::records::rpc::BrokerHeartbeatRequest;
@@ -107,7 +107,10 @@ pub(in crate::controller) fn decide(
         tracing::info!("Broker {id} changes from {current:?} to {next:?}");
     }
     // The guard counts a shutdown by its record, which a broker that leads nothing would not get.
-    if next == State::ShutdownNow && broker.is_active() && Policy::of(view).guard_ms() > 0 {
+    if next == State::ShutdownNow
+        && broker.is_active()
+        && SafeguardPolicy::of(view).shutdown_guard_ms() > 0
+    {
         records.push(shutdown_record(broker));
     }
     // A controlled shutdown without an offset is continued: its task may have been replaced when
@@ -128,7 +131,7 @@ pub(in crate::controller) fn decide(
         tasks.cancel_fencing(id);
     }
     soft.brokers.report(id, next.is_fenced(), offset);
-    let after = Heartbeat {
+    let after = HeartbeatOutcome {
         is_fenced: next.is_fenced(),
         is_starting: next == State::Fenced && applies && !request.want_shut_down,
         has_returned: (current, next) == (State::Fenced, State::Unfenced),

@@ -1,11 +1,11 @@
 //! Acts on the signs of a crash, which the safeguards judge.
 
-use crate::controller::safeguards::Sign;
+use crate::controller::safeguards::CrashSignal;
 use crate::controller::{SoftState, View};
 use crate::records::VersionedRecord;
 
 /// Returns the first records of a fencing, if the sign completes the evidence.
-pub fn observe(view: &View<'_>, soft: &mut SoftState, sign: Sign) -> Vec<VersionedRecord> {
+pub fn observe(view: &View<'_>, soft: &mut SoftState, sign: CrashSignal) -> Vec<VersionedRecord> {
     let (due, mut records) = (
         soft.noop_due.min(soft.fencing_due),
         soft.safeguards.draft(view),

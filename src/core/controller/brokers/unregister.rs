@@ -5,7 +5,7 @@ use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse
 
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
-use crate::controller::safeguards::Draft;
+use crate::controller::safeguards::DecisionDraft;
 use crate::controller::unfinished::{Phase, Unregistering};
 use crate::controller::{Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, too_large};
 use crate::image::{Broker, ScanPosition};
@@ -94,7 +94,7 @@ fn remove(
     view: &View<'_>,
     soft: &mut SoftState,
     broker: &Broker,
-    mut records: Draft<'_>,
+    mut records: DecisionDraft<'_>,
 ) -> Decision {
     let id = broker.id;
     let record = UnregisterBrokerRecord {

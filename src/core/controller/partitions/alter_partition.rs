@@ -11,7 +11,7 @@ use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING};
 use super::rules::Rules;
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::safeguards::{Draft, Policy, Safeguards};
+use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy, Safeguards};
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{FoundPartition, Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record};
@@ -41,7 +41,7 @@ pub(in crate::controller) fn decide(
         safeguards: &mut soft.safeguards,
         sender: id,
         version,
-        rules: Rules::new(Policy::of(view)),
+        rules: Rules::new(SafeguardPolicy::of(view)),
         changed: BTreeSet::new(),
     };
     let configs = ElectionConfigs::new(view);
@@ -82,7 +82,7 @@ struct Changes<'a, 's> {
     rules: Rules<'a>,
     /// The partitions that have a record.
     changed: BTreeSet<(Uuid, i32)>,
-    records: Draft<'a>,
+    records: DecisionDraft<'a>,
 }
 
 impl Changes<'_, '_> {

@@ -12,7 +12,9 @@ use super::leaders::{self, Cause, ElectionConfigs};
 use super::partition_change::{Change, keep_directory};
 use super::rules::Rules;
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::safeguards::{Draft, Hold, Policy, Refusal, Safeguards};
+use crate::controller::safeguards::{
+    DecisionDraft, DirectoryRefusal, ReplacedDiskRule, SafeguardPolicy, Safeguards,
+};
 use crate::controller::{Decision, Reply, SoftState, View, bounded_items, check_item_limit};
 use crate::image::{Broker, FoundPartition, TopicRef};
 use crate::records::Record;
@@ -29,7 +31,7 @@ pub(in crate::controller) fn decide(
     soft: &mut SoftState,
     request: AssignReplicasToDirsRequest,
 ) -> Result<Decision, ApiError> {
-    let rules = Rules::new(Policy::of(view));
+    let rules = Rules::new(SafeguardPolicy::of(view));
     if !rules.metadata_version.directory_assignment() {
         return Err(ApiError::new(
             ErrorCode::UnsupportedVersion,
@@ -53,7 +55,7 @@ pub(in crate::controller) fn decide(
         broker,
         offline: in_offline_directories(&request, broker, &foreign),
         foreign,
-        hold: Hold::new(view, &soft.brokers),
+        hold: ReplacedDiskRule::new(view, &soft.brokers),
         refusals: Vec::new(),
         records: soft.safeguards.draft(view),
     };
@@ -121,9 +123,9 @@ struct Changes<'a> {
     offline: Offline,
     /// The directories of a second process.
     foreign: BTreeSet<Uuid>,
-    hold: Hold<'a>,
-    refusals: Vec<Refusal>,
-    records: Draft<'a>,
+    hold: ReplacedDiskRule<'a>,
+    refusals: Vec<DirectoryRefusal>,
+    records: DecisionDraft<'a>,
 }
 
 impl<'a> Changes<'a> {
@@ -145,7 +147,7 @@ impl<'a> Changes<'a> {
             if old.directory_of(self.broker.id.0) == Some(directory) {
                 return Ok(());
             }
-            self.refusals.push(Refusal::Foreign);
+            self.refusals.push(DirectoryRefusal::Foreign);
             return Err(ErrorCode::LeaderNotAvailable);
         }
         if let Some(why) = safeguards.directory_report(
@@ -182,7 +184,7 @@ impl<'a> Changes<'a> {
     }
 
     /// Removes the replicas in offline directories from the in-sync sets, and returns all records.
-    fn finish(mut self, view: &View<'a>) -> Draft<'a> {
+    fn finish(mut self, view: &View<'a>) -> DecisionDraft<'a> {
         let offline = self.offline.keys().filter_map(|&(topic, index)| {
             let found = view.image.partition(topic, index);
             found.filter(|found| found.state.replicas().contains(&self.broker.id.0))

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicN
 use kafka_protocol::protocol::StrBytes;
 
 use super::leaders::{ElectionType, Elections};
-use crate::controller::safeguards::Draft;
+use crate::controller::safeguards::DecisionDraft;
 use crate::controller::topics::topic_names;
 use crate::controller::unfinished::{Electing, Results};
 use crate::controller::{
@@ -118,7 +118,7 @@ impl Results {
         &mut self,
         elections: &Elections<'a>,
         partition: FoundPartition<'a>,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) -> PartitionResult {
         let (id, mut changed) = (partition.index, records.compute(elections.elect(partition)));
         let result = match &mut changed.deferred {
@@ -234,7 +234,7 @@ pub(in crate::controller) fn step(
     let (elections, mut tries) = (Elections::new(view, kind), 0);
     // The count includes the elections that would wait.
     let mut records = if is_counting {
-        Draft::default()
+        DecisionDraft::default()
     } else {
         soft.safeguards.draft(view)
     };

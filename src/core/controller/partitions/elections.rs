@@ -7,7 +7,7 @@
 
 use super::leaders::{ElectionType, Elections};
 use super::rules::Rules;
-use crate::controller::safeguards::{Draft, Policy, Safeguards};
+use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy, Safeguards};
 use crate::controller::{Settings, View};
 use crate::image::{Partition, ScanPosition};
 use crate::types::{Instant, counted};
@@ -63,7 +63,7 @@ impl Round {
         &mut self,
         view: &View<'_>,
         safeguards: &mut Safeguards,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) {
         let is_preferred = self.kind == ElectionType::Preferred;
         if is_preferred
@@ -98,14 +98,14 @@ impl Round {
         view: &View<'_>,
         safeguards: &Safeguards,
         max: usize,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) -> Option<ScanPosition> {
         if self.kind.needed_count(view.image) == 0 {
             return None;
         }
         let elections = Elections::new(view, self.kind);
         let mut tries = 0;
-        let rules = Rules::new(Policy::of(view));
+        let rules = Rules::new(SafeguardPolicy::of(view));
         let must_wait = |it: Partition<'_>| {
             let first = || rules.first_of(it.replicas(), |_| true);
             it.leader() >= 0 && first().is_some_and(|id| safeguards.delays_return(view, id))
@@ -229,7 +229,7 @@ mod tests {
         }
         world.now_ms = INTERVAL_MS;
         for expected in [INTERVAL_MS + PAUSE_MS, 2 * INTERVAL_MS + PAUSE_MS] {
-            let mut records = Draft::default();
+            let mut records = DecisionDraft::default();
             world.rule(|view, soft| soft.unclean.step(view, &mut soft.safeguards, &mut records));
             assert!(records.is_empty());
             assert_eq!(world.soft.unclean.due().0, expected);

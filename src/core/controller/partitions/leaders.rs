@@ -6,7 +6,7 @@ use super::partition_change::{Change, NO_LEADER};
 use super::rules::Rules;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::topic::{cluster_min_isr, cluster_value, effective_value};
-use crate::controller::safeguards::{Draft, Policy};
+use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
 pub(in crate::controller) use crate::controller::settings::SLICE;
 use crate::controller::{Settings, View, levels};
 use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
@@ -31,7 +31,7 @@ pub(in crate::controller) fn update<'a>(
     view: &View<'a>,
     cause: Cause,
     partitions: impl Iterator<Item = FoundPartition<'a>>,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) {
     let mut updates = Updates::new(view, cause);
     partitions.for_each(|partition| updates.change(partition, records));
@@ -44,7 +44,7 @@ pub(in crate::controller) fn update_slice<'a>(
     cause: Cause,
     partitions: impl Iterator<Item = (ScanPosition, FoundPartition<'a>)>,
     max: usize,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let mut updates = Updates::new(view, cause);
     for (count, (position, partition)) in partitions.enumerate() {
@@ -71,7 +71,7 @@ struct Updates<'a> {
 impl<'a> Updates<'a> {
     fn new(view: &View<'a>, cause: Cause) -> Self {
         Self {
-            rules: Rules::new(Policy::of(view)),
+            rules: Rules::new(SafeguardPolicy::of(view)),
             configs: ElectionConfigs::new(view),
             cause,
             last_topic: None,
@@ -79,7 +79,7 @@ impl<'a> Updates<'a> {
     }
 
     /// Adds the change that the partition needs.
-    fn change(&mut self, partition: FoundPartition<'a>, records: &mut Draft<'_>) {
+    fn change(&mut self, partition: FoundPartition<'a>, records: &mut DecisionDraft<'_>) {
         let (topic, old) = (partition.topic, partition.state);
         let config = match self.last_topic {
             Some((id, config)) if id == topic.id() => config,
@@ -95,7 +95,7 @@ impl<'a> Updates<'a> {
         &self,
         partition: FoundPartition<'a>,
         config: ElectionConfig,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) {
         let old = partition.state;
         let may_lead = |broker: i32| self.may_lead(old, broker);
@@ -172,7 +172,7 @@ pub(in crate::controller) struct Elections<'a> {
 impl<'a> Elections<'a> {
     pub(in crate::controller) fn new(view: &View<'a>, kind: ElectionType) -> Self {
         Self {
-            rules: Rules::new(Policy::of(view)),
+            rules: Rules::new(SafeguardPolicy::of(view)),
             configs: ElectionConfigs::new(view),
             kind,
         }
@@ -287,7 +287,7 @@ pub(in crate::controller) fn remove_incarnation(
     id: NodeId,
     clean: bool,
     from: ScanPosition,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     if levels::elr_enabled(view.image) && !clean {
         let members = view.image.partitions_with_member_around(id, from);
@@ -303,7 +303,7 @@ pub(in crate::controller) fn leave_all(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let members = view.image.partitions_with_member_from(id, from);
     update_slice(view, Cause::Leaves(id), members, CHECKS_MAX, records)
@@ -315,7 +315,7 @@ pub(in crate::controller) fn leave_in_sync(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let members = view.image.partitions_with_isr_member_around(id, from);
     update_slice(view, Cause::Leaves(id), members, usize::MAX, records)
@@ -326,7 +326,7 @@ pub(in crate::controller) fn leave_led(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
-    records: &mut Draft<'_>,
+    records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let led = view.image.partitions_with_leader_from(id, from);
     update_slice(view, Cause::Leaves(id), led, usize::MAX, records)
@@ -399,7 +399,7 @@ mod tests {
             {
                 let config = updates.configs.of_topic(topic);
                 if updates.is_unchanged(old, config.election) {
-                    let mut records = Draft::default();
+                    let mut records = DecisionDraft::default();
                     updates.compute(
                         FoundPartition {
                             topic,

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 
 use super::election::{Choice, Claim, Election, Proposed};
 use super::rules::Rules;
-use crate::controller::safeguards::{Deferred, Elected, Gate, choose};
+use crate::controller::safeguards::{
+    ComparisonGate, DeferredElection, ElectionOutcome, choose_leader,
+};
 use crate::image::{FoundPartition, Partition};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::Uuid;
@@ -30,7 +32,7 @@ type Ids<'a> = Cow<'a, [i32]>;
 pub(in crate::controller) struct Changed {
     /// `None` when nothing changes.
     pub record: Option<VersionedRecord>,
-    pub deferred: Option<Deferred>,
+    pub deferred: Option<DeferredElection>,
 }
 
 /// A wanted change of one partition.
@@ -147,17 +149,17 @@ impl<'a> Change<'a> {
     }
 
     #[must_use]
-    pub(in crate::controller) fn record(mut self, gate: Option<&Gate<'_>>) -> Changed {
+    pub(in crate::controller) fn record(mut self, gate: Option<&ComparisonGate<'_>>) -> Changed {
         let mut record = self.empty_record();
         self.complete_reassignment();
         self.find_eligible();
         let (choice, deferred) =
-            match Elected::of(self.choice(), gate, self.partition, &self.replicas) {
-                Elected::Now(choice) => (Some(choice), None),
-                Elected::AfterComparison(choice) => {
-                    (None, Some(Deferred::new(self.partition, choice)))
+            match ElectionOutcome::of(self.choice(), gate, self.partition, &self.replicas) {
+                ElectionOutcome::Now(choice) => (Some(choice), None),
+                ElectionOutcome::AfterComparison(choice) => {
+                    (None, Some(DeferredElection::new(self.partition, choice)))
                 }
-                Elected::Offline => (None, None),
+                ElectionOutcome::Offline => (None, None),
             };
         self.write_leader(choice, &mut record);
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, self.old.replicas()) {
@@ -293,7 +295,7 @@ impl<'a> Change<'a> {
                 &[]
             },
         };
-        choose(self.rules, &proposed, self.election, |id| {
+        choose_leader(self.rules, &proposed, self.election, |id| {
             self.is_online(id)
         })
     }

@@ -20,7 +20,7 @@ use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::Change;
 use super::rules::Rules;
 use crate::controller::levels::metadata_version;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::topics::new_partitions::check_assignment;
 use crate::controller::topics::protection::Limits;
 use crate::controller::topics::topic_names;
@@ -52,7 +52,10 @@ pub(in crate::controller) fn decide(
     let any_factor = request.allow_replication_factor_change;
     let mut records = soft.safeguards.draft(view);
     let mut changed = BTreeSet::new();
-    let (configs, rules) = (ElectionConfigs::new(view), Rules::new(Policy::of(view)));
+    let (configs, rules) = (
+        ElectionConfigs::new(view),
+        Rules::new(SafeguardPolicy::of(view)),
+    );
     let mut limits = Limits::new(view);
     let drained = limits.drained(view, targets(view, &request));
     let mut responses = Vec::with_capacity(request.topics.len());

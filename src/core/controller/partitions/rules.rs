@@ -1,7 +1,7 @@
 //! What a change of a partition reads of the cluster.
 
 use crate::controller::levels;
-use crate::controller::safeguards::{BrokerList, Policy};
+use crate::controller::safeguards::{BrokerList, SafeguardPolicy};
 use crate::image::Image;
 use crate::types::features::MetadataVersion;
 
@@ -22,14 +22,14 @@ pub struct Rules<'a> {
 
 impl<'a> Rules<'a> {
     #[must_use]
-    pub fn new(policy: Policy<'a>) -> Self {
+    pub fn new(policy: SafeguardPolicy<'a>) -> Self {
         let image = policy.image;
         Self {
             metadata_version: levels::metadata_version(image),
             elr_enabled: levels::elr_enabled(image),
             image,
             demoted: policy.demoted(),
-            sick: Policy::sick(image),
+            sick: SafeguardPolicy::sick_brokers(image),
         }
     }
 

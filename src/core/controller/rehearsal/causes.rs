@@ -6,7 +6,7 @@ use km::{BrokerId, TopicName};
 use super::logged::{Written, key_of, partition_of};
 use crate::controller::configs::own;
 use crate::controller::partitions::partition_change::NO_LEADER_CHANGE;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::topics::leftovers;
 use crate::controller::{Request, text};
 use crate::image::{Image, Partition, configs};
@@ -51,7 +51,7 @@ pub(super) fn is_bootstrap(image: &Image) -> bool {
 
 /// Whether the change is a failover from a listed broker, or its trial.
 fn moves_sick_leader(image: &Image, change: &PartitionChangeRecord) -> bool {
-    let sick = Policy::sick(image);
+    let sick = SafeguardPolicy::sick_brokers(image);
     let old = partition_of(image, key_of(change)).filter(|_| change.leader >= 0);
     old.is_some_and(|old| sick.contains(old.leader()) || sick.contains(change.leader))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Policy;
+use super::SafeguardPolicy;
 use super::broker_runs::{Run, UNREACHABLE_MS};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
@@ -197,7 +197,7 @@ impl BrokerAccess {
         };
         let denied = denied.filter(|it| it.state.replicas().contains(&broker.id.0));
         let found = denied.or_else(|| Some(any()?.1));
-        let partition = found.map(|found| queried(found, [Question::Details]));
+        let partition = found.map(|found| queried_partition(found, [Question::Details]));
         let test = query(view, broker, Vec::from_iter(partition));
         if matches!(source.access, Access::Failed(..)) {
             source.tests = source.tests.min(DOUBLINGS_AFTER_FAILURE_MAX);
@@ -233,7 +233,8 @@ impl BrokerAccess {
             }
             (Err(QueryFailure::Failed(why)), _) => Access::Failed(now, why.clone()),
             (Err(refusal), old) => {
-                if !matches!(old, Access::Refused(_)) && Policy::of(view).compare_ms() > 0 {
+                if !matches!(old, Access::Refused(_)) && SafeguardPolicy::of(view).compare_ms() > 0
+                {
                     let id = broker.id;
                     tracing::warn!("Elections cannot compare the logs of broker {id}: {refusal}");
                 }
@@ -280,9 +281,14 @@ impl BrokerAccess {
     }
 
     /// Where the broker takes queries, once login and rights have worked there.
-    pub(super) fn listener<'a>(&self, view: &View<'_>, broker: &'a Broker) -> Option<&'a Endpoint> {
+    pub(super) fn verified_listener<'a>(
+        &self,
+        view: &View<'_>,
+        broker: &'a Broker,
+    ) -> Option<&'a Endpoint> {
         let has_worked = self.known(broker).is_some_and(|source| source.has_worked);
-        (has_worked && Policy::of(view).sends_queries()).then(|| listener(view.settings, broker))?
+        (has_worked && SafeguardPolicy::of(view).sends_queries())
+            .then(|| listener(view.settings, broker))?
     }
 
     /// What keeps the controller from querying this broker.
@@ -337,7 +343,7 @@ impl Source {
             let is_new = |question: &Question| answered().all(|known| known != *question);
             if log.is_none() || questions.iter().any(is_new) {
                 detailed_left -= usize::from(!questions.is_empty());
-                partitions.push(queried(found, answered().chain(questions)));
+                partitions.push(queried_partition(found, answered().chain(questions)));
             }
         }
         partitions
@@ -368,7 +374,7 @@ impl Source {
 }
 
 /// A partition for a query. Without `questions`, the answer has no details.
-pub fn queried(
+pub fn queried_partition(
     found: FoundPartition<'_>,
     questions: impl IntoIterator<Item = Question>,
 ) -> QueriedPartition {
@@ -393,11 +399,11 @@ pub fn queried(
 /// `None` without partitions or a listener.
 fn query(view: &View<'_>, broker: &Broker, partitions: Vec<QueriedPartition>) -> Option<LogQuery> {
     let listener = listener(view.settings, broker)?;
-    query_of(broker, listener, Wanted::Extents, partitions)
+    build_query(broker, listener, Wanted::Extents, partitions)
 }
 
 /// `None` without partitions.
-pub(in crate::controller) fn query_of(
+pub(in crate::controller) fn build_query(
     broker: &Broker,
     listener: &Endpoint,
     wanted: Wanted,

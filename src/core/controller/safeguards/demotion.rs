@@ -1,6 +1,6 @@
 //! Demoted brokers hand over the partitions that another replica can lead, a slice in each step.
 
-use super::{Draft, Policy};
+use super::{DecisionDraft, SafeguardPolicy};
 use crate::controller::View;
 use crate::controller::partitions::leaders::{ElectionType, Elections};
 use crate::controller::partitions::rules::Rules;
@@ -25,16 +25,20 @@ impl Demotion {
     pub(in crate::controller) fn skip_if_idle(&mut self, view: &View<'_>) {
         if self.due <= view.now.instant
             && self.known.is_empty()
-            && Policy::of(view).demoted().ids().next().is_none()
+            && SafeguardPolicy::of(view).demoted().ids().next().is_none()
         {
             self.due = Instant::NEVER;
         }
     }
 
     /// Returns whether a demotion has ended.
-    pub(in crate::controller) fn step(&mut self, view: &View<'_>, records: &mut Draft<'_>) -> bool {
+    pub(in crate::controller) fn step(
+        &mut self,
+        view: &View<'_>,
+        records: &mut DecisionDraft<'_>,
+    ) -> bool {
         let (rules, elections) = (
-            Rules::new(Policy::of(view)),
+            Rules::new(SafeguardPolicy::of(view)),
             Elections::new(view, ElectionType::Preferred),
         );
         let ids = Vec::from_iter(rules.demoted.ids());

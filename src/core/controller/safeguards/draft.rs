@@ -2,20 +2,20 @@
 
 use std::ops::{Deref, DerefMut};
 
-use super::log_comparison::doubts::{Deferred, Gate};
+use super::log_comparison::doubts::{ComparisonGate, DeferredElection};
 use crate::controller::partitions::partition_change::{Change, Changed};
 use crate::records::{Record, VersionedRecord};
 
 /// A rule gets the records only from `finish`, which also starts the waits. So a rule that drops
 /// its records drops their deferrals too. In the default draft, no election waits.
 #[derive(Default)]
-pub(in crate::controller) struct Draft<'a> {
-    pub(super) gate: Option<Gate<'a>>,
+pub(in crate::controller) struct DecisionDraft<'a> {
+    pub(super) gate: Option<ComparisonGate<'a>>,
     pub(super) records: Vec<VersionedRecord>,
-    pub(super) deferred: Vec<Deferred>,
+    pub(super) deferred: Vec<DeferredElection>,
 }
 
-impl Draft<'_> {
+impl DecisionDraft<'_> {
     /// The result of a change, which is not part of this draft yet.
     pub(in crate::controller) fn compute(&self, change: Change<'_>) -> Changed {
         change.record(self.gate.as_ref())
@@ -65,7 +65,7 @@ impl Draft<'_> {
     }
 }
 
-impl Deref for Draft<'_> {
+impl Deref for DecisionDraft<'_> {
     type Target = [VersionedRecord];
 
     fn deref(&self) -> &Self::Target {
@@ -73,7 +73,7 @@ impl Deref for Draft<'_> {
     }
 }
 
-impl DerefMut for Draft<'_> {
+impl DerefMut for DecisionDraft<'_> {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.records
     }

@@ -2,14 +2,14 @@
 
 use std::borrow::Cow;
 
-use super::log_comparison::doubts::Gate;
+use super::log_comparison::doubts::ComparisonGate;
 use crate::controller::partitions::election::{Choice, Claim, Election, Proposed, kafka_choice};
 use crate::controller::partitions::rules::Rules;
 use crate::image::FoundPartition;
 use crate::types::NodeId;
 
 #[derive(Clone, Copy, Debug)]
-pub(in crate::controller) enum Elected {
+pub(in crate::controller) enum ElectionOutcome {
     Now(Choice),
     /// The partition has no leader until the logs of its replicas are compared.
     AfterComparison(Choice),
@@ -17,7 +17,7 @@ pub(in crate::controller) enum Elected {
 }
 
 /// Kafka's choice, with the demoted and then the sick brokers at the end of the replicas.
-pub(in crate::controller) fn choose(
+pub(in crate::controller) fn choose_leader(
     rules: Rules<'_>,
     partition: &Proposed<'_>,
     kind: Election,
@@ -51,19 +51,20 @@ pub(in crate::controller) fn choose(
     kafka_choice(partition, &order, kind, may_lead)
 }
 
-impl Elected {
+impl ElectionOutcome {
     /// `replicas` are those after the change. Without a gate, no election waits.
     pub(in crate::controller) fn of(
         choice: Option<Choice>,
-        gate: Option<&Gate<'_>>,
+        gate: Option<&ComparisonGate<'_>>,
         found: FoundPartition<'_>,
         replicas: &[i32],
     ) -> Self {
         let Some(choice) = choice else {
             return Self::Offline;
         };
-        let waits =
-            |gate: &Gate<'_>| gate.is_doubtful(found, replicas, choice) && gate.can_compare(found);
+        let waits = |gate: &ComparisonGate<'_>| {
+            gate.is_doubtful(found, replicas, choice) && gate.can_compare(found)
+        };
         match choice.broker != found.state.leader() && gate.is_some_and(waits) {
             true => Self::AfterComparison(choice),
             false => Self::Now(choice),

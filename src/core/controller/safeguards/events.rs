@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::crash_detection::ports::Ports;
-use super::crash_detection::{Crashes, Sign};
+use super::crash_detection::ports::PortProber;
+use super::crash_detection::{CrashSignal, Crashes};
 use super::demotion::Demotion;
-use super::draft::Draft;
+use super::draft::DecisionDraft;
 use super::log_comparison::comparator::Comparator;
-use super::log_comparison::{Comparisons, Tally};
-use super::replaced_disks::{Hold, NewDisks, Refusal};
+use super::log_comparison::{ComparisonCounts, Comparisons};
+use super::replaced_disks::{DirectoryRefusal, NewDisks, ReplacedDiskRule};
 use super::second_process::SecondProcesses;
-use super::shutdown_guard::Guard;
+use super::shutdown_guard::ShutdownGuard;
 use super::sick_brokers::Sickness;
 use super::wait_for_sync::Readiness;
 use crate::controller::brokers::sessions::Sessions;
@@ -24,7 +24,7 @@ use crate::types::{Instant, NodeId, Uuid};
 
 pub struct Safeguards {
     pub(super) crashes: Crashes,
-    pub(super) guard: Guard,
+    pub(super) guard: ShutdownGuard,
     pub(super) new_disks: NewDisks,
     pub(super) second_processes: SecondProcesses,
     pub(super) comparisons: Comparisons,
@@ -37,7 +37,7 @@ pub struct Safeguards {
 
 /// The state of a broker after its heartbeat.
 #[derive(Clone, Copy)]
-pub(in crate::controller) struct Heartbeat {
+pub(in crate::controller) struct HeartbeatOutcome {
     pub is_fenced: bool,
     /// It is fenced, but wants to run.
     pub is_starting: bool,
@@ -58,13 +58,13 @@ pub(in crate::controller) struct Turn {
 impl Safeguards {
     /// Continues with what this node knew as a standby controller. `seen` have fetched since its
     /// election.
-    pub fn take_over(&mut self, ports: Ports, seen: &[NodeId], now: Instant) {
+    pub fn take_over(&mut self, ports: PortProber, seen: &[NodeId], now: Instant) {
         self.crashes.take_over(ports, now);
         seen.iter().for_each(|id| self.crashes.fetched(*id));
     }
 
     /// Has the probes to send, and outlasts the leadership.
-    pub const fn ports(&mut self) -> &mut Ports {
+    pub const fn ports(&mut self) -> &mut PortProber {
         &mut self.crashes.ports
     }
 
@@ -90,7 +90,7 @@ impl Safeguards {
     }
 
     /// Adds the compared elections since the last call.
-    pub fn add_tally_to(&mut self, total: &mut Tally) {
+    pub fn add_tally_to(&mut self, total: &mut ComparisonCounts) {
         self.comparisons.add_tally_to(total);
     }
 }
@@ -100,7 +100,7 @@ impl Safeguards {
     pub(in crate::controller) fn new(settings: &Settings, image: &Image, now: Instant) -> Self {
         Self {
             crashes: Crashes::default(),
-            guard: Guard::default(),
+            guard: ShutdownGuard::default(),
             new_disks: NewDisks::default(),
             second_processes: SecondProcesses::default(),
             comparisons: Comparisons::new(settings, image, now),
@@ -116,10 +116,10 @@ impl Safeguards {
         self.comparisons.turn_off();
     }
 
-    pub(in crate::controller) fn draft<'a>(&self, view: &View<'a>) -> Draft<'a> {
-        Draft {
+    pub(in crate::controller) fn draft<'a>(&self, view: &View<'a>) -> DecisionDraft<'a> {
+        DecisionDraft {
             gate: self.comparisons.gate(view),
-            ..Draft::default()
+            ..DecisionDraft::default()
         }
     }
 
@@ -127,7 +127,7 @@ impl Safeguards {
     pub(in crate::controller) fn finish(
         &mut self,
         view: &View<'_>,
-        draft: Draft<'_>,
+        draft: DecisionDraft<'_>,
     ) -> Vec<VersionedRecord> {
         if !draft.deferred.is_empty() {
             let comparator = Comparator::new(view, &self.new_disks);
@@ -187,7 +187,7 @@ impl Safeguards {
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        after: Heartbeat,
+        after: HeartbeatOutcome,
     ) {
         self.crashes.on_heartbeat(view, broker, after.is_fenced);
         self.comparisons
@@ -216,7 +216,7 @@ impl Safeguards {
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
-        sign: Sign,
+        sign: CrashSignal,
         due: Instant,
     ) -> Option<&'a Broker> {
         self.crashes.judge(view, sessions, sign, due)
@@ -250,7 +250,7 @@ impl Safeguards {
         let Some(old) = view.image.broker(id) else {
             return Vec::new();
         };
-        let hold = Hold::new(view, sessions);
+        let hold = ReplacedDiskRule::new(view, sessions);
         Vec::from_iter(
             hold.pin_replicas(old, directories)
                 .take(view.settings.slice),
@@ -295,11 +295,11 @@ impl Safeguards {
     /// A broker reports the directory of a replica. Returns why the report must be refused.
     pub(in crate::controller) fn directory_report(
         &mut self,
-        hold: &Hold<'_>,
+        hold: &ReplacedDiskRule<'_>,
         found: FoundPartition<'_>,
         broker: &Broker,
         directory: Uuid,
-    ) -> Option<Refusal> {
+    ) -> Option<DirectoryRefusal> {
         self.new_disks.refusal(hold, found, broker, directory)
     }
 
@@ -307,9 +307,9 @@ impl Safeguards {
         &mut self,
         view: &View<'_>,
         id: NodeId,
-        refusals: &[Refusal],
+        refusals: &[DirectoryRefusal],
     ) {
-        if refusals.contains(&Refusal::CouldErase) {
+        if refusals.contains(&DirectoryRefusal::CouldErase) {
             self.new_disks.note_refusal(view, id);
         }
     }
@@ -360,7 +360,7 @@ impl Safeguards {
         sessions: &Sessions,
         works: &mut WorkQueue,
         has_handover: bool,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) -> Turn {
         let (now, mut turn) = (view.now.instant, Turn::default());
         if self.new_disks.due() <= now {
@@ -398,7 +398,7 @@ impl Safeguards {
     pub(in crate::controller) fn last_step(
         &mut self,
         view: &View<'_>,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) -> Turn {
         let is_used = self.demotion.due <= view.now.instant;
         Turn {

@@ -6,9 +6,9 @@
 //! The rule does not ask whether a hold or a wait has begun. A new active controller knows neither
 //! for some seconds, and no controller knows with which disk a stopped broker will return.
 
-use super::Policy;
+use super::SafeguardPolicy;
 use super::events::Safeguards;
-use super::replaced_disks::Hold;
+use super::replaced_disks::ReplacedDiskRule;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
@@ -43,20 +43,22 @@ impl Safeguards {
             return Ok(());
         };
         let (before, after) = (
-            Policy::of(view),
-            Policy::resolve(changed.image(), view.settings),
+            SafeguardPolicy::of(view),
+            SafeguardPolicy::resolve(changed.image(), view.settings),
         );
         // The file of the next leader is unknown.
-        let may_uncover = before.protects()
+        let may_uncover = before.protections_enabled()
             && before.dynamic(PROTECTIONS).is_some()
             && after.dynamic(PROTECTIONS).is_none();
-        let ends_one = (before.holds_disks() && after.implies_off(TRUSTED_DISKS))
-            || (before.compare_ms() > 0 && after.implies_off(COMPARE_MS));
+        let ends_one = (before.holds_replaced_disks() && after.is_off_by_opt_out(TRUSTED_DISKS))
+            || (before.compare_ms() > 0 && after.is_off_by_opt_out(COMPARE_MS));
         if !ends_one && !may_uncover {
             return Ok(());
         }
         let mut offline = view.image.partitions_without_leader();
-        let on_hold = self.new_disks.first_on_hold(&Hold::new(view, sessions));
+        let on_hold = self
+            .new_disks
+            .first_on_hold(&ReplacedDiskRule::new(view, sessions));
         match on_hold.or_else(|| offline.find(|found| found.state.replicas().len() > 1)) {
             Some(found) => Err(refusal(found)),
             None => Ok(()),

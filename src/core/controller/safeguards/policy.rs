@@ -13,7 +13,7 @@ use crate::keys::{
 use crate::types::NodeId;
 
 /// The file of the active controller, or what that controller has reported of its file.
-pub trait FileValues {
+pub trait StaticConfigSource {
     fn node(&self) -> Option<NodeId>;
 
     fn value(&self, key: &str) -> Option<&str>;
@@ -23,7 +23,7 @@ pub trait FileValues {
     }
 }
 
-impl FileValues for Settings {
+impl StaticConfigSource for Settings {
     fn node(&self) -> Option<NodeId> {
         Some(self.node_id)
     }
@@ -39,13 +39,13 @@ impl FileValues for Settings {
 
 /// Each method reads its key when it is called: a heartbeat needs few of them.
 #[derive(Clone, Copy)]
-pub struct Policy<'a> {
+pub struct SafeguardPolicy<'a> {
     pub image: &'a Image,
-    file: &'a dyn FileValues,
+    file: &'a dyn StaticConfigSource,
 }
 
-impl<'a> Policy<'a> {
-    pub fn resolve(image: &'a Image, file: &'a dyn FileValues) -> Self {
+impl<'a> SafeguardPolicy<'a> {
+    pub fn resolve(image: &'a Image, file: &'a dyn StaticConfigSource) -> Self {
         Self { image, file }
     }
 
@@ -72,23 +72,26 @@ impl<'a> Policy<'a> {
 
     /// Whether the safeguards that change a leader, an ISR or a fencing are on by default. The key
     /// of a single safeguard overrides this default.
-    pub fn protects(self) -> bool {
+    pub fn protections_enabled(self) -> bool {
         self.flag(PROTECTIONS).unwrap_or(true)
     }
 
     /// Whether the safeguard of this key is off only because of `kraftd.protections.enable`.
-    pub fn implies_off(self, key: &str) -> bool {
-        !self.protects() && self.value(key).is_none()
+    pub fn is_off_by_opt_out(self, key: &str) -> bool {
+        !self.protections_enabled() && self.value(key).is_none()
     }
 
     /// The keys that are set, and with which elections differ from Java's.
-    pub fn departures(self) -> impl Iterator<Item = (&'static str, &'a str)> {
+    pub fn configs_departing_from_kafka(self) -> impl Iterator<Item = (&'static str, &'a str)> {
         let all = [
             (COMPARE_MS, self.compare_ms() > 0),
             (CRASH_DETECTION, self.detects_crashes()),
-            (TRUSTED_DISKS, self.holds_disks()),
-            (SICK_ACTION, self.sick_action() == Action::Failover),
-            (SHUTDOWN_GUARD, self.guard_ms() > 0),
+            (TRUSTED_DISKS, self.holds_replaced_disks()),
+            (
+                SICK_ACTION,
+                self.sick_action() == SickBrokerAction::Failover,
+            ),
+            (SHUTDOWN_GUARD, self.shutdown_guard_ms() > 0),
             (DEMOTED, self.demoted().ids().next().is_some()),
         ];
         let active = all.into_iter().filter(|(_, is_on)| *is_on);
@@ -100,29 +103,29 @@ impl<'a> Policy<'a> {
     }
 
     /// The brokers whose leaders the controller has moved away. No file has this key.
-    pub fn sick(image: &'a Image) -> BrokerList<'a> {
+    pub fn sick_brokers(image: &'a Image) -> BrokerList<'a> {
         BrokerList(own::stored(image, SICK_BROKERS))
     }
 
-    pub fn sick_action(self) -> Action {
-        Action::of(self.value(SICK_ACTION))
+    pub fn sick_action(self) -> SickBrokerAction {
+        SickBrokerAction::of(self.value(SICK_ACTION))
     }
 
     pub fn trusted_disks(self) -> BrokerList<'a> {
-        match self.implies_off(TRUSTED_DISKS) {
+        match self.is_off_by_opt_out(TRUSTED_DISKS) {
             true => BrokerList(Some("*")),
             false => BrokerList(self.value(TRUSTED_DISKS)),
         }
     }
 
     /// Whether the new disk of any broker can be kept from leading.
-    pub fn holds_disks(self) -> bool {
+    pub fn holds_replaced_disks(self) -> bool {
         self.trusted_disks().0 != Some("*")
     }
 
     /// The longest wait of a doubtful election; 0 turns the comparison off.
     pub fn compare_ms(self) -> u64 {
-        match self.implies_off(COMPARE_MS) {
+        match self.is_off_by_opt_out(COMPARE_MS) {
             true => 0,
             false => self.configured_compare_ms(),
         }
@@ -130,7 +133,8 @@ impl<'a> Policy<'a> {
 
     /// Whether the controller queries the brokers, if only for its reports.
     pub fn sends_queries(self) -> bool {
-        let has_use = !self.implies_off(COMPARE_MS) || self.sick_action() != Action::Off;
+        let has_use =
+            !self.is_off_by_opt_out(COMPARE_MS) || self.sick_action() != SickBrokerAction::Off;
         has_use && self.configured_compare_ms() > 0
     }
 
@@ -140,12 +144,12 @@ impl<'a> Policy<'a> {
     }
 
     /// Whether the operator has set that time, which then applies to every replica.
-    pub fn waits_for_all(self) -> bool {
+    pub fn has_explicit_compare_ms(self) -> bool {
         self.value(COMPARE_MS).is_some()
     }
 
     /// The longest hold of a shutdown; 0 turns the guard off, and releases held brokers.
-    pub fn guard_ms(self) -> u64 {
+    pub fn shutdown_guard_ms(self) -> u64 {
         let value = self
             .value(SHUTDOWN_GUARD)
             .and_then(|text| number(SHUTDOWN_GUARD, text));
@@ -166,7 +170,7 @@ impl<'a> Policy<'a> {
 
     pub fn detects_crashes(self) -> bool {
         self.flag(CRASH_DETECTION)
-            .unwrap_or_else(|| self.protects())
+            .unwrap_or_else(|| self.protections_enabled())
     }
 
     /// Whether the operator has chosen the early fencing, also where it can cost messages.
@@ -177,13 +181,13 @@ impl<'a> Policy<'a> {
 
 /// The values of `kraftd.sick.broker.action`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum SickBrokerAction {
     Off,
     Report,
     Failover,
 }
 
-impl Action {
+impl SickBrokerAction {
     #[must_use]
     pub fn of(value: Option<&str>) -> Self {
         match value.map(str::trim) {

@@ -16,8 +16,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::log_comparison::doubts::Deferred;
-use super::{BrokerList, Draft, Policy};
+use super::log_comparison::doubts::DeferredElection;
+use super::{BrokerList, DecisionDraft, SafeguardPolicy};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::partitions::leaders::ElectionConfigs;
@@ -32,7 +32,7 @@ use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 const PERIOD_MS: u64 = 100;
 
 /// The rule, on one image.
-pub(in crate::controller) struct Hold<'a> {
+pub(in crate::controller) struct ReplacedDiskRule<'a> {
     rules: Rules<'a>,
     configs: ElectionConfigs<'a>,
     /// Nothing shows that the registered processes of these brokers still run.
@@ -41,7 +41,7 @@ pub(in crate::controller) struct Hold<'a> {
     trusted: BrokerList<'a>,
 }
 
-impl<'a> Hold<'a> {
+impl<'a> ReplacedDiskRule<'a> {
     pub(in crate::controller) fn new(view: &View<'a>, sessions: &Sessions) -> Self {
         let brokers = view.image.brokers().values();
         Self {
@@ -49,9 +49,9 @@ impl<'a> Hold<'a> {
                 .filter(|it| sessions.is_absent(view, it))
                 .map(|it| it.id.0)
                 .collect(),
-            rules: Rules::new(Policy::of(view)),
+            rules: Rules::new(SafeguardPolicy::of(view)),
             configs: ElectionConfigs::new(view),
-            trusted: Policy::of(view).trusted_disks(),
+            trusted: SafeguardPolicy::of(view).trusted_disks(),
         }
     }
 
@@ -68,7 +68,7 @@ impl<'a> Hold<'a> {
         found: FoundPartition<'_>,
         broker: &Broker,
         directory: Uuid,
-    ) -> Option<Refusal> {
+    ) -> Option<DirectoryRefusal> {
         let is_protected = |id: &i32| {
             let is_online = self.rules.image.has_online_replica(found.state, *id);
             (is_online && !self.rules.image.is_blank(found, *id)) || self.trusted.contains(*id)
@@ -85,8 +85,8 @@ impl<'a> Hold<'a> {
         let is_early = ((is_unknown || is_move) && self.absent.contains(&broker.id.0))
             || (is_new && self.absent.contains(&leader));
         let why = match is_new && leader < 0 && found.state.replicas().iter().any(is_protected) {
-            true => Some(Refusal::CouldErase),
-            false => is_early.then_some(Refusal::Early),
+            true => Some(DirectoryRefusal::CouldErase),
+            false => is_early.then_some(DirectoryRefusal::Early),
         };
         why.filter(|_| self.concerns(found, broker.id))
     }
@@ -117,7 +117,7 @@ impl<'a> Hold<'a> {
     }
 
     /// Starts a comparison if Java would elect this replica: it may be a complete copy.
-    fn compare(&self, found: FoundPartition<'a>, broker: &Broker, records: &mut Draft<'_>) {
+    fn compare(&self, found: FoundPartition<'a>, broker: &Broker, records: &mut DecisionDraft<'_>) {
         let may_lead = |id| id == broker.id.0 && broker.is_active();
         let choice = self.change(found).may_lead(&may_lead).choice();
         if records
@@ -127,7 +127,7 @@ impl<'a> Hold<'a> {
         {
             records
                 .deferred
-                .extend(choice.map(|choice| Deferred::new(found, choice)));
+                .extend(choice.map(|choice| DeferredElection::new(found, choice)));
         }
     }
 
@@ -147,7 +147,7 @@ impl<'a> Hold<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::controller) enum Refusal {
+pub(in crate::controller) enum DirectoryRefusal {
     CouldErase,
     /// The process may not be registered yet, or the leader seems dead.
     Early,
@@ -197,11 +197,11 @@ impl NewDisks {
     /// Notes the reported directory of a replica. Returns why the report must be refused.
     pub(super) fn refusal(
         &mut self,
-        hold: &Hold<'_>,
+        hold: &ReplacedDiskRule<'_>,
         found: FoundPartition<'_>,
         broker: &Broker,
         directory: Uuid,
-    ) -> Option<Refusal> {
+    ) -> Option<DirectoryRefusal> {
         let key = (found.key(), broker.id);
         let is_new = found.state.leader() < 0 && hold.comes_online(found.state, broker, directory);
         let refusal = hold.refusal(found, broker, directory);
@@ -224,7 +224,10 @@ impl NewDisks {
     }
 
     /// A partition with a refused report, whose leader is missing or seems dead.
-    pub(super) fn first_on_hold<'a>(&self, hold: &Hold<'a>) -> Option<FoundPartition<'a>> {
+    pub(super) fn first_on_hold<'a>(
+        &self,
+        hold: &ReplacedDiskRule<'a>,
+    ) -> Option<FoundPartition<'a>> {
         self.reports.iter().find_map(|(key, report)| {
             let (found, broker) = find(hold.rules.image, *key)?;
             hold.refusal(found, broker, report.directory)?;
@@ -269,9 +272,9 @@ impl NewDisks {
         &mut self,
         view: &View<'_>,
         sessions: &Sessions,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) {
-        let (hold, now) = (Hold::new(view, sessions), view.now.instant);
+        let (hold, now) = (ReplacedDiskRule::new(view, sessions), view.now.instant);
         let (mut done, mut changed) = (Vec::new(), None);
         let mut waiting = BTreeSet::new();
         let mut reports = match self.next.1 {
@@ -292,7 +295,7 @@ impl NewDisks {
                             .assignment_record()
                     };
                     let refusal = hold.refusal(found, broker, directory);
-                    if refusal == Some(Refusal::CouldErase) {
+                    if refusal == Some(DirectoryRefusal::CouldErase) {
                         waiting.insert(broker.id);
                         hold.compare(found, broker, records);
                     }

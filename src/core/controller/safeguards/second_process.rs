@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Policy;
+use super::SafeguardPolicy;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::image::Broker;
@@ -97,7 +97,7 @@ impl SecondProcesses {
         }
         let is_confirmed = self.claim(view, sessions, broker).is_some();
         let is_running = is_confirmed || is_on_time(view, sessions, broker);
-        is_running && Policy::of(view).holds_disks()
+        is_running && SafeguardPolicy::of(view).holds_replaced_disks()
     }
 
     /// The brokers with a second process, each with the address that this process advertises.

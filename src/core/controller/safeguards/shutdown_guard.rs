@@ -11,7 +11,7 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Policy;
+use super::SafeguardPolicy;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::min_isr::Defaults;
@@ -42,7 +42,7 @@ struct Hold {
 
 /// The held brokers. An entry ends when the image shows its broker as not active.
 #[derive(Debug, Default)]
-pub(in crate::controller) struct Guard {
+pub(in crate::controller) struct ShutdownGuard {
     holds: BTreeMap<NodeId, Hold>,
 }
 
@@ -51,7 +51,7 @@ fn is_current(image: &Image, id: NodeId, hold: &Hold) -> bool {
     broker.is_some_and(|it| it.epoch == hold.epoch && it.is_active())
 }
 
-impl Guard {
+impl ShutdownGuard {
     /// Each held broker, with a sentence on what it waits for.
     pub(super) fn holds<'a>(
         &'a self,
@@ -75,7 +75,11 @@ impl Guard {
         sick: &[Diagnosis],
         broker: &Broker,
     ) -> bool {
-        let (id, now, limit) = (broker.id, view.now.instant, Policy::of(view).guard_ms());
+        let (id, now, limit) = (
+            broker.id,
+            view.now.instant,
+            SafeguardPolicy::of(view).shutdown_guard_ms(),
+        );
         self.holds.retain(|id, it| is_current(view.image, *id, it));
         let known = self.holds.get(&id);
         if limit == 0 && known.is_none() {
@@ -134,11 +138,11 @@ impl<'a> Check<'a> {
         view: &View<'a>,
         sessions: &Sessions,
         sick: &'a [Diagnosis],
-        guard: &'a Guard,
+        guard: &'a ShutdownGuard,
         sender: NodeId,
     ) -> Self {
         let others = view.image.brokers().values().filter(|it| it.id != sender);
-        let rules = Rules::new(Policy::of(view));
+        let rules = Rules::new(SafeguardPolicy::of(view));
         let is_sick =
             |id: NodeId| rules.sick.contains(id.0) || sick.iter().any(|it| it.broker == id);
         let absent =

@@ -8,7 +8,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use super::{World, partition, partition_changes, reply};
 use crate::controller::configs::quotas::AlterClientQuotas;
 use crate::controller::partitions::leaders;
-use crate::controller::safeguards::Draft;
+use crate::controller::safeguards::DecisionDraft;
 use crate::controller::{ITEMS_MAX, RECORDS_PER_OPERATION_MAX, Request, text};
 use crate::image::ScanPosition;
 use crate::records::PartitionRecord;
@@ -179,7 +179,7 @@ fn reassignments_beyond_the_record_limit_are_rejected() {
 #[test]
 fn changes_of_a_broker_are_limited_per_step() {
     let step = |partitions: usize| {
-        let mut records = Draft::default();
+        let mut records = DecisionDraft::default();
         let rest = world(partitions).rule(|view, _| {
             leaders::leave_all(view, NodeId(2), ScanPosition::default(), &mut records)
         });

@@ -5,7 +5,7 @@ use kafka_protocol::messages::{BrokerId, ElectLeadersRequest, UnregisterBrokerRe
 use super::{Answer, World, partition, reply, state};
 use crate::controller::partitions::elect_leaders;
 use crate::controller::partitions::leaders::{self, Cause, SLICE};
-use crate::controller::safeguards::Draft;
+use crate::controller::safeguards::DecisionDraft;
 use crate::controller::works::*;
 use crate::controller::{RECORDS_PER_OPERATION_MAX, Request};
 use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
@@ -71,7 +71,7 @@ fn mixed() -> World {
 /// The partitions after all changes in one step.
 fn at_once(mut world: World, cause: Cause, eligible_too: bool) -> Vec<String> {
     let records = world.rule(|view, _| {
-        let mut records = Draft::default();
+        let mut records = DecisionDraft::default();
         let all = || view.image.partitions();
         let in_sync = all().filter(|found| found.state.isr().contains(&ONE.0));
         leaders::update(view, cause, in_sync, &mut records);

@@ -6,7 +6,7 @@ use super::growth::Growth;
 use super::placement::{self, UsableBroker};
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::rules::Rules;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::{SoftState, View};
 use crate::image::{Broker, Image, TopicRef};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
@@ -34,7 +34,10 @@ impl NewPartition {
 
     /// The record that creates the partition.
     pub(super) fn record(self, image: &Image, topic_id: Uuid, index: i32) -> VersionedRecord {
-        let (version, sick) = (metadata_version(image), Policy::sick(image));
+        let (version, sick) = (
+            metadata_version(image),
+            SafeguardPolicy::sick_brokers(image),
+        );
         let directories = if version.directory_assignment() {
             let of = |id: &i32| image.default_directory(*id);
             self.replicas.iter().map(of).collect()
@@ -97,7 +100,7 @@ pub(in crate::controller) fn place(
     usable.extend(candidates);
     let mut placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
     if let Some(topic) = topic {
-        growth(Rules::new(Policy::of(view)), topic, &usable).fit(&mut placed);
+        growth(Rules::new(SafeguardPolicy::of(view)), topic, &usable).fit(&mut placed);
     }
     let placed = placed.into_iter();
     Ok(placed.map(|it| NewPartition::new(image, it)).collect())

@@ -7,7 +7,7 @@ use regex::Regex;
 
 use crate::controller::View;
 use crate::controller::partitions::rules::Rules;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::{Image, Partition};
 use crate::keys::{self, BROKER_PARTITIONS_MAX, PARTITIONS_MAX, PROTECTED_TOPICS};
 use crate::types::{ApiError, ErrorCode, NodeId};
@@ -28,8 +28,11 @@ pub(super) struct Protected(Vec<Regex>);
 
 impl Protected {
     pub(super) fn new(view: &View<'_>) -> Self {
-        let patterns =
-            keys::split_list(Policy::of(view).value(PROTECTED_TOPICS).unwrap_or_default());
+        let patterns = keys::split_list(
+            SafeguardPolicy::of(view)
+                .value(PROTECTED_TOPICS)
+                .unwrap_or_default(),
+        );
         Self(
             patterns
                 .iter()
@@ -60,7 +63,7 @@ pub(in crate::controller) struct Limits<'a> {
 
 impl<'a> Limits<'a> {
     pub(in crate::controller) fn new(view: &View<'a>) -> Self {
-        let limit = |key| Policy::of(view).value(key)?.parse().ok();
+        let limit = |key| SafeguardPolicy::of(view).value(key)?.parse().ok();
         Self {
             image: view.image,
             partitions: view.image.partition_count(),
@@ -118,7 +121,10 @@ impl<'a> Limits<'a> {
         view: &View<'a>,
         moves: impl Iterator<Item = (Partition<'a>, Vec<i32>)>,
     ) -> Vec<i32> {
-        let (mut removed, rules) = (BTreeMap::<i32, usize>::new(), Rules::new(Policy::of(view)));
+        let (mut removed, rules) = (
+            BTreeMap::<i32, usize>::new(),
+            Rules::new(SafeguardPolicy::of(view)),
+        );
         for (old, target) in moves.take_while(|_| self.replicas_max.is_some()) {
             old.kept_replicas()
                 .filter(|id| !target.contains(id))

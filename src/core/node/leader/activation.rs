@@ -5,7 +5,7 @@
 //! (`image::gap`), which the next leader writes again.
 
 use crate::controller::configs::min_isr::Defaults;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::{SoftState, View};
 use crate::image::gap::{self};
 use crate::node::load::replayer::NodeImage;
@@ -54,7 +54,7 @@ pub(super) fn report_gap(working: &NodeImage, is_unproven: bool) -> bool {
 
 pub(super) fn report_active(view: &View<'_>, epoch: Epoch) {
     tracing::info!("This node is the active controller in epoch {epoch}");
-    if let limit @ 1.. = Policy::of(view).guard_ms() {
+    if let limit @ 1.. = SafeguardPolicy::of(view).shutdown_guard_ms() {
         tracing::info!("The shutdown guard holds a broker for up to {limit} ms");
         if Defaults::new(view.image, view.settings.min_isr()).is_guessed() {
             tracing::warn!(

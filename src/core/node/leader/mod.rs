@@ -17,7 +17,7 @@ use super::ports::send_probes;
 use super::register::Route;
 use crate::controller::audit::{Origin, Summary, is_logged};
 use crate::controller::brokers::signs;
-use crate::controller::safeguards::{Ports, Sign};
+use crate::controller::safeguards::{CrashSignal, PortProber};
 use crate::controller::{
     self, BrokerRollback, Context, Decision, KraftUpgrade, Reply, Request, Settings, SoftState,
     View, works,
@@ -321,17 +321,22 @@ impl Node {
     }
 
     /// A controller that cannot do periodic work drops the sign, and lets the session run out.
-    pub(super) fn observe_broker(&mut self, now: Now, sign: Sign, effects: &mut Vec<Effect>) {
+    pub(super) fn observe_broker(
+        &mut self,
+        now: Now,
+        sign: CrashSignal,
+        effects: &mut Vec<Effect>,
+    ) {
         if !self.leading.is_active() {
-            if let Sign::Probed(probe, state) = sign {
+            if let CrashSignal::Probed(probe, state) = sign {
                 self.with_ports(now, |ports, view| ports.probed(view, probe, state));
             }
             return;
         }
         let sign = match sign {
             _ if self.can_run_periodic() => sign,
-            Sign::Probed(probe, _) => Sign::Probed(probe, PortState::Unknown),
-            Sign::Disconnected(_) => return,
+            CrashSignal::Probed(probe, _) => CrashSignal::Probed(probe, PortState::Unknown),
+            CrashSignal::Disconnected(_) => return,
         };
         let records = self.with_soft(now, |view, soft| signs::observe(view, soft, sign));
         self.counters.crashed_brokers += u64::from(!records.is_empty());
@@ -357,13 +362,13 @@ impl Node {
 
     pub(super) fn watch_ports(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.ports.has_standby_work(now.instant) && self.stands_by() {
-            self.with_ports(now, Ports::stand_by);
+            self.with_ports(now, PortProber::stand_by);
             send_probes(&mut self.ports, effects);
         }
     }
 
     /// Runs a rule of a standby controller.
-    fn with_ports(&mut self, now: Now, rule: impl FnOnce(&mut Ports, &View<'_>)) {
+    fn with_ports(&mut self, now: Now, rule: impl FnOnce(&mut PortProber, &View<'_>)) {
         let (metadata, next) = (&self.metadata, self.next_offset());
         let view = metadata.view(&self.settings, &self.raft, next, now, &[]);
         rule(&mut self.ports, &view);

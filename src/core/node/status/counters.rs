@@ -1,6 +1,6 @@
 //! What a node counts for the metrics.
 
-use crate::controller::safeguards::Tally;
+use crate::controller::safeguards::ComparisonCounts;
 use crate::types::Instant;
 use crate::types::statistics::{Rates, Series};
 
@@ -27,7 +27,7 @@ pub struct Counters {
     /// Brokers that this node has fenced at once, because they had crashed.
     pub crashed_brokers: u64,
     /// Partition leaders that this node has elected after a comparison.
-    pub comparisons: Tally,
+    pub comparisons: ComparisonCounts,
     /// Partition leaders that any controller elected from outside of ISR and ELR.
     pub unclean_elections: u64,
     /// Partition leaders that any controller elected from the ELR.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::controller::safeguards::queried;
+use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::image::{FoundPartition, PartitionKey};
 use kraftd_core::records::readings::Stall;
 use kraftd_core::types::certificate::Handshake;
@@ -114,7 +114,7 @@ pub struct Probe {
 
 impl Probe {
     pub(super) fn new(found: FoundPartition<'_>, peers: Vec<i32>) -> Self {
-        let partition = queried(found, None);
+        let partition = queried_partition(found, None);
         Self { partition, peers }
     }
 

@@ -13,7 +13,7 @@ mod trial;
 
 use std::sync::Arc;
 
-use kraftd_core::controller::safeguards::{Probe, Sign};
+use kraftd_core::controller::safeguards::{CrashSignal, PortProbe};
 use kraftd_core::node::Event;
 use kraftd_core::types::log_end::{LogAnswer, LogQuery};
 use tokio::runtime::Handle;
@@ -61,11 +61,11 @@ impl BrokerClient {
     }
 
     /// [`Event::Broker`] has the result.
-    pub fn probe(&self, mut probe: Probe) {
+    pub fn probe(&self, mut probe: PortProbe) {
         let notify = Arc::clone(&self.notify);
         self.runtime.spawn(async move {
             let state = probe::for_controller(&mut probe).await;
-            notify(Event::Broker(Box::new(Sign::Probed(probe, state))));
+            notify(Event::Broker(Box::new(CrashSignal::Probed(probe, state))));
         });
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use kraftd_core::controller::safeguards::Probe;
+use kraftd_core::controller::safeguards::PortProbe;
 use kraftd_core::image::Image;
 use kraftd_core::raft::CallFault;
 use kraftd_core::types::{NodeId, PortState};
@@ -53,7 +53,7 @@ async fn probe(host: &str, port: u16, mut accepted: Option<IpAddr>) -> PortState
         .unwrap_or(PortState::Unknown)
 }
 
-pub(super) async fn for_controller(it: &mut Probe) -> PortState {
+pub(super) async fn for_controller(it: &mut PortProbe) -> PortState {
     if it.address.is_some() {
         return probe(&it.host, it.port, it.address).await;
     }

@@ -1,10 +1,10 @@
-//! Sends the queries of an [`OutsideWatch`].
+//! Sends the queries of an [`ExternalBrokerMonitor`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_core::controller::safeguards::{OutsideWatch, Reaction};
+use kraftd_core::controller::safeguards::{ExternalBrokerMonitor, OffsetQueryResult};
 use kraftd_core::image::{Broker, Image};
 use kraftd_core::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
 use kraftd_core::types::reason::{CallStep, Reason, Right};
@@ -26,13 +26,13 @@ const FIRST_PAUSE: Duration = Duration::from_millis(600);
 struct Visit {
     broker: NodeId,
     epoch: BrokerEpoch,
-    reaction: Reaction,
+    reaction: OffsetQueryResult,
     failure: Option<QueryFailure>,
     answers: Vec<LogAnswer>,
 }
 
 pub struct Rounds {
-    watch: OutsideWatch,
+    watch: ExternalBrokerMonitor,
     pool: Arc<Pool>,
     start: Instant,
     next: Option<Instant>,
@@ -49,7 +49,7 @@ impl Rounds {
     /// Samples about so many `partitions`.
     pub fn new(pool: Arc<Pool>, partitions: usize) -> Self {
         Self {
-            watch: OutsideWatch::new(partitions),
+            watch: ExternalBrokerMonitor::new(partitions),
             pool,
             start: Instant::now(),
             next: None,
@@ -70,7 +70,7 @@ impl Rounds {
         is_awaited || self.watch.has_suspicion(image)
     }
 
-    /// See [`OutsideWatch::stalled`].
+    /// See [`ExternalBrokerMonitor::stalled`].
     pub fn stalled(&self) -> BTreeSet<i32> {
         self.watch.stalled(self.now())
     }
@@ -123,7 +123,7 @@ impl Rounds {
             let visit = Visit {
                 broker,
                 epoch,
-                reaction: Reaction::Failed,
+                reaction: OffsetQueryResult::Failed,
                 failure: None,
                 answers: Vec::new(),
             };
@@ -165,10 +165,10 @@ impl Visit {
         let (mut kept, settings) = (pool.idle(&target), pool.settings());
         let address = (&*to.address.host, to.address.port);
         match timeout(SILENCE, metadata_offset(&mut kept, settings, &to)).await {
-            Ok(Ok(offset)) if offset >= 0 => self.reaction = Reaction::Applied(offset),
+            Ok(Ok(offset)) if offset >= 0 => self.reaction = OffsetQueryResult::Applied(offset),
             Ok(result) => self.failure = result.err(),
             Err(_) => match timeout(SILENCE, TcpStream::connect(address)).await {
-                Ok(Ok(_)) => self.reaction = Reaction::Silent,
+                Ok(Ok(_)) => self.reaction = OffsetQueryResult::Silent,
                 _ => self.failure = Some(late()),
             },
         }

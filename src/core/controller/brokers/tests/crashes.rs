@@ -6,12 +6,12 @@ use super::*;
 use crate::controller::brokers::signs;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::periodic;
-use crate::controller::safeguards::Sign;
+use crate::controller::safeguards::CrashSignal;
 use crate::keys::{BROKER, CRASH_DETECTION, PROTECTIONS};
 use crate::types::PortState::{self, Accepts, Refuses, Unknown};
 
 impl World {
-    fn sign(&mut self, sign: Sign) {
+    fn sign(&mut self, sign: CrashSignal) {
         for record in self.rule(|view, soft| signs::observe(view, soft, sign)) {
             self.replay(&record);
         }
@@ -27,7 +27,7 @@ impl World {
                     port(probe.broker.0)
                 };
                 probe.address = Some([127, 0, 0, 1].into());
-                self.sign(Sign::Probed(probe, state));
+                self.sign(CrashSignal::Probed(probe, state));
             }
             self.now_ms += 1;
             self.rule(periodic::run);
@@ -36,7 +36,7 @@ impl World {
 
     /// Returns whether the broker is fenced after the end of its connections.
     fn crash(&mut self, id: i32, port: impl FnMut(i32) -> PortState) -> bool {
-        self.sign(Sign::Disconnected(NodeId(id)));
+        self.sign(CrashSignal::Disconnected(NodeId(id)));
         self.probes(200, port);
         self.is_down(id)
     }
@@ -124,7 +124,7 @@ fn each_missing_condition_keeps_the_session() {
         assert!(!world.crash(2, only(2)));
     }
     let mut world = watched(Accepts);
-    world.sign(Sign::Disconnected(NodeId(2)));
+    world.sign(CrashSignal::Disconnected(NodeId(2)));
     world.beats(&[2]);
     world.probes(200, only(2));
     assert_eq!(world.led_by(2), 1, "a heartbeat ends the case");
@@ -180,7 +180,7 @@ fn each_isr_needs_a_member_with_a_heartbeat_and_an_open_port() {
 #[test]
 fn two_of_five_are_fenced_also_beside_a_proxy() {
     let mut world = five(&[6, 5, 4, 3]);
-    world.sign(Sign::Disconnected(NodeId(6)));
+    world.sign(CrashSignal::Disconnected(NodeId(6)));
     assert!(world.crash(5, |id| if id >= 5 { Refuses } else { Accepts }));
     assert!(world.is_down(6) && !world.crash(4, only(4)));
 }

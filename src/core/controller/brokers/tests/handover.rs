@@ -4,7 +4,7 @@ use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 
 use super::*;
 use crate::controller::partitions::leaders::{self, Cause, SLICE};
-use crate::controller::safeguards::Draft;
+use crate::controller::safeguards::DecisionDraft;
 use crate::controller::tests::state;
 use crate::controller::works;
 use crate::records::PartitionChangeRecord;
@@ -131,7 +131,7 @@ fn unwritten_shutdown_step_is_repeated() {
 fn slices_have_the_result_of_one_step() {
     let mut at_once = large();
     let records = at_once.rule(|view, _| {
-        let mut records = Draft::default();
+        let mut records = DecisionDraft::default();
         let members = view.image.partitions();
         leaders::update(view, Cause::Leaves(NodeId(1)), members, &mut records);
         records.to_vec()

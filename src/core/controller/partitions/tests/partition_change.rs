@@ -3,7 +3,7 @@
 use crate::controller::partitions::election::Election;
 use crate::controller::partitions::partition_change::*;
 use crate::controller::partitions::rules::Rules;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::tests::{World, dir, partition, summary};
 use crate::records::{PartitionRecord, VersionedRecord};
 use crate::types::features::MetadataVersion;
@@ -111,7 +111,7 @@ impl Case {
         let may_lead = |broker: i32| self.online.contains(&broker);
         let settings = crate::controller::Settings::read([].into());
         let change = Change::new(
-            Rules::new(Policy::resolve(image, &settings)),
+            Rules::new(SafeguardPolicy::resolve(image, &settings)),
             found,
             self.min_isr,
         )

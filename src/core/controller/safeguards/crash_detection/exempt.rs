@@ -6,7 +6,7 @@
 
 use crate::controller::Settings;
 use crate::controller::partitions::leaders::ElectionConfigs;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::{FoundPartition, Image, TopicRef};
 
 /// The partitions whose brokers are exempt: those with several replicas and unclean elections.
@@ -15,7 +15,7 @@ pub fn exempting_partitions<'a>(
     image: &'a Image,
     settings: &'a Settings,
 ) -> impl Iterator<Item = FoundPartition<'a>> {
-    let policy = Policy::resolve(image, settings);
+    let policy = SafeguardPolicy::resolve(image, settings);
     let applies = policy.detects_crashes() && !policy.detects_all_crashes();
     let configs = ElectionConfigs::of(image, settings);
     let topics = applies.then(|| image.topics_unordered());

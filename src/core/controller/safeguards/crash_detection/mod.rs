@@ -20,11 +20,11 @@ pub(super) mod ports;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::exempt::exempting_partitions;
-use self::ports::{Ports, Probe};
+use self::ports::{PortProbe, PortProber};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::partitions::leaders::ElectionConfigs;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::{Broker, FoundPartition, ScanPosition};
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState};
 
@@ -41,10 +41,10 @@ const LATE_MS: u64 = 500;
 
 /// An observation of the shell.
 #[derive(Clone, Debug)]
-pub enum Sign {
+pub enum CrashSignal {
     /// The other side has closed the last heartbeat and the last fetch connection of a broker.
     Disconnected(NodeId),
-    Probed(Probe, PortState),
+    Probed(PortProbe, PortState),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,7 +105,7 @@ impl Objection {
 /// The cases of the active controller against brokers.
 #[derive(Debug, Default)]
 pub(super) struct Crashes {
-    pub ports: Ports,
+    pub ports: PortProber,
     cases: BTreeMap<NodeId, Case>,
     /// The brokers that have sent this controller nothing since it took over.
     unseen: BTreeSet<NodeId>,
@@ -119,7 +119,7 @@ pub(super) struct Crashes {
 
 impl Crashes {
     /// Continues with what this node knew as a standby controller.
-    pub(super) fn take_over(&mut self, ports: Ports, now: Instant) {
+    pub(super) fn take_over(&mut self, ports: PortProber, now: Instant) {
         self.unseen = ports.broker_ids().collect();
         self.roll_call = (!self.unseen.is_empty()).then(|| now.plus_ms(ARRIVAL_MS));
         self.ports = ports;
@@ -186,16 +186,16 @@ impl Crashes {
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
-        sign: Sign,
+        sign: CrashSignal,
         due: Instant,
     ) -> Option<&'a Broker> {
         self.note_stall(view, due);
         match sign {
-            Sign::Disconnected(id) => self.open_case(view, id, 0),
-            Sign::Probed(probe, state) if probe.case.is_none() => {
+            CrashSignal::Disconnected(id) => self.open_case(view, id, 0),
+            CrashSignal::Probed(probe, state) if probe.case.is_none() => {
                 self.ports.probed(view, probe, state)
             }
-            Sign::Probed(probe, state) => return self.probed(view, sessions, probe, state),
+            CrashSignal::Probed(probe, state) => return self.probed(view, sessions, probe, state),
         }
         None
     }
@@ -204,7 +204,7 @@ impl Crashes {
         let suspect = view
             .image
             .broker(id)
-            .filter(|it| !it.fenced && Policy::of(view).detects_crashes());
+            .filter(|it| !it.fenced && SafeguardPolicy::of(view).detects_crashes());
         if let Some(suspect) = suspect.filter(|_| !self.cases.contains_key(&id)) {
             let case = Case {
                 epoch: suspect.epoch,
@@ -220,7 +220,7 @@ impl Crashes {
     }
 
     /// Without a listener to probe, the case ends.
-    fn start_round(&mut self, suspect: NodeId, case: Case, probes: Vec<Probe>) {
+    fn start_round(&mut self, suspect: NodeId, case: Case, probes: Vec<PortProbe>) {
         self.ports.last_round += 1;
         let (round, open) = (self.ports.last_round, probes.len());
         self.cases.extend((open > 0).then_some((
@@ -234,7 +234,7 @@ impl Crashes {
         let case = Some((suspect, round));
         self.ports
             .probes
-            .extend(probes.into_iter().map(|it| Probe { case, ..it }));
+            .extend(probes.into_iter().map(|it| PortProbe { case, ..it }));
     }
 
     fn pause(&mut self, view: &View<'_>, suspect: NodeId, case: Case) {
@@ -254,7 +254,7 @@ impl Crashes {
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
-        probe: Probe,
+        probe: PortProbe,
         state: PortState,
     ) -> Option<&'a Broker> {
         let (id, round) = probe.case?;
@@ -264,7 +264,7 @@ impl Crashes {
             .image
             .broker(id)
             .filter(|it| it.epoch == case.epoch && !it.fenced)
-            .filter(|_| Policy::of(view).detects_crashes())?;
+            .filter(|_| SafeguardPolicy::of(view).detects_crashes())?;
         let (refuses, is_unseen) = (state == PortState::Refuses, self.unseen.contains(&id));
         case.open -= 1;
         if probe.broker != id {

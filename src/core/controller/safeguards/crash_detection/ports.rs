@@ -5,7 +5,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::controller::View;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::Broker;
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState, quote};
 
@@ -25,7 +25,7 @@ const SEARCH_PAUSE_MS: u64 = 100;
 
 /// A connection that the shell opens and closes, without sending anything.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Probe {
+pub struct PortProbe {
     pub broker: NodeId,
     pub epoch: BrokerEpoch,
     pub listener: String,
@@ -40,14 +40,14 @@ pub struct Probe {
 
 #[derive(Debug)]
 struct Listener {
-    probe: Probe,
+    probe: PortProbe,
     attempts: u32,
     /// A first connection is due or under way.
     is_pending: bool,
 }
 
 #[derive(Debug, Default)]
-pub struct Ports {
+pub struct PortProber {
     brokers: BTreeMap<NodeId, (BrokerEpoch, Vec<Listener>)>,
     /// When to probe which listener of a broker.
     timers: BTreeSet<(Instant, NodeId, usize)>,
@@ -56,10 +56,10 @@ pub struct Ports {
     /// The number of the last round of any case. A late answer can outlive a leadership.
     pub(super) last_round: u64,
     /// For the shell.
-    pub probes: Vec<Probe>,
+    pub probes: Vec<PortProbe>,
 }
 
-impl Ports {
+impl PortProber {
     #[must_use]
     pub fn due(&self) -> Instant {
         self.timers.first().map_or(Instant::NEVER, |it| it.0)
@@ -89,7 +89,7 @@ impl Ports {
                 .iter()
                 .take(LISTENERS_MAX)
                 .map(|it| Listener {
-                    probe: Probe {
+                    probe: PortProbe {
                         broker: id,
                         epoch,
                         listener: it.name.clone(),
@@ -114,7 +114,7 @@ impl Ports {
             .flat_map(|it| &mut it.1);
         for (at, it) in listeners.enumerate() {
             let is_wanted = it.probe.address.is_none() && !(has_one && it.attempts >= ATTEMPTS);
-            if is_wanted && !it.is_pending && Policy::of(view).detects_crashes() {
+            if is_wanted && !it.is_pending && SafeguardPolicy::of(view).detects_crashes() {
                 it.is_pending = true;
                 self.last_first = self.last_first.plus_ms(PACE_MS).max(view.now.instant);
                 let pause_ms = FIRST_PAUSE_MS << it.attempts.min(DOUBLINGS_MAX);
@@ -129,15 +129,15 @@ impl Ports {
             && let Some((_, id, at)) = self.timers.pop_first()
         {
             if let Some(it) = self.brokers.get_mut(&id).map(|it| &mut it.1[at]) {
-                it.is_pending =
-                    unfenced(view, &it.probe).is_some() && Policy::of(view).detects_crashes();
+                it.is_pending = unfenced(view, &it.probe).is_some()
+                    && SafeguardPolicy::of(view).detects_crashes();
                 self.probes.extend(it.is_pending.then(|| it.probe.clone()));
             }
         }
     }
 
     /// Takes the result of a first connection, and ignores others.
-    pub fn probed(&mut self, view: &View<'_>, mut probe: Probe, state: PortState) {
+    pub fn probed(&mut self, view: &View<'_>, mut probe: PortProbe, state: PortState) {
         let address = probe.address.take().filter(|_| state == PortState::Accepts);
         let mut listeners = self
             .brokers
@@ -161,7 +161,7 @@ impl Ports {
     pub(super) fn accepted<'a>(
         &'a self,
         broker: &Broker,
-    ) -> impl Iterator<Item = &'a Probe> + use<'a> {
+    ) -> impl Iterator<Item = &'a PortProbe> + use<'a> {
         let known = self
             .brokers
             .get(&broker.id)
@@ -182,13 +182,15 @@ impl Ports {
             .filter(move |it| it.1.iter().all(has_failed));
         failed
             .filter_map(|it| Some(&it.1.first()?.probe))
-            .filter(|it| unfenced(view, it).is_some() && Policy::of(view).detects_crashes())
+            .filter(|it| {
+                unfenced(view, it).is_some() && SafeguardPolicy::of(view).detects_crashes()
+            })
             .map(|it| (it.broker, format!("{}:{}", quote(&it.host), it.port)))
     }
 }
 
 /// The broker of a probe, if that registration still works.
-fn unfenced<'a>(view: &View<'a>, probe: &Probe) -> Option<&'a Broker> {
+fn unfenced<'a>(view: &View<'a>, probe: &PortProbe) -> Option<&'a Broker> {
     view.image
         .broker(probe.broker)
         .filter(|it| it.epoch == probe.epoch && !it.fenced)

@@ -9,7 +9,7 @@ use crate::controller::partitions::election::{Claim, Election};
 use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::partitions::partition_change::Change;
 use crate::controller::partitions::rules::Rules;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::safeguards::broker_access::BrokerAccess;
 use crate::controller::safeguards::replaced_disks::NewDisks;
 use crate::image::FoundPartition;
@@ -34,9 +34,9 @@ impl<'a> Comparator<'a> {
     pub(in crate::controller) fn new(view: &'a View<'a>, new_disks: &'a NewDisks) -> Self {
         Self {
             view,
-            wait_ms: Policy::of(view).compare_ms(),
-            waits_for_all: Policy::of(view).waits_for_all(),
-            rules: Rules::new(Policy::of(view)),
+            wait_ms: SafeguardPolicy::of(view).compare_ms(),
+            waits_for_all: SafeguardPolicy::of(view).has_explicit_compare_ms(),
+            rules: Rules::new(SafeguardPolicy::of(view)),
             configs: ElectionConfigs::new(view),
             new_disks,
         }

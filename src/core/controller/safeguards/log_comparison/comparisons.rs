@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::comparator::Comparator;
-use super::doubts::{Deferred, Gate, Known, Shutdown};
+use super::doubts::{ComparisonGate, DeferredElection, Known, Shutdown};
 use super::ending;
 use super::verdict::Verdict;
 use super::wait::Wait;
 use crate::controller::safeguards::broker_access::BrokerAccess;
-use crate::controller::safeguards::{Draft, Policy};
+use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, Image, PartitionKey, ScanPosition};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
@@ -25,7 +25,7 @@ const AWAITED_MAX: usize = 200;
 
 /// The elections after a comparison.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct ComparisonCounts {
     pub compared: u64,
     /// Another replica than Java's choice was elected.
     pub overruled: u64,
@@ -49,7 +49,7 @@ pub(crate) struct Comparisons {
     awaited: BTreeMap<NodeId, PartitionKey>,
     /// Where the last heartbeat of a doubted broker found a partition that keeps the doubt alive.
     last_members: BTreeMap<NodeId, ScanPosition>,
-    tally: Tally,
+    tally: ComparisonCounts,
 }
 
 impl Comparisons {
@@ -87,7 +87,7 @@ impl Comparisons {
             examples: BTreeMap::new(),
             awaited: BTreeMap::new(),
             last_members: BTreeMap::new(),
-            tally: Tally::default(),
+            tally: ComparisonCounts::default(),
         }
     }
 
@@ -96,8 +96,8 @@ impl Comparisons {
         self.is_off = true;
     }
 
-    pub(in crate::controller) fn gate<'a>(&self, view: &View<'a>) -> Option<Gate<'a>> {
-        (!self.is_off).then(|| Gate {
+    pub(in crate::controller) fn gate<'a>(&self, view: &View<'a>) -> Option<ComparisonGate<'a>> {
+        (!self.is_off).then(|| ComparisonGate {
             image: view.image,
             settings: view.settings,
             known: Arc::clone(&self.known),
@@ -110,7 +110,7 @@ impl Comparisons {
     }
 
     /// Adds the elections since the last call.
-    pub(crate) fn add_tally_to(&mut self, total: &mut Tally) {
+    pub(crate) fn add_tally_to(&mut self, total: &mut ComparisonCounts) {
         let new = std::mem::take(&mut self.tally);
         total.compared += new.compared;
         total.overruled += new.overruled;
@@ -180,13 +180,17 @@ impl Comparisons {
                 Arc::make_mut(&mut self.known).shutdowns.remove(&broker.id);
             }
         }
-        if !self.is_off && Policy::of(view).sends_queries() {
+        if !self.is_off && SafeguardPolicy::of(view).sends_queries() {
             self.access.test(view, broker);
         }
     }
 
     /// Java's choice stays fixed while it runs, so a broker that starts later does not become it.
-    pub(in crate::controller) fn add(&mut self, comparator: &Comparator<'_>, deferred: Deferred) {
+    pub(in crate::controller) fn add(
+        &mut self,
+        comparator: &Comparator<'_>,
+        deferred: DeferredElection,
+    ) {
         let Some(found) = comparator.view.image.find(deferred.key) else {
             return;
         };
@@ -267,7 +271,7 @@ impl Comparisons {
         &mut self,
         comparator: &Comparator<'_>,
         has_requests: bool,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) {
         let view = comparator.view;
         if self.unchecked.is_empty() {
@@ -302,7 +306,7 @@ impl Comparisons {
         comparator: &Comparator<'_>,
         key: PartitionKey,
         may_end: bool,
-        records: &mut Draft<'_>,
+        records: &mut DecisionDraft<'_>,
     ) {
         let view = comparator.view;
         let Some(wait) = self.waits.get_mut(&key) else {
@@ -400,7 +404,7 @@ impl Comparisons {
                 })
             });
         let brokers = view.image.brokers().values();
-        let sends_queries = Policy::of(view).sends_queries();
+        let sends_queries = SafeguardPolicy::of(view).sends_queries();
         let obstacles = brokers
             .filter(move |broker| broker.is_active() && sends_queries)
             .filter_map(move |it| {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::controller::Settings;
 use crate::controller::configs::topic::effective_value;
 use crate::controller::partitions::election::{Choice, Claim, UNCLEAN};
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::safeguards::broker_access::listener;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::types::{BrokerEpoch, Instant, NodeId};
@@ -37,7 +37,7 @@ impl Known {
 
 /// An election that did not take place.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::controller) struct Deferred {
+pub(in crate::controller) struct DeferredElection {
     pub key: PartitionKey,
     /// After the decision.
     pub leader_epoch: i32,
@@ -46,7 +46,7 @@ pub(in crate::controller) struct Deferred {
     pub requested_by: Option<Instant>,
 }
 
-impl Deferred {
+impl DeferredElection {
     pub(in crate::controller) fn new(found: FoundPartition<'_>, choice: Choice) -> Self {
         let loses_leader = found.state.leader() >= 0;
         Self {
@@ -62,13 +62,13 @@ impl Deferred {
 }
 
 /// The facts of one decision that say whether an election waits.
-pub(in crate::controller) struct Gate<'a> {
+pub(in crate::controller) struct ComparisonGate<'a> {
     pub(super) image: &'a Image,
     pub(super) settings: &'a Settings,
     pub(super) known: Arc<Known>,
 }
 
-impl Gate<'_> {
+impl ComparisonGate<'_> {
     /// Whether nothing proves that the chosen one of `replicas` has every committed message.
     pub(in crate::controller) fn is_doubtful(
         &self,
@@ -96,6 +96,7 @@ impl Gate<'_> {
         let replicas = found.state.replicas().iter();
         let brokers = replicas.filter_map(|id| self.image.broker(NodeId(*id)));
         let mut sources = brokers.filter(|broker| self.known.can_query(self.settings, broker));
-        sources.nth(1).is_some() && Policy::resolve(self.image, self.settings).compare_ms() > 0
+        sources.nth(1).is_some()
+            && SafeguardPolicy::resolve(self.image, self.settings).compare_ms() > 0
     }
 }

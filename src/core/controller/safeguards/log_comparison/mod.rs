@@ -29,5 +29,5 @@ mod tests;
 mod verdict;
 mod wait;
 
+pub use comparisons::ComparisonCounts;
 pub(super) use comparisons::Comparisons;
-pub use comparisons::Tally;

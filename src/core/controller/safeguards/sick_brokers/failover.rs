@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::moves::{LinkTest, Moves};
 use super::trial::{Trial, lag_ms, pause_ms};
 use super::verdict::Pattern;
-use super::watch::Watch;
+use super::watch::BrokerMonitor;
 use super::watch::limit;
 use crate::controller::configs::own;
 use crate::controller::safeguards::broker_access::BrokerAccess;
-use crate::controller::safeguards::{Action, Policy};
+use crate::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::keys::{BROKER_CLIENT_LISTENER, SICK_BROKERS};
@@ -24,7 +24,7 @@ use crate::types::{Diagnosis, Illness, Instant, NodeId, PartitionId};
 
 #[derive(Debug)]
 pub(crate) struct Sickness {
-    watch: Watch,
+    watch: BrokerMonitor,
     queries: Vec<LogQuery>,
     diagnoses: Vec<Diagnosis>,
     next_round: Instant,
@@ -43,14 +43,14 @@ pub(crate) struct Sickness {
 
 impl Sickness {
     pub(in crate::controller) fn new(settings: &Settings, image: &Image) -> Self {
-        let mut watch = Watch::new(settings.session_timeout_ms, Watch::PARTITIONS);
+        let mut watch = BrokerMonitor::new(settings.session_timeout_ms, BrokerMonitor::PARTITIONS);
         watch.takes_any_listener = !settings.static_configs.contains_key(BROKER_CLIENT_LISTENER);
         Self {
             watch,
             queries: Vec::new(),
             diagnoses: Vec::new(),
             next_round: Instant(0),
-            is_awake: Policy::sick(image).0.is_some(),
+            is_awake: SafeguardPolicy::sick_brokers(image).0.is_some(),
             trials: BTreeMap::new(),
             relapses: BTreeMap::new(),
             link_tests: BTreeMap::new(),
@@ -76,7 +76,9 @@ impl Sickness {
 
     /// The same, but `off` counts before the next round.
     pub(in crate::controller) fn in_effect(&self, view: &View<'_>) -> &[Diagnosis] {
-        match self.diagnoses.is_empty() || Policy::of(view).sick_action() == Action::Off {
+        match self.diagnoses.is_empty()
+            || SafeguardPolicy::of(view).sick_action() == SickBrokerAction::Off
+        {
             true => &[],
             false => &self.diagnoses,
         }
@@ -111,15 +113,17 @@ impl Sickness {
         self.watch.remember(
             view.image,
             broker,
-            is_still && Policy::of(view).sick_action() == Action::Failover,
+            is_still && SafeguardPolicy::of(view).sick_action() == SickBrokerAction::Failover,
             now,
         );
-        let all = Policy::sick(view.image);
-        let has_facts = || is_still || access.listener(view, broker).is_some();
+        let all = SafeguardPolicy::sick_brokers(view.image);
+        let has_facts = || is_still || access.verified_listener(view, broker).is_some();
         self.is_awake = self.is_awake
             || all.0.is_some()
-            || (has_facts() && Policy::of(view).sick_action() != Action::Off);
-        if !all.contains(id.0) || Policy::of(view).sick_action() != Action::Failover {
+            || (has_facts() && SafeguardPolicy::of(view).sick_action() != SickBrokerAction::Off);
+        if !all.contains(id.0)
+            || SafeguardPolicy::of(view).sick_action() != SickBrokerAction::Failover
+        {
             return true;
         }
         let trial = self.trials.entry(id).or_insert_with(|| Trial::new(view, 0));
@@ -143,12 +147,12 @@ impl Sickness {
             NodeId(found.state.leader()),
             view.now.instant,
         );
-        let action = Policy::of(view).sick_action();
-        if action != Action::Off {
+        let action = SafeguardPolicy::of(view).sick_action();
+        if action != SickBrokerAction::Off {
             self.watch.isr_requested(view.image, found, isr, now);
             self.is_awake |= isr.len() < old.len();
         }
-        if isr.len() > 1 || old.len() == 1 || action != Action::Failover {
+        if isr.len() > 1 || old.len() == 1 || action != SickBrokerAction::Failover {
             return true;
         }
         let times = self.watch.times;
@@ -183,10 +187,11 @@ impl Sickness {
         view: &View<'_>,
         access: &BrokerAccess,
     ) -> (Vec<VersionedRecord>, bool) {
-        let action = Policy::of(view).sick_action();
-        let ids = Policy::sick(view.image).ids().map(NodeId);
+        let action = SafeguardPolicy::of(view).sick_action();
+        let ids = SafeguardPolicy::sick_brokers(view.image).ids().map(NodeId);
         let before = BTreeSet::from_iter(ids);
-        let stays = |id: &NodeId| action == Action::Failover && view.image.broker(*id).is_some();
+        let stays =
+            |id: &NodeId| action == SickBrokerAction::Failover && view.image.broker(*id).is_some();
         let count = self.trials.len();
         self.trials.retain(|id, _| before.contains(id) && stays(id));
         let was_removed = self.trials.len() < count;
@@ -205,7 +210,7 @@ impl Sickness {
         }
         self.observe(view, access, action);
         let mut records = Vec::new();
-        if action == Action::Failover {
+        if action == SickBrokerAction::Failover {
             records = self.act(view);
             self.written(view, &records);
         }
@@ -214,7 +219,7 @@ impl Sickness {
             let value = (!ids.is_empty()).then(|| ids.join(","));
             records.extend(own::store(view.image, SICK_BROKERS, value));
         }
-        let has_tracks = action != Action::Off && !self.watch.sample.tracks.is_empty();
+        let has_tracks = action != SickBrokerAction::Off && !self.watch.sample.tracks.is_empty();
         self.is_awake = has_tracks || !self.trials.is_empty() || !self.diagnoses.is_empty();
         (
             records,
@@ -222,17 +227,21 @@ impl Sickness {
         )
     }
 
-    fn observe(&mut self, view: &View<'_>, access: &BrokerAccess, action: Action) {
+    fn observe(&mut self, view: &View<'_>, access: &BrokerAccess, action: SickBrokerAction) {
         let (image, now, times) = (view.image, view.now.instant, self.watch.times);
         self.next_round = now.plus_ms(times.period);
         self.refusals
             .retain(|_, since| now.since(*since) < times.session + lag_ms(view));
         self.relapses.retain(|_, it| it.1 > now);
-        let listener = |it| access.listener(view, it).filter(|_| action != Action::Off);
+        let listener = |it| {
+            access
+                .verified_listener(view, it)
+                .filter(|_| action != SickBrokerAction::Off)
+        };
         self.queries.extend(self.watch.round(image, now, listener));
         let pattern = Pattern::new(&self.watch, image, now);
         let (mut all, mut cut_off) = (pattern.diagnoses(), pattern.cut_off());
-        all.retain(|_| action != Action::Off);
+        all.retain(|_| action != SickBrokerAction::Off);
         for (&broker, trial) in &self.trials {
             let applied_offset = self
                 .watch

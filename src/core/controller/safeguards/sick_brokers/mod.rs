@@ -1,6 +1,6 @@
 //! Brokers that send heartbeats, but do not work.
 //!
-//! A [`Watch`] collects two kinds of facts: how far each broker has applied the metadata
+//! A [`BrokerMonitor`] collects two kinds of facts: how far each broker has applied the metadata
 //! (`applied_offset`), and which followers stand still behind their leaders (`track`, chosen by
 //! `sample`). `verdict` turns the pattern of these facts into diagnoses. Observers and commands use
 //! the same watch, through `outside`.
@@ -50,5 +50,5 @@ mod verdict;
 mod watch;
 
 pub(super) use failover::Sickness;
-pub use outside::{OutsideWatch, Reaction};
-pub use watch::Watch;
+pub use outside::{ExternalBrokerMonitor, OffsetQueryResult};
+pub use watch::BrokerMonitor;

@@ -1,31 +1,31 @@
 //! The changes of partitions for a sick broker. Each election is clean, and a partition without
 //! another candidate keeps its leader.
 
-use super::watch::Watch;
+use super::watch::BrokerMonitor;
 use crate::controller::View;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::leaders::{CHECKS_MAX, ElectionConfigs, registration_change};
 use crate::controller::partitions::partition_change::Change;
 use crate::controller::partitions::rules::Rules;
-use crate::controller::safeguards::Policy;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{Illness, Instant, NodeId};
 
 pub(super) struct Moves<'a> {
     pub view: &'a View<'a>,
-    pub watch: &'a Watch,
+    pub watch: &'a BrokerMonitor,
     pub rules: Rules<'a>,
     configs: ElectionConfigs<'a>,
     minimums: Defaults,
 }
 
 impl<'a> Moves<'a> {
-    pub(super) fn new(view: &'a View<'a>, watch: &'a Watch) -> Self {
+    pub(super) fn new(view: &'a View<'a>, watch: &'a BrokerMonitor) -> Self {
         Self {
             view,
             watch,
-            rules: Rules::new(Policy::of(view)),
+            rules: Rules::new(SafeguardPolicy::of(view)),
             configs: ElectionConfigs::new(view),
             minimums: Defaults::new(view.image, view.settings.min_isr()),
         }

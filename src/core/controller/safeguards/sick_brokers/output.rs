@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::times::Times;
-use crate::controller::safeguards::broker_access::{queried, query_of};
+use crate::controller::safeguards::broker_access::{build_query, queried_partition};
 use crate::image::{Broker, Image, PartitionKey, ScanPosition};
 use crate::records::Endpoint;
 use crate::types::Instant;
@@ -56,8 +56,8 @@ impl Output {
         }
         self.queried_at = Some(now);
         let led = image.partitions_with_leader_from(broker.id, ScanPosition::default());
-        let partitions = led.map(|(_, found)| queried(found, []));
-        query_of(
+        let partitions = led.map(|(_, found)| queried_partition(found, []));
+        build_query(
             broker,
             listener,
             Wanted::Watermarks(now),

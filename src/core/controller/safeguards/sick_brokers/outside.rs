@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::verdict::Pattern;
-use super::watch::Watch;
+use super::watch::BrokerMonitor;
 use crate::image::{Broker, FoundPartition, Image};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery};
@@ -15,7 +15,7 @@ use crate::types::{Diagnosis, Illness, Instant, NodeId, Uuid};
 
 /// How a broker has reacted to a request for the offset of its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reaction {
+pub enum OffsetQueryResult {
     Applied(i64),
     /// Its port accepts connections, but the broker does not answer.
     Silent,
@@ -24,8 +24,8 @@ pub enum Reaction {
 }
 
 #[derive(Debug)]
-pub struct OutsideWatch {
-    watch: Watch,
+pub struct ExternalBrokerMonitor {
+    watch: BrokerMonitor,
     /// Those since the last diagnoses.
     offsets: BTreeMap<NodeId, i64>,
     silent: BTreeSet<NodeId>,
@@ -33,14 +33,14 @@ pub struct OutsideWatch {
     next_scan: Instant,
 }
 
-impl OutsideWatch {
+impl ExternalBrokerMonitor {
     /// Kafka's default; the metadata does not have the value of the controllers.
     pub const SESSION_MS: u64 = 9_000;
 
     #[must_use]
     pub fn new(partitions: usize) -> Self {
         Self {
-            watch: Watch::new(Self::SESSION_MS, partitions),
+            watch: BrokerMonitor::new(Self::SESSION_MS, partitions),
             offsets: BTreeMap::new(),
             silent: BTreeSet::new(),
             newest: -1,
@@ -61,7 +61,7 @@ impl OutsideWatch {
     /// Whether more rounds can lead to a diagnosis. Each broker needs two queries before a "no".
     #[must_use]
     pub fn has_suspicion(&self, image: &Image) -> bool {
-        self.watch.rounds < 2 * Watch::turns(image)
+        self.watch.rounds < 2 * BrokerMonitor::turns(image)
             || self.watch.has_suspicion()
             || (!self.silent.is_empty() && self.newest >= 0)
     }
@@ -78,7 +78,7 @@ impl OutsideWatch {
         begun.map(|(follower, _)| follower.id.0).collect()
     }
 
-    /// As [`Watch::round`]. Partitions that lack a running replica enter the sample first.
+    /// As [`BrokerMonitor::round`]. Partitions that lack a running replica enter the sample first.
     pub fn round<'a>(
         &mut self,
         image: &'a Image,
@@ -103,12 +103,12 @@ impl OutsideWatch {
         self.watch.answered(image, answer, now);
     }
 
-    pub fn reacted(&mut self, id: NodeId, reaction: Reaction) {
+    pub fn reacted(&mut self, id: NodeId, reaction: OffsetQueryResult) {
         self.silent.remove(&id);
         match reaction {
-            Reaction::Applied(offset) => drop(self.offsets.insert(id, offset)),
-            Reaction::Silent => drop(self.silent.insert(id)),
-            Reaction::Failed => {}
+            OffsetQueryResult::Applied(offset) => drop(self.offsets.insert(id, offset)),
+            OffsetQueryResult::Silent => drop(self.silent.insert(id)),
+            OffsetQueryResult::Failed => {}
         }
     }
 

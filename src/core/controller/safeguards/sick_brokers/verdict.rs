@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::applied_offset::AppliedOffset;
 use super::times::Times;
 use super::track::{Replica, Stall, Track};
-use super::watch::{Watch, limit};
+use super::watch::{BrokerMonitor, limit};
 use crate::image::{Image, PartitionKey};
 use crate::types::{Diagnosis, Illness, Instant, NodeId};
 
@@ -29,7 +29,7 @@ pub(super) struct Pair<'a> {
     pub others: Others,
 }
 
-impl Watch {
+impl BrokerMonitor {
     /// The active brokers that seem sick after the last round, by id.
     #[must_use]
     pub fn diagnoses(&self, image: &Image, now: Instant) -> Vec<Diagnosis> {
@@ -46,7 +46,7 @@ struct Offsets {
 
 /// All stalls at one time.
 pub(super) struct Pattern<'a> {
-    watch: &'a Watch,
+    watch: &'a BrokerMonitor,
     image: &'a Image,
     times: Times,
     now: Instant,
@@ -61,7 +61,7 @@ pub(super) struct Pattern<'a> {
 }
 
 impl<'a> Pattern<'a> {
-    pub(super) fn new(watch: &'a Watch, image: &'a Image, now: Instant) -> Self {
+    pub(super) fn new(watch: &'a BrokerMonitor, image: &'a Image, now: Instant) -> Self {
         let mut all = Self {
             watch,
             image,

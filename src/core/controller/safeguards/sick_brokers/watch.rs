@@ -7,7 +7,7 @@ use super::output::Output;
 use super::sample::Sample;
 use super::times::Times;
 use super::track::Between;
-use crate::controller::safeguards::broker_access::{queried, query_of};
+use crate::controller::safeguards::broker_access::{build_query, queried_partition};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
@@ -60,7 +60,7 @@ impl Signs {
 }
 
 #[derive(Debug)]
-pub struct Watch {
+pub struct BrokerMonitor {
     pub(super) times: Times,
     pub(super) sample: Sample,
     brokers: BTreeMap<NodeId, (BrokerEpoch, Signs)>,
@@ -69,7 +69,7 @@ pub struct Watch {
     pub(super) takes_any_listener: bool,
 }
 
-impl Watch {
+impl BrokerMonitor {
     /// The size of the sample for a process that watches all the time.
     pub const PARTITIONS: usize = 256;
 
@@ -261,8 +261,8 @@ impl Watch {
                 let partitions = keys
                     .iter()
                     .filter_map(|it| image.partition(it.topic_id, it.index));
-                let partitions = partitions.map(|found| queried(found, []));
-                queries.extend(query_of(broker, listener, wanted, partitions.collect()));
+                let partitions = partitions.map(|found| queried_partition(found, []));
+                queries.extend(build_query(broker, listener, wanted, partitions.collect()));
             }
         }
         queries

@@ -168,7 +168,7 @@ fn requested_election_responds_after_the_comparison_and_within_its_timeout() {
         world.request_elections(is_of_all, timeout_ms);
         assert_eq!(world.response(answering), [0; 5]);
         assert_eq!((world.led_by(2), world.now_ms), (5, end_ms));
-        let mut tally = super::Tally::default();
+        let mut tally = super::ComparisonCounts::default();
         world.soft.safeguards.comparisons.add_tally_to(&mut tally);
         assert_eq!([tally.compared, tally.overruled, tally.incomplete], [5; 3]);
     }

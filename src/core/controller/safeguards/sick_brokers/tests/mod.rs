@@ -5,7 +5,7 @@ mod cluster;
 use std::collections::BTreeSet;
 
 use self::cluster::{Cluster, Fault};
-use super::Watch;
+use super::BrokerMonitor;
 use crate::controller::tests::{World, partition};
 use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS, TOPIC};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord};
@@ -187,7 +187,7 @@ fn silent_listener_is_replaced_unless_it_is_configured() {
         vec![partition(&[1, 2], &[1, 2], 1)],
     );
     for (takes_any, expected) in [(true, &[1, 3][..]), (false, &[1])] {
-        let mut watch = Watch::new(9_000, 20);
+        let mut watch = BrokerMonitor::new(9_000, 20);
         watch.takes_any_listener = takes_any;
         let all = (0..3).flat_map(|it| {
             watch.round(&world.image, Instant(it * 1_000), |it| it.endpoints.first())
@@ -202,8 +202,8 @@ fn rejection_at_another_listener_keeps_the_login() {
     let [(_, mut it), ..] = Cluster::all("report");
     it.world.rule(|view, soft| {
         let broker = view.image.broker(NodeId(1)).unwrap();
-        let all =
-            Watch::new(9_000, 20).round(view.image, view.now.instant, |it| it.endpoints.first());
+        let all = BrokerMonitor::new(9_000, 20)
+            .round(view.image, view.now.instant, |it| it.endpoints.first());
         let usual = all.into_iter().find(|it| it.broker == broker.id).unwrap();
         for is_other in [true, false] {
             let (mut query, ends) = (usual.clone(), Err(QueryFailure::Rejected(String::new())));
@@ -215,7 +215,7 @@ fn rejection_at_another_listener_keeps_the_login() {
                 soft.safeguards
                     .comparisons
                     .access
-                    .listener(view, broker)
+                    .verified_listener(view, broker)
                     .is_some(),
                 is_other
             );
@@ -231,7 +231,7 @@ fn sample_visits_all_partitions_and_keeps_the_busy_one() {
         Uuid::from_u128(0x70),
         vec![partition(&[1, 2], &[1, 2], 1); 100],
     );
-    let (mut watch, mut seen) = (Watch::new(9_000, 20), BTreeSet::new());
+    let (mut watch, mut seen) = (BrokerMonitor::new(9_000, 20), BTreeSet::new());
     for second in 0..50 {
         let now = Instant(second * 1_000);
         for query in watch.round(&world.image, now, |it| it.endpoints.first()) {
