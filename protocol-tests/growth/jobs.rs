@@ -350,15 +350,15 @@ fn meter(scene: &mut Scene<'_>) {
 
 /// An observer searches for sick brokers from the outside.
 fn observe(scene: &mut Scene<'_>) {
-    let mut watch = ExternalBrokerMonitor::new(BrokerMonitor::PARTITIONS);
+    let mut watch = ExternalBrokerMonitor::new(BrokerMonitor::SAMPLE_SIZE);
     let mut rounds = |first: u64| {
         let times = (first..first + 10).map(|round| Instant(round * 1_000));
         let queries = times.map(|now| {
-            watch.diagnoses(scene.image, now);
-            let queries = watch.round(scene.image, now, |broker| broker.endpoints.first());
+            watch.finish_round(scene.image, now);
+            let queries = watch.start_round(scene.image, now, |broker| broker.endpoints.first());
             let answers = queries.into_iter().map(answer);
             answers
-                .map(|ends| watch.answered(scene.image, &ends, now))
+                .map(|ends| watch.on_answer(scene.image, &ends, now))
                 .count()
         });
         queries.sum::<usize>()

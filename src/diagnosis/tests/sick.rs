@@ -187,7 +187,7 @@ fn watch(cluster: &Cluster, behind: &str, brokers: &str) -> (u64, Vec<(i32, Illn
     let (state, mut rounds) = (|id: NodeId| brokers.as_bytes()[id.0 as usize - 1], 0);
     while rounds < 12 && watch.has_suspicion(image) {
         let now = Instant(rounds * 1_000);
-        for query in watch.round(image, now, |it| it.endpoints.first()) {
+        for query in watch.start_round(image, now, |it| it.endpoints.first()) {
             let log = |it: &QueriedPartition| {
                 let lacks = match query.wanted {
                     Wanted::Watermarks(_) => behind.contains(&*it.topic),
@@ -202,7 +202,7 @@ fn watch(cluster: &Cluster, behind: &str, brokers: &str) -> (u64, Vec<(i32, Illn
                 b's' | b'f' => Err(QueryFailure::Failed(String::new())),
                 _ => Ok(query.partitions.iter().map(log).collect()),
             };
-            watch.answered(image, &LogAnswer { query, ends }, now);
+            watch.on_answer(image, &LogAnswer { query, ends }, now);
         }
         for &id in image.brokers().keys() {
             let reaction = match state(id) {
@@ -211,9 +211,9 @@ fn watch(cluster: &Cluster, behind: &str, brokers: &str) -> (u64, Vec<(i32, Illn
                 b's' => OffsetQueryResult::Silent,
                 _ => OffsetQueryResult::Failed,
             };
-            watch.reacted(id, reaction);
+            watch.on_offset_result(id, reaction);
         }
-        (found, rounds) = (watch.diagnoses(image, now), rounds + 1);
+        (found, rounds) = (watch.finish_round(image, now), rounds + 1);
     }
     (
         rounds,

@@ -25,7 +25,7 @@ pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<P
             continue;
         }
         let rounds =
-            rounds.get_or_insert_with(|| Rounds::new(pool(&live), BrokerMonitor::PARTITIONS));
+            rounds.get_or_insert_with(|| Rounds::new(pool(&live), BrokerMonitor::SAMPLE_SIZE));
         let found = Sampled {
             diagnoses: rounds.next(|| live.published().image.clone()).await,
             stalled: rounds.stalled(),

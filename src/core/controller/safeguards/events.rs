@@ -11,7 +11,7 @@ use super::log_comparison::{ComparisonCounts, Comparisons};
 use super::replaced_disks::{DirectoryRefusal, NewDisks, ReplacedDiskRule};
 use super::second_process::SecondProcesses;
 use super::shutdown_guard::ShutdownGuard;
-use super::sick_brokers::Sickness;
+use super::sick_brokers::{IsrDecision, SickBrokerSafeguard, UnfenceDecision};
 use super::wait_for_sync::Readiness;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::unfinished::{Results, WorkQueue};
@@ -28,7 +28,7 @@ pub struct Safeguards {
     pub(super) new_disks: NewDisks,
     pub(super) second_processes: SecondProcesses,
     pub(super) comparisons: Comparisons,
-    pub(super) sickness: Sickness,
+    pub(super) sickness: SickBrokerSafeguard,
     /// See [`Self::note_principal`].
     pub(super) ordinary_users: BTreeMap<NodeId, String>,
     demotion: Demotion,
@@ -86,7 +86,7 @@ impl Safeguards {
 
     pub fn answer(&mut self, view: &View<'_>, answer: &LogAnswer) {
         self.comparisons.answered(view, answer);
-        self.sickness.answered(view, answer);
+        self.sickness.on_answer(view, answer);
     }
 
     /// Adds the compared elections since the last call.
@@ -104,7 +104,7 @@ impl Safeguards {
             new_disks: NewDisks::default(),
             second_processes: SecondProcesses::default(),
             comparisons: Comparisons::new(settings, image, now),
-            sickness: Sickness::new(settings, image),
+            sickness: SickBrokerSafeguard::new(settings, image),
             ordinary_users: BTreeMap::new(),
             demotion: Demotion::default(),
             readiness: Readiness::default(),
@@ -169,7 +169,7 @@ impl Safeguards {
             self.guard.forget(broker.id);
         }
         let (access, offset) = (&self.comparisons.access, request.current_metadata_offset);
-        self.sickness.on_heartbeat(view, access, broker, offset)
+        self.sickness.decide_unfencing(view, access, broker, offset) == UnfenceDecision::Allow
     }
 
     /// Whether an active broker that wants to shut down must wait.
@@ -179,8 +179,12 @@ impl Safeguards {
         sessions: &Sessions,
         broker: &Broker,
     ) -> bool {
-        self.guard
-            .must_wait(view, sessions, self.sickness.in_effect(view), broker)
+        self.guard.must_wait(
+            view,
+            sessions,
+            self.sickness.diagnoses_if_enabled(view),
+            broker,
+        )
     }
 
     pub(in crate::controller) fn heartbeat_decided(
@@ -269,7 +273,7 @@ impl Safeguards {
         isr: &[i32],
         min_isr: usize,
     ) -> bool {
-        self.sickness.allows_isr(view, found, isr, min_isr)
+        self.sickness.decide_isr_change(view, found, isr, min_isr) == IsrDecision::Allow
     }
 
     pub(in crate::controller) fn isrs_decided(
@@ -277,7 +281,7 @@ impl Safeguards {
         view: &View<'_>,
         records: &[VersionedRecord],
     ) {
-        self.sickness.written(view, records);
+        self.sickness.on_records_decided(view, records);
     }
 
     /// Whether another process than the running broker reports this directory.
@@ -375,7 +379,8 @@ impl Safeguards {
             }
             turn.is_used = true;
         } else if self.sickness.due() <= now && !has_handover {
-            let (moves, has_returned) = self.sickness.step(view, &self.comparisons.access);
+            let step = self.sickness.step(view, &self.comparisons.access);
+            let (moves, has_returned) = (step.records, step.has_released_broker);
             (turn.is_used, turn.needs_preferred_round) = (!moves.is_empty(), has_returned);
             records.extend(moves);
         }

@@ -203,6 +203,10 @@ impl SickBrokerAction {
 pub struct BrokerList<'a>(pub Option<&'a str>);
 
 impl BrokerList<'_> {
+    pub const fn is_set(self) -> bool {
+        self.0.is_some()
+    }
+
     pub fn ids(self) -> impl Iterator<Item = i32> {
         self.0
             .into_iter()

@@ -61,7 +61,7 @@ impl Rounds {
 
     /// Queries of these topics would be denied.
     pub fn leave_out(&mut self, topics: &BTreeSet<types::Uuid>) {
-        topics.iter().for_each(|id| self.watch.leave_out(*id));
+        topics.iter().for_each(|id| self.watch.exclude_topic(*id));
     }
 
     /// Whether more rounds can lead to a diagnosis.
@@ -70,9 +70,9 @@ impl Rounds {
         is_awaited || self.watch.has_suspicion(image)
     }
 
-    /// See [`ExternalBrokerMonitor::stalled`].
+    /// See [`ExternalBrokerMonitor::stalled_followers`].
     pub fn stalled(&self) -> BTreeSet<i32> {
-        self.watch.stalled(self.now())
+        self.watch.stalled_followers(self.now())
     }
 
     /// Why some broker could not be sampled since the last call.
@@ -90,14 +90,14 @@ impl Rounds {
     /// hold each partition twice that changes meanwhile.
     pub async fn next(&mut self, image: impl Fn() -> Image) -> Vec<Diagnosis> {
         sleep_until(self.next.unwrap_or(self.start)).await;
-        let period = Duration::from_millis(self.watch.period_ms());
+        let period = Duration::from_millis(self.watch.round_interval_ms());
         let end = Instant::now() + self.next.map_or(FIRST_PAUSE, |_| period);
         self.next = Some(end);
         self.send(&image());
         while let Ok(Some(Ok(visit))) = timeout_at(end, self.visits.join_next()).await {
             self.receive(&image(), visit);
         }
-        self.watch.diagnoses(&image(), self.now())
+        self.watch.finish_round(&image(), self.now())
     }
 
     fn send(&mut self, image: &Image) {
@@ -115,7 +115,7 @@ impl Rounds {
             }
         }
         let (now, pool) = (self.now(), &self.pool);
-        let mut queries = self.watch.round(image, now, |broker: &Broker| {
+        let mut queries = self.watch.start_round(image, now, |broker: &Broker| {
             pool.endpoint(broker)
                 .filter(|_| targets.contains_key(&broker.id))
         });
@@ -139,9 +139,9 @@ impl Rounds {
         if image.broker(id).is_none_or(|own| own.epoch != visit.epoch) {
             return;
         }
-        self.watch.reacted(id, visit.reaction);
+        self.watch.on_offset_result(id, visit.reaction);
         for answer in &visit.answers {
-            self.watch.answered(image, answer, self.now());
+            self.watch.on_answer(image, answer, self.now());
             let mut ends = answer.ends.iter().flatten();
             if ends.any(|end| *end == Err(NoLogEnd::Denied)) {
                 self.obstacle = Some(Reason::Denied(Right::DescribeTopics));

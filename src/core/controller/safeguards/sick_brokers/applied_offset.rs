@@ -1,85 +1,116 @@
-//! How a broker's applied metadata offset moves from one heartbeat to the next.
+//! Tracks whether the metadata offset in a broker's heartbeats advances or is stuck.
 
-use super::times::Times;
+use super::thresholds::SicknessThresholds;
 use crate::types::Instant;
 
-/// A broker applies a large change at once, and its offset stands still meanwhile. So the broker
-/// gets extra time for each waiting record beyond the usual number.
-const USUAL_RECORDS: u64 = 50;
-const RECORD_MS: u64 = 100;
-const EXTRA_MS_MAX: u64 = 600_000;
+/// The backlog of metadata records that a broker should apply without a grace period.
+const USUAL_BACKLOG_RECORDS: u64 = 50;
+/// The grace period for each record beyond the usual backlog. A broker applies a large change at
+/// once, and its offset does not advance meanwhile.
+const GRACE_MS_PER_RECORD: u64 = 100;
+const GRACE_MS_MAX: u64 = 600_000;
 
+/// The metadata offset that one broker has applied, and how it has advanced between heartbeats.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AppliedOffset {
     pub offset: i64,
-    pub heard_at: Instant,
-    /// The last offset of the metadata log at that time.
-    log_end: i64,
-    /// Since this heartbeat, the broker could have applied more, and has not.
-    still_since: Instant,
-    extra_ms: u64,
-    /// The broker has applied everything that was written at this time.
-    pub current_as_of: Option<Instant>,
-    /// The last heartbeat that came after a pause, or repeated an outdated offset.
+    pub last_heartbeat_at: Instant,
+    /// The last offset of the metadata log at the time of the last heartbeat.
+    metadata_log_end: i64,
+    /// Since the heartbeat at this time, the broker could have applied more records, but has not.
+    stuck_since: Instant,
+    /// The extra time for which a stuck offset is excused, because the broker has a large backlog.
+    grace_ms: u64,
+    /// The broker has applied all metadata that was written up to this time.
+    pub caught_up_as_of: Option<Instant>,
+    /// When a heartbeat last arrived late, or repeated an offset although newer records existed.
     pub faltered_at: Option<Instant>,
 }
 
 impl AppliedOffset {
-    pub(super) const fn new(offset: i64, log_end: i64, now: Instant) -> Self {
+    pub(super) const fn new(offset: i64, metadata_log_end: i64, now: Instant) -> Self {
         Self {
             offset,
-            heard_at: now,
-            log_end,
-            still_since: now,
-            extra_ms: 0,
-            current_as_of: None,
+            last_heartbeat_at: now,
+            metadata_log_end,
+            stuck_since: now,
+            grace_ms: 0,
+            caught_up_as_of: None,
             faltered_at: None,
         }
     }
 
-    pub(super) fn beat(&mut self, times: Times, offset: i64, log_end: i64, now: Instant) {
-        let has_paused = !self.is_present(times, now);
-        let repeats = offset == self.offset && offset < self.log_end;
+    pub(super) fn on_heartbeat(
+        &mut self,
+        thresholds: SicknessThresholds,
+        offset: i64,
+        metadata_log_end: i64,
+        now: Instant,
+    ) {
+        let is_late = !self.has_recent_heartbeat(thresholds, now);
+        let is_stuck = offset == self.offset && offset < self.metadata_log_end;
+
         // A starting or stopping broker sends heartbeats in quick succession.
-        if repeats && now.since(self.heard_at) < times.period / 2 {
+        if is_stuck && now.since(self.last_heartbeat_at) < thresholds.round_interval_ms / 2 {
             return;
         }
-        if offset >= self.log_end {
-            self.current_as_of = Some(self.heard_at);
+
+        if offset >= self.metadata_log_end {
+            self.caught_up_as_of = Some(self.last_heartbeat_at);
         }
-        if has_paused || repeats {
+        if is_late || is_stuck {
             self.faltered_at = Some(now);
         }
-        if has_paused || !repeats {
-            (self.still_since, self.extra_ms) = (now, 0);
-        } else if self.still_ms() == 0 {
-            let waiting = log_end.abs_diff(offset).saturating_sub(USUAL_RECORDS);
-            self.extra_ms = waiting.saturating_mul(RECORD_MS).min(EXTRA_MS_MAX);
+
+        if is_late || !is_stuck {
+            self.stuck_since = now;
+            self.grace_ms = 0;
+        } else if self.stuck_ms() == 0 {
+            // The offset is stuck for the first time. The backlog of this moment sets the grace.
+            let backlog = metadata_log_end.abs_diff(offset);
+            let excess = backlog.saturating_sub(USUAL_BACKLOG_RECORDS);
+            self.grace_ms = excess.saturating_mul(GRACE_MS_PER_RECORD).min(GRACE_MS_MAX);
         }
-        (self.offset, self.log_end, self.heard_at) = (offset, log_end, now);
+
+        self.offset = offset;
+        self.metadata_log_end = metadata_log_end;
+        self.last_heartbeat_at = now;
     }
 
-    pub(super) fn is_present(&self, times: Times, now: Instant) -> bool {
-        now.since(self.heard_at) <= times.pause
+    pub(super) fn has_recent_heartbeat(
+        &self,
+        thresholds: SicknessThresholds,
+        now: Instant,
+    ) -> bool {
+        now.since(self.last_heartbeat_at) <= thresholds.heartbeat_gap_ms
     }
 
-    pub(super) fn still_ms(&self) -> u64 {
-        self.heard_at.since(self.still_since)
+    /// For how long the broker's heartbeats have repeated an offset although newer records exist.
+    pub(super) fn stuck_ms(&self) -> u64 {
+        self.last_heartbeat_at.since(self.stuck_since)
     }
 
-    /// Whether the broker may still work on a large change.
-    pub(super) fn is_busy(&self, times: Times) -> bool {
-        self.extra_ms > 0 && self.still_ms() < times.session + self.extra_ms
+    /// Whether the offset may be stuck only because the broker still applies a large change.
+    pub(super) fn is_applying_large_change(&self, thresholds: SicknessThresholds) -> bool {
+        self.grace_ms > 0 && self.stuck_ms() < thresholds.session_ms + self.grace_ms
     }
 
-    /// Whether the broker sends heartbeats and applies metadata.
-    pub(super) fn is_well(&self, times: Times, now: Instant) -> bool {
-        self.is_present(times, now) && self.current_as_of.is_some() && self.still_ms() == 0
+    /// Whether the broker sends heartbeats, has caught up with the metadata once, and is not stuck.
+    pub(super) fn is_keeping_up(&self, thresholds: SicknessThresholds, now: Instant) -> bool {
+        self.has_recent_heartbeat(thresholds, now)
+            && self.caught_up_as_of.is_some()
+            && self.stuck_ms() == 0
     }
 
-    /// Whether the broker is well, and was so from one session before `time` on.
-    pub(super) fn is_steady(&self, times: Times, time: Instant, now: Instant) -> bool {
-        let is_past = |it| time.since(it) >= times.session;
-        self.is_well(times, now) && self.faltered_at.is_none_or(is_past)
+    /// Whether the broker keeps up with the metadata now, and last faltered at least one session
+    /// timeout before `time`.
+    pub(super) fn has_kept_up_steadily(
+        &self,
+        thresholds: SicknessThresholds,
+        time: Instant,
+        now: Instant,
+    ) -> bool {
+        let is_long_ago = |faltered_at| time.since(faltered_at) >= thresholds.session_ms;
+        self.is_keeping_up(thresholds, now) && self.faltered_at.is_none_or(is_long_ago)
     }
 }

@@ -1,475 +1,525 @@
-//! What the active controller does with the diagnoses. A wrong action is worse than none, so an
-//! action needs more evidence than a report.
+//! Runs the monitor on the active controller, and acts on its verdicts.
 //!
-//! The list of sick brokers is a configuration in the metadata, so the next active controller
-//! keeps them from leading too.
+//! A wrong action is worse than none, so an action needs more evidence than a report. The list of
+//! quarantined brokers is a dynamic config in the metadata, so the next active controller keeps
+//! them from leading too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::moves::{LinkTest, Moves};
-use super::trial::{Trial, lag_ms, pause_ms};
-use super::verdict::Pattern;
-use super::watch::BrokerMonitor;
-use super::watch::limit;
+use super::fault_isolation::{LinkFaultIsolator, plan_disk_tests};
+use super::monitor::{BrokerMonitor, max_sick_brokers};
+use super::moves::MovePlanner;
+use super::quarantine::{Quarantine, ReleaseDecision, probation_backoff_ms, replica_lag_max_ms};
+use super::verdict::StallPattern;
 use crate::controller::configs::own;
 use crate::controller::safeguards::broker_access::BrokerAccess;
 use crate::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use crate::controller::{Settings, View};
-use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
+use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::keys::{BROKER_CLIENT_LISTENER, SICK_BROKERS};
 use crate::records::{Record, VersionedRecord};
 use crate::types::format::list;
 use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{Diagnosis, Illness, Instant, NodeId, PartitionId};
 
-#[derive(Debug)]
-pub(crate) struct Sickness {
-    watch: BrokerMonitor,
-    queries: Vec<LogQuery>,
-    diagnoses: Vec<Diagnosis>,
-    next_round: Instant,
-    /// Without anything to watch, no round is needed.
-    is_awake: bool,
-    trials: BTreeMap<NodeId, Trial>,
-    /// The failures of brokers that have left the list, until these are forgotten.
-    relapses: BTreeMap<NodeId, (u32, Instant)>,
-    /// For each leader that seems unreachable: whether a follower reaches another leader.
-    link_tests: BTreeMap<NodeId, LinkTest>,
-    /// The followers that have lately stalled behind several leaders, with the last time.
-    cut_off: BTreeMap<NodeId, Instant>,
-    /// Since when each leader's requests to drop all followers are refused.
-    refusals: BTreeMap<NodeId, Instant>,
+/// Whether a heartbeat may unfence its broker, provided that Kafka's own conditions hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::controller) enum UnfenceDecision {
+    Allow,
+    /// The broker is in quarantine, and has not applied the metadata up to its start.
+    KeepFenced,
 }
 
-impl Sickness {
+/// Whether a leader's AlterPartition request may change the ISR.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::controller) enum IsrDecision {
+    Allow,
+    /// The leader must keep its ISR. It repeats the request at its next check of the ISR.
+    RefuseForNow,
+}
+
+/// The result of one periodic step of the [`SickBrokerSafeguard`].
+pub(in crate::controller) struct SickBrokerStep {
+    pub records: Vec<VersionedRecord>,
+    /// Whether a broker has left the quarantine, so that it may get its leaders back.
+    pub has_released_broker: bool,
+}
+
+/// What the controller remembers of a broker after its quarantine, in case that it falls sick
+/// again.
+#[derive(Debug)]
+struct PastQuarantine {
+    /// The failure count with which a new quarantine of this broker starts.
+    failures: u32,
+    expires_at: Instant,
+}
+
+/// The active controller's detection of sick brokers, and the failover of their partitions.
+#[derive(Debug)]
+pub(crate) struct SickBrokerSafeguard {
+    monitor: BrokerMonitor,
+    outgoing_queries: Vec<LogQuery>,
+    diagnoses: Vec<Diagnosis>,
+    next_round_at: Instant,
+    /// False while there is nothing to monitor, so that the controller schedules no rounds.
+    needs_rounds: bool,
+    quarantines: BTreeMap<NodeId, Quarantine>,
+    past_quarantines: BTreeMap<NodeId, PastQuarantine>,
+    link_faults: LinkFaultIsolator,
+    /// For each leader, since when we have refused its requests to drop all followers of an ISR.
+    isr_shrink_refused_since: BTreeMap<NodeId, Instant>,
+}
+
+impl SickBrokerSafeguard {
     pub(in crate::controller) fn new(settings: &Settings, image: &Image) -> Self {
-        let mut watch = BrokerMonitor::new(settings.session_timeout_ms, BrokerMonitor::PARTITIONS);
-        watch.takes_any_listener = !settings.static_configs.contains_key(BROKER_CLIENT_LISTENER);
+        let mut monitor =
+            BrokerMonitor::new(settings.session_timeout_ms, BrokerMonitor::SAMPLE_SIZE);
+        monitor.may_use_any_listener =
+            !settings.static_configs.contains_key(BROKER_CLIENT_LISTENER);
+
         Self {
-            watch,
-            queries: Vec::new(),
+            monitor,
+            outgoing_queries: Vec::new(),
             diagnoses: Vec::new(),
-            next_round: Instant(0),
-            is_awake: SafeguardPolicy::sick_brokers(image).0.is_some(),
-            trials: BTreeMap::new(),
-            relapses: BTreeMap::new(),
-            link_tests: BTreeMap::new(),
-            cut_off: BTreeMap::new(),
-            refusals: BTreeMap::new(),
+            next_round_at: Instant(0),
+            needs_rounds: SafeguardPolicy::sick_brokers(image).is_set(),
+            quarantines: BTreeMap::new(),
+            past_quarantines: BTreeMap::new(),
+            link_faults: LinkFaultIsolator::default(),
+            isr_shrink_refused_since: BTreeMap::new(),
         }
     }
 
-    /// For the shell, which passes each answer to [`Self::answered`].
+    /// Takes the queries to send to the brokers. Each answer goes to [`Self::on_answer`].
     pub(crate) fn take_queries(&mut self) -> Vec<LogQuery> {
-        std::mem::take(&mut self.queries)
+        std::mem::take(&mut self.outgoing_queries)
     }
 
-    pub(crate) fn answered(&mut self, view: &View<'_>, answer: &LogAnswer) {
-        self.watch.answered(view.image, answer, view.now.instant);
+    pub(crate) fn on_answer(&mut self, view: &View<'_>, answer: &LogAnswer) {
+        self.monitor.on_answer(view.image, answer, view.now.instant);
     }
 
-    /// Those of the last round, with the hung brokers that this rule keeps fenced.
+    /// The verdicts of the last round, including those on the hung brokers that we keep fenced.
     #[must_use]
     pub(crate) fn diagnoses(&self) -> &[Diagnosis] {
         &self.diagnoses
     }
 
-    /// The same, but `off` counts before the next round.
-    pub(in crate::controller) fn in_effect(&self, view: &View<'_>) -> &[Diagnosis] {
-        match self.diagnoses.is_empty()
+    /// The verdicts of the last round, or none if `kraftd.sick.broker.action` is `off` by now.
+    pub(in crate::controller) fn diagnoses_if_enabled(&self, view: &View<'_>) -> &[Diagnosis] {
+        if self.diagnoses.is_empty()
             || SafeguardPolicy::of(view).sick_action() == SickBrokerAction::Off
         {
-            true => &[],
-            false => &self.diagnoses,
+            &[]
+        } else {
+            &self.diagnoses
         }
     }
 
+    /// When [`Self::step`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
-        match self.is_awake {
-            true if self.trials.values().any(Trial::is_moving) => Instant(0),
-            true => self.next_round,
-            false => Instant::NEVER,
+        if !self.needs_rounds {
+            Instant::NEVER
+        } else if self.quarantines.values().any(Quarantine::is_evacuating) {
+            Instant(0)
+        } else {
+            self.next_round_at
         }
     }
 
-    /// A heartbeat with the broker's applied offset. Returns false if a fenced broker must stay so.
-    pub(in crate::controller) fn on_heartbeat(
+    /// Records the applied metadata `offset` from a heartbeat of `broker`, and decides whether that
+    /// heartbeat may unfence the broker.
+    pub(in crate::controller) fn decide_unfencing(
         &mut self,
         view: &View<'_>,
         access: &BrokerAccess,
         broker: &Broker,
         offset: i64,
-    ) -> bool {
-        let (id, now) = (broker.id, view.now.instant);
-        let has_moved = self
-            .watch
+    ) -> UnfenceDecision {
+        let id = broker.id;
+        let now = view.now.instant;
+        // Most heartbeats need no lookup of this config.
+        let action = || SafeguardPolicy::of(view).sick_action();
+
+        let previous = self.monitor.applied_offset(id);
+        let has_advanced = previous.is_some_and(|previous| previous.offset != offset);
+        self.monitor
+            .on_applied_offset(broker, offset, view.last_of(&[]).0, now);
+
+        let is_stuck = self
+            .monitor
             .applied_offset(id)
-            .is_some_and(|it| it.offset != offset);
-        self.watch.applied(broker, offset, view.last_of(&[]).0, now);
-        let is_still = self
-            .watch
-            .applied_offset(id)
-            .is_some_and(|it| it.still_ms() > 0);
-        self.watch.remember(
-            view.image,
-            broker,
-            is_still && SafeguardPolicy::of(view).sick_action() == SickBrokerAction::Failover,
-            now,
-        );
-        let all = SafeguardPolicy::sick_brokers(view.image);
-        let has_facts = || is_still || access.verified_listener(view, broker).is_some();
-        self.is_awake = self.is_awake
-            || all.0.is_some()
-            || (has_facts() && SafeguardPolicy::of(view).sick_action() != SickBrokerAction::Off);
-        if !all.contains(id.0)
-            || SafeguardPolicy::of(view).sick_action() != SickBrokerAction::Failover
-        {
-            return true;
+            .is_some_and(|applied| applied.stuck_ms() > 0);
+        if is_stuck && action() == SickBrokerAction::Failover && broker.is_active() {
+            self.monitor.start_stuck_tracking(view.image, broker, now);
+        } else {
+            self.monitor.stop_stuck_tracking(broker);
         }
-        let trial = self.trials.entry(id).or_insert_with(|| Trial::new(view, 0));
-        if has_moved {
-            trial.moved();
+
+        let quarantined = SafeguardPolicy::sick_brokers(view.image);
+        let has_evidence = || is_stuck || access.verified_listener(view, broker).is_some();
+        self.needs_rounds = self.needs_rounds
+            || quarantined.is_set()
+            || (has_evidence() && action() != SickBrokerAction::Off);
+        if !quarantined.contains(id.0) || action() != SickBrokerAction::Failover {
+            return UnfenceDecision::Allow;
         }
-        offset >= trial.needed
+
+        // A hung broker keeps sending heartbeats, and Kafka's rules alone would unfence it.
+        let quarantine = self
+            .quarantines
+            .entry(id)
+            .or_insert_with(|| Quarantine::new(view, 0));
+        if has_advanced {
+            quarantine.on_metadata_applied();
+        }
+        if offset >= quarantine.required_offset {
+            UnfenceDecision::Allow
+        } else {
+            UnfenceDecision::KeepFenced
+        }
     }
 
-    /// A leader wants this ISR. Returns false if the request must be refused for now: without its
-    /// followers, the leader could take no writes, and no replica could replace it.
-    pub(in crate::controller) fn allows_isr(
+    /// Records a leader's request for `new_isr` as evidence, and decides whether to grant it. With
+    /// `failover`, a request to drop all followers can be refused for up to one session timeout.
+    pub(in crate::controller) fn decide_isr_change(
         &mut self,
         view: &View<'_>,
         found: FoundPartition<'_>,
-        isr: &[i32],
+        new_isr: &[i32],
         min_isr: usize,
-    ) -> bool {
-        let (old, leader, now) = (
-            found.state.isr(),
-            NodeId(found.state.leader()),
-            view.now.instant,
-        );
+    ) -> IsrDecision {
+        let old_isr = found.state.isr();
+        let leader = NodeId(found.state.leader());
+        let now = view.now.instant;
         let action = SafeguardPolicy::of(view).sick_action();
+
         if action != SickBrokerAction::Off {
-            self.watch.isr_requested(view.image, found, isr, now);
-            self.is_awake |= isr.len() < old.len();
+            self.monitor
+                .on_isr_requested(view.image, found, new_isr, now);
+            self.needs_rounds |= new_isr.len() < old_isr.len();
         }
-        if isr.len() > 1 || old.len() == 1 || action != SickBrokerAction::Failover {
-            return true;
+
+        let drops_all_followers = new_isr.len() <= 1 && old_isr.len() != 1;
+        if !drops_all_followers || action != SickBrokerAction::Failover {
+            return IsrDecision::Allow;
         }
-        let times = self.watch.times;
-        let is_well = |id: &i32| {
-            self.watch
-                .applied_offset(NodeId(*id))
-                .is_some_and(|it| it.is_well(times, now))
-        };
-        let trial = self.trials.get_mut(&leader);
-        let is_listed = trial.map(|it| it.fail_trial(view)).is_some();
-        if !old.iter().all(is_well) || (min_isr < 2 && !is_listed) {
-            return true;
+
+        // A leader that loses all followers of any partition has failed its probation.
+        let is_quarantined = self.quarantines.contains_key(&leader);
+        if let Some(quarantine) = self.quarantines.get_mut(&leader) {
+            quarantine.fail_probation(view);
         }
-        now.since(*self.refusals.entry(leader).or_insert(now)) > times.session
+
+        // The followers may really be at fault if a member applies no metadata. And with a minimum
+        // of one, the leader can go on taking writes alone.
+        let do_all_apply_metadata = old_isr
+            .iter()
+            .all(|id| self.monitor.is_applying_metadata(NodeId(*id), now));
+        if !do_all_apply_metadata || (min_isr < 2 && !is_quarantined) {
+            return IsrDecision::Allow;
+        }
+
+        // The leader may be unreachable. Without its followers it could take no writes, and no ISR
+        // member could replace it. So the ISR stays while the verdict is pending.
+        let refused_since = *self.isr_shrink_refused_since.entry(leader).or_insert(now);
+        if now.since(refused_since) > self.monitor.thresholds.session_ms {
+            IsrDecision::Allow
+        } else {
+            IsrDecision::RefuseForNow
+        }
     }
 
-    /// Each change of a partition tests the disks of its stalled followers.
-    pub(in crate::controller) fn written(&mut self, view: &View<'_>, records: &[VersionedRecord]) {
+    /// Tells the monitor the offsets of the partition changes among `records`, which are the next
+    /// to be written. Each such change is a disk test for the partition's stalled followers.
+    pub(in crate::controller) fn on_records_decided(
+        &mut self,
+        view: &View<'_>,
+        records: &[VersionedRecord],
+    ) {
         for (written, offset) in records.iter().zip(view.next_offset.0..) {
-            if let Record::PartitionChange(it) = &written.record {
-                self.watch.changed(
-                    PartitionKey::new(it.topic_id, PartitionId(it.partition_id)),
-                    offset,
-                );
+            if let Record::PartitionChange(change) = &written.record {
+                let key = PartitionKey::new(change.topic_id, PartitionId(change.partition_id));
+                self.monitor.on_partition_changed(key, offset);
             }
         }
     }
 
-    /// Also returns whether a broker has left the list.
+    /// Continues a running evacuation, or else runs one round: queries the brokers, diagnoses them,
+    /// and with `failover` acts on the verdicts.
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
         access: &BrokerAccess,
-    ) -> (Vec<VersionedRecord>, bool) {
+    ) -> SickBrokerStep {
         let action = SafeguardPolicy::of(view).sick_action();
-        let ids = SafeguardPolicy::sick_brokers(view.image).ids().map(NodeId);
-        let before = BTreeSet::from_iter(ids);
-        let stays =
+        let listed: BTreeSet<_> = SafeguardPolicy::sick_brokers(view.image)
+            .ids()
+            .map(NodeId)
+            .collect();
+
+        // The list in the metadata is authoritative: an earlier controller or the operator may have
+        // changed it.
+        let can_be_quarantined =
             |id: &NodeId| action == SickBrokerAction::Failover && view.image.broker(*id).is_some();
-        let count = self.trials.len();
-        self.trials.retain(|id, _| before.contains(id) && stays(id));
-        let was_removed = self.trials.len() < count;
-        for id in before.iter().filter(|id| stays(id)) {
-            self.trials
+        let count_before = self.quarantines.len();
+        self.quarantines
+            .retain(|id, _| listed.contains(id) && can_be_quarantined(id));
+        let has_dropped_quarantine = self.quarantines.len() < count_before;
+        for id in listed.iter().filter(|id| can_be_quarantined(id)) {
+            self.quarantines
                 .entry(*id)
-                .or_insert_with(|| Trial::new(view, 0));
+                .or_insert_with(|| Quarantine::new(view, 0));
         }
-        let moving = self.trials.iter_mut().find(|it| it.1.is_moving());
-        if let Some((broker, trial)) = moving.and_then(|it| Some((view.image.broker(*it.0)?, it.1)))
+
+        let evacuating = self
+            .quarantines
+            .iter_mut()
+            .find(|(_, quarantine)| quarantine.is_evacuating());
+        if let Some((id, quarantine)) = evacuating
+            && let Some(broker) = view.image.broker(*id)
         {
-            return (
-                trial.step(&Moves::new(view, &self.watch), broker),
-                was_removed,
-            );
+            let planner = MovePlanner::new(view, &self.monitor);
+            return SickBrokerStep {
+                records: quarantine.continue_evacuation(&planner, broker),
+                has_released_broker: has_dropped_quarantine,
+            };
         }
-        self.observe(view, access, action);
+
+        self.start_round(view, access, action);
+        self.update_diagnoses(view, action);
         let mut records = Vec::new();
         if action == SickBrokerAction::Failover {
-            records = self.act(view);
-            self.written(view, &records);
+            records = self.act_on_diagnoses(view);
+            self.on_records_decided(view, &records);
         }
-        if !self.trials.keys().eq(&before) {
-            let ids = Vec::from_iter(self.trials.keys().map(NodeId::to_string));
+
+        if !self.quarantines.keys().eq(&listed) {
+            let ids = Vec::from_iter(self.quarantines.keys().map(NodeId::to_string));
             let value = (!ids.is_empty()).then(|| ids.join(","));
             records.extend(own::store(view.image, SICK_BROKERS, value));
         }
-        let has_tracks = action != SickBrokerAction::Off && !self.watch.sample.tracks.is_empty();
-        self.is_awake = has_tracks || !self.trials.is_empty() || !self.diagnoses.is_empty();
-        (
+
+        let is_sampling =
+            action != SickBrokerAction::Off && !self.monitor.sample.partitions.is_empty();
+        self.needs_rounds =
+            is_sampling || !self.quarantines.is_empty() || !self.diagnoses.is_empty();
+        SickBrokerStep {
             records,
-            was_removed || before.iter().any(|id| !self.trials.contains_key(id)),
-        )
+            has_released_broker: has_dropped_quarantine
+                || listed.iter().any(|id| !self.quarantines.contains_key(id)),
+        }
     }
 
-    fn observe(&mut self, view: &View<'_>, access: &BrokerAccess, action: SickBrokerAction) {
-        let (image, now, times) = (view.image, view.now.instant, self.watch.times);
-        self.next_round = now.plus_ms(times.period);
-        self.refusals
-            .retain(|_, since| now.since(*since) < times.session + lag_ms(view));
-        self.relapses.retain(|_, it| it.1 > now);
-        let listener = |it| {
-            access
-                .verified_listener(view, it)
-                .filter(|_| action != SickBrokerAction::Off)
-        };
-        self.queries.extend(self.watch.round(image, now, listener));
-        let pattern = Pattern::new(&self.watch, image, now);
-        let (mut all, mut cut_off) = (pattern.diagnoses(), pattern.cut_off());
-        all.retain(|_| action != SickBrokerAction::Off);
-        for (&broker, trial) in &self.trials {
-            let applied_offset = self
-                .watch
-                .applied_offset(broker)
-                .filter(|it| it.is_present(times, now));
-            let applied_offset =
-                applied_offset.filter(|it| it.still_ms() >= times.long && it.offset < trial.needed);
-            let is_registered =
-                |offset| image.registered_at(broker).is_some_and(|it| it.0 <= offset);
-            if applied_offset.is_some_and(|it| is_registered(it.offset))
-                && image.broker(broker).is_some_and(|it| it.fenced)
-            {
-                let (illness, peers) = (Illness::Hung, Vec::new());
-                all.push(Diagnosis {
+    /// Schedules the next round, forgets expired state, and queues this round's queries.
+    fn start_round(&mut self, view: &View<'_>, access: &BrokerAccess, action: SickBrokerAction) {
+        let now = view.now.instant;
+        let thresholds = self.monitor.thresholds;
+        self.next_round_at = now.plus_ms(thresholds.round_interval_ms);
+
+        self.isr_shrink_refused_since.retain(|_, since| {
+            now.since(*since) < thresholds.session_ms + replica_lag_max_ms(view)
+        });
+        self.past_quarantines
+            .retain(|_, past| past.expires_at > now);
+
+        let queries = self.monitor.start_round(view.image, now, |broker| {
+            if action == SickBrokerAction::Off {
+                return None;
+            }
+            access.verified_listener(view, broker)
+        });
+        self.outgoing_queries.extend(queries);
+    }
+
+    /// Replaces the verdicts with those that follow from the current evidence, and logs new ones.
+    fn update_diagnoses(&mut self, view: &View<'_>, action: SickBrokerAction) {
+        let now = view.now.instant;
+        let pattern = StallPattern::new(&self.monitor, view.image, now);
+        let mut diagnoses = pattern.diagnoses();
+        if action == SickBrokerAction::Off {
+            diagnoses.clear();
+        }
+
+        // The pattern covers only active brokers.
+        for (&broker, quarantine) in &self.quarantines {
+            if self.is_fenced_and_still_hung(view, broker, quarantine) {
+                diagnoses.push(Diagnosis {
                     broker,
-                    illness,
-                    peers,
+                    illness: Illness::Hung,
+                    peers: Vec::new(),
                 });
             }
         }
-        for it in &all {
-            let is_known = |old: &Diagnosis| (old.broker, old.illness) == (it.broker, it.illness);
-            if !self.diagnoses.iter().any(is_known) {
-                let (id, illness, peers) = (it.broker, it.illness.name(), list(&it.peers));
+
+        for new in &diagnoses {
+            let is_same = |old: &Diagnosis| old.broker == new.broker && old.illness == new.illness;
+            if !self.diagnoses.iter().any(is_same) {
+                let id = new.broker;
+                let illness = new.illness.name();
+                let peers = list(&new.peers);
                 tracing::warn!("Verdict on broker {id}: {illness}; stalls with brokers [{peers}]");
             }
         }
-        let is_explained = |own: &&Diagnosis| own.illness != Illness::Unknown;
-        cut_off.retain(|id| !all.iter().filter(is_explained).any(|own| own.broker == *id));
-        self.cut_off.retain(|_, last| now.since(*last) < times.long);
-        self.cut_off.extend(cut_off.into_iter().map(|id| (id, now)));
-        self.diagnoses = all;
+
+        self.link_faults.record_cut_off_followers(
+            pattern.cut_off_followers(),
+            &diagnoses,
+            self.monitor.thresholds.long_window_ms,
+            now,
+        );
+        self.diagnoses = diagnoses;
     }
 
-    /// One kind of change in a round, so that no partition gets two.
-    fn act(&mut self, view: &View<'_>) -> Vec<VersionedRecord> {
-        let is_open = |id| {
-            self.diagnoses
-                .iter()
-                .any(|it| it.broker == id && it.illness == Illness::Unreachable)
+    /// Whether a quarantined broker is fenced, and its heartbeats still show a stuck metadata
+    /// offset. A restarted broker that has yet to apply its own registration does not count.
+    fn is_fenced_and_still_hung(
+        &self,
+        view: &View<'_>,
+        id: NodeId,
+        quarantine: &Quarantine,
+    ) -> bool {
+        let thresholds = self.monitor.thresholds;
+        let Some(applied) = self.monitor.applied_offset(id) else {
+            return false;
         };
-        self.link_tests.retain(|id, _| is_open(*id));
+
+        applied.has_recent_heartbeat(thresholds, view.now.instant)
+            && applied.stuck_ms() >= thresholds.long_window_ms
+            && applied.offset < quarantine.required_offset
+            && view
+                .image
+                .registered_at(id)
+                .is_some_and(|registered| registered.0 <= applied.offset)
+            && view.image.broker(id).is_some_and(|broker| broker.fenced)
+    }
+
+    /// Quarantines hung and unreachable brokers, removes lagging ones from ISRs, starts tests, and
+    /// releases recovered brokers. Leaders move in the steps that follow.
+    fn act_on_diagnoses(&mut self, view: &View<'_>) -> Vec<VersionedRecord> {
+        self.link_faults.drop_obsolete_link_tests(&self.diagnoses);
+
+        // The first action that has records excludes the others from this round, so that no
+        // partition gets two changes that start from the same state.
         let mut records = Vec::new();
         for diagnosis in self.diagnoses.clone() {
-            let broker = view
-                .image
-                .broker(diagnosis.broker)
-                .filter(|it| it.is_active());
-            let Some(broker) = broker.filter(|it| records.is_empty() && self.may_act(view, it.id))
-            else {
+            let Some(broker) = view.image.broker(diagnosis.broker) else {
                 continue;
             };
+            if !broker.is_active() || !records.is_empty() || !self.is_within_limit(view, broker.id)
+            {
+                continue;
+            }
+
             match diagnosis.illness {
-                Illness::Hung => self.convict(view, broker, diagnosis.illness),
-                Illness::Unreachable if self.is_proven(view, &diagnosis, &mut records) => {
-                    self.convict(view, broker, diagnosis.illness);
+                Illness::Hung => self.start_quarantine(view, broker, Illness::Hung),
+                Illness::Unreachable => {
+                    let is_confirmed = self.link_faults.confirm_unreachable(
+                        view,
+                        &self.monitor,
+                        diagnosis.broker,
+                        &mut records,
+                    );
+                    if is_confirmed {
+                        self.start_quarantine(view, broker, Illness::Unreachable);
+                    }
                 }
-                Illness::Lagging => records = self.remove_laggard(view, broker.id),
-                _ => {}
+                Illness::Lagging => records = self.remove_lagging_follower(view, broker.id),
+                Illness::Outdated | Illness::Unknown => {}
             }
         }
-        let moves = Moves::new(view, &self.watch);
+
+        let planner = MovePlanner::new(view, &self.monitor);
         if records.is_empty() {
-            records = test_disks(&moves);
+            records = plan_disk_tests(&planner);
         }
-        self.trials.retain(|id, it| {
-            let broker = view.image.broker(*id);
-            let is_well = broker.is_some_and(|broker| it.review(&moves, broker, &mut records));
-            if is_well {
+
+        let mut released = Vec::new();
+        for (&id, quarantine) in &mut self.quarantines {
+            let Some(broker) = view.image.broker(id) else {
+                continue;
+            };
+            if quarantine.decide_release(&planner, broker, &mut records) == ReleaseDecision::Release
+            {
                 tracing::info!("Broker {id} no longer counts as sick");
-                let until = view.now.instant.plus_ms(2 * pause_ms(view, u32::MAX));
-                self.relapses
-                    .insert(*id, (it.failures.saturating_add(1), until));
+
+                // A relapse within twice the longest backoff counts as one more failure.
+                let past = PastQuarantine {
+                    failures: quarantine.failures.saturating_add(1),
+                    expires_at: view
+                        .now
+                        .instant
+                        .plus_ms(2 * probation_backoff_ms(view, u32::MAX)),
+                };
+                self.past_quarantines.insert(id, past);
+                released.push(id);
             }
-            !is_well
-        });
+        }
+        for id in released {
+            self.quarantines.remove(&id);
+        }
         records
     }
 
-    /// Running brokers that are listed, or have faltered lately, count against the limit.
-    fn may_act(&self, view: &View<'_>, id: NodeId) -> bool {
-        let (now, times) = (view.now.instant, self.watch.times);
-        let is_steady = |id| {
-            self.watch
-                .applied_offset(id)
-                .is_some_and(|it| it.is_steady(times, now, now))
+    /// Whether few enough other brokers are in trouble for us to act against `suspect`. That counts
+    /// the running brokers in quarantine, and the active ones that have recently faltered.
+    fn is_within_limit(&self, view: &View<'_>, suspect: NodeId) -> bool {
+        let now = view.now.instant;
+        let thresholds = self.monitor.thresholds;
+        let is_in_trouble = |broker: &Broker| {
+            let applied = self.monitor.applied_offset(broker.id);
+            let is_running =
+                applied.is_some_and(|applied| applied.has_recent_heartbeat(thresholds, now));
+            let is_steady =
+                applied.is_some_and(|applied| applied.has_kept_up_steadily(thresholds, now, now));
+            (is_running && self.quarantines.contains_key(&broker.id))
+                || (broker.is_active() && !is_steady)
         };
-        let others = view.image.brokers().values().filter(|it| it.id != id);
-        let others = others.filter(|other| {
-            let runs = self
-                .watch
-                .applied_offset(other.id)
-                .is_some_and(|it| it.is_present(times, now));
-            (runs && self.trials.contains_key(&other.id))
-                || (other.is_active() && !is_steady(other.id))
-        });
-        others.count() < limit(view.image)
+
+        let brokers = view.image.brokers().values();
+        let in_trouble = brokers.filter(|broker| broker.id != suspect && is_in_trouble(broker));
+        in_trouble.count() < max_sick_brokers(view.image)
     }
 
-    fn convict(&mut self, view: &View<'_>, broker: &Broker, illness: Illness) {
+    /// Puts `broker` in quarantine, or restarts its quarantine, which begins to move its leaders.
+    fn start_quarantine(&mut self, view: &View<'_>, broker: &Broker, illness: Illness) {
         let id = broker.id;
-        let trial = self.trials.entry(id).or_insert_with(|| {
+        let quarantine = self.quarantines.entry(id).or_insert_with(|| {
             tracing::warn!("Broker {id} is {}; moving its leaders", illness.name());
-            Trial::new(view, self.relapses.remove(&id).map_or(0, |it| it.0))
+            let past = self.past_quarantines.remove(&id);
+            Quarantine::new(view, past.map_or(0, |past| past.failures))
         });
-        trial.convict(view, broker, illness);
+        quarantine.on_verdict(view, broker, illness);
     }
 
-    /// Whether the followers were in sync, have passed the test of their disks, and reach another
-    /// leader. If all links between the brokers have failed, an election would only drop messages.
-    fn is_proven(
-        &mut self,
-        view: &View<'_>,
-        diagnosis: &Diagnosis,
-        records: &mut Vec<VersionedRecord>,
-    ) -> bool {
-        let (image, now, times) = (view.image, view.now.instant, self.watch.times);
-        let pattern = Pattern::new(&self.watch, image, now);
-        let pairs = pattern
-            .behind(diagnosis.broker)
-            .filter(|it| it.stall.began_in_sync);
-        let passed = pairs.clone().filter(|it| pattern.has_passed_test(it));
-        let passed = BTreeSet::from_iter(passed.map(|it| it.follower.id));
-        if passed.len() < 2 || !pairs.clone().all(|it| passed.contains(&it.follower.id)) {
-            return false;
-        }
-        let copied = |id: &NodeId| self.watch.signs(*id)?.copied;
-        // The fetcher of one leader can be the first to resume when all links return.
-        if passed.iter().any(|id| self.cut_off.contains_key(id)) {
-            return false;
-        }
-        if let Some(test) = self.link_tests.get(&diagnosis.broker) {
-            return test.result(image, now) == Some(true);
-        } else if passed
-            .iter()
-            .filter_map(copied)
-            .any(|it| now.since(it.after) < times.long)
-        {
-            return true;
-        }
-        let moves = Moves::new(view, &self.watch);
-        let test = passed.iter().find_map(|&id| {
-            let all = image.partitions_with_isr_member_around(id, ScanPosition::default());
-            let mut all = all.map(|it| it.1).filter(|found| {
-                found.state.leader() != diagnosis.broker.0 && moves.has_spare(*found)
-            });
-            all.find_map(|found| Some((id, found, moves.remove(found, id)?)))
-        });
-        let Some((
-            follower,
-            FoundPartition {
-                topic,
-                index,
-                state: partition,
-            },
-            record,
-        )) = test
-        else {
-            return true;
-        };
-        records.push(record);
-        let test = LinkTest {
-            key: PartitionKey::new(topic.id(), index),
-            leader: partition.leader(),
-            follower: Some(follower.0),
-            deadline: now.plus_ms(times.long),
-        };
-        self.link_tests.insert(diagnosis.broker, test);
-        false
-    }
+    /// Returns the records that remove broker `id` from the ISRs in which it lags, where these can
+    /// spare a follower. The monitor notes each removal.
+    fn remove_lagging_follower(&mut self, view: &View<'_>, id: NodeId) -> Vec<VersionedRecord> {
+        let now = view.now.instant;
+        let pattern = StallPattern::new(&self.monitor, view.image, now);
+        let planner = MovePlanner::new(view, &self.monitor);
 
-    fn remove_laggard(&mut self, view: &View<'_>, id: NodeId) -> Vec<VersionedRecord> {
-        let (image, now, times) = (view.image, view.now.instant, self.watch.times);
-        let (pattern, moves) = (
-            Pattern::new(&self.watch, image, now),
-            Moves::new(view, &self.watch),
-        );
-        let changes = pattern
-            .of(id)
-            .filter(|it| pattern.is_lagging(it))
-            .filter_map(|pair| {
-                let found = image.find(pair.key).filter(|it| moves.has_spare(*it))?;
-                Some((pair.key, moves.remove(found, id)?))
-            });
-        let (keys, records): (Vec<_>, Vec<_>) = changes.take(view.settings.slice).unzip();
+        let (keys, records): (Vec<_>, Vec<_>) = pattern
+            .stalls_of_follower(id)
+            .filter(|stalled| pattern.is_lagging(stalled))
+            .filter_map(|stalled| view.image.find(stalled.key))
+            .filter(|found| planner.has_spare_follower(*found))
+            .filter_map(|found| Some((found.key(), planner.plan_isr_shrink(found, id)?)))
+            .take(view.settings.slice)
+            .unzip();
         if !keys.is_empty() {
             tracing::warn!(
                 "Broker {id} is lagging; taking it out of {} ISRs",
                 keys.len()
             );
         }
+
+        let thresholds = self.monitor.thresholds;
         for key in keys {
-            let track = self.watch.sample.tracks.entry(key);
-            track.and_modify(|it| it.drop_follower(times, id, now));
+            if let Some(progress) = self.monitor.sample.partitions.get_mut(&key) {
+                progress.on_drop_requested(thresholds, id, now);
+            }
         }
         records
     }
-}
-
-/// Changes one partition for each pair of leader and follower with an untested stall. The test
-/// begins before the stall counts, so that its result is there in time.
-fn test_disks(moves: &Moves<'_>) -> Vec<VersionedRecord> {
-    let (view, times, tracks) = (moves.view, moves.watch.times, &moves.watch.sample.tracks);
-    let (mut tested, mut records) = (BTreeSet::new(), Vec::new());
-    for track in tracks.values() {
-        let stalls = track
-            .stalls()
-            .filter(|it| it.0.is_in_sync && it.1.test.is_some());
-        tested.extend(stalls.map(|it| (track.leader, it.0.id)));
-    }
-    for (key, track) in tracks {
-        let due = track.stalls().filter(|(replica, it)| {
-            replica.is_in_sync
-                && (it.dropped_at.is_some() || it.is_sampled(times, times.long, view.now.instant))
-        });
-        let count = tested.len();
-        tested.extend(due.map(|it| (track.leader, it.0.id)));
-        if tested.len() > count && records.len() < view.settings.slice {
-            // Without samples, only a return to the ISR would show that the stall has ended.
-            let unsampled = track
-                .stalls()
-                .find(|it| it.0.is_in_sync && it.1.dropped_at.is_some());
-            records.extend(view.image.find(*key).and_then(|found| {
-                let spare = unsampled.filter(|_| moves.has_spare(found));
-                let removal = spare.and_then(|it| moves.remove(found, it.0.id));
-                removal.or_else(|| moves.touch(found))
-            }));
-        }
-    }
-    records
 }

@@ -1,259 +1,179 @@
-//! The changes of partitions for a sick broker. Each election is clean, and a partition without
-//! another candidate keeps its leader.
+//! Builds the leader and ISR changes of single partitions for the handling of sick brokers. Each
+//! election is clean, and a partition without another candidate keeps its leader.
 
-use super::watch::BrokerMonitor;
+use super::monitor::BrokerMonitor;
 use crate::controller::View;
 use crate::controller::configs::min_isr::Defaults;
-use crate::controller::partitions::leaders::{CHECKS_MAX, ElectionConfigs, registration_change};
+use crate::controller::partitions::leaders::{CHECKS_MAX, ElectionConfigs};
 use crate::controller::partitions::partition_change::Change;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::SafeguardPolicy;
-use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
+use crate::image::{FoundPartition, ScanPosition};
 use crate::records::VersionedRecord;
-use crate::types::{Illness, Instant, NodeId};
+use crate::types::{Illness, NodeId};
 
-pub(super) struct Moves<'a> {
+/// Builds `PartitionChangeRecord`s from the metadata and the monitor's evidence. It changes no
+/// state: a record has an effect only if the caller writes it.
+pub(super) struct MovePlanner<'a> {
     pub view: &'a View<'a>,
-    pub watch: &'a BrokerMonitor,
+    pub monitor: &'a BrokerMonitor,
     pub rules: Rules<'a>,
-    configs: ElectionConfigs<'a>,
-    minimums: Defaults,
+    election_configs: ElectionConfigs<'a>,
+    min_isr_defaults: Defaults,
 }
 
-impl<'a> Moves<'a> {
-    pub(super) fn new(view: &'a View<'a>, watch: &'a BrokerMonitor) -> Self {
+impl<'a> MovePlanner<'a> {
+    pub(super) fn new(view: &'a View<'a>, monitor: &'a BrokerMonitor) -> Self {
         Self {
             view,
-            watch,
+            monitor,
             rules: Rules::new(SafeguardPolicy::of(view)),
-            configs: ElectionConfigs::new(view),
-            minimums: Defaults::new(view.image, view.settings.min_isr()),
+            election_configs: ElectionConfigs::new(view),
+            min_isr_defaults: Defaults::new(view.image, view.settings.min_isr()),
         }
     }
 
-    /// Whether the broker sends heartbeats and applies metadata.
-    pub(super) fn applies(&self, id: i32) -> bool {
-        let applied_offset = self.watch.applied_offset(NodeId(id));
-        applied_offset.is_some_and(|it| it.is_well(self.watch.times, self.view.now.instant))
+    /// Whether the broker sends heartbeats, and keeps up with the metadata log.
+    pub(super) fn is_applying_metadata(&self, id: i32) -> bool {
+        self.monitor
+            .is_applying_metadata(NodeId(id), self.view.now.instant)
     }
 
-    pub(super) fn is_well(&self, id: i32) -> bool {
-        self.applies(id) && !self.rules.sick.contains(id)
+    /// Whether the broker keeps up with the metadata log, and is not in quarantine.
+    pub(super) fn is_healthy(&self, id: i32) -> bool {
+        self.is_applying_metadata(id) && !self.rules.sick.contains(id)
     }
 
-    /// Whether the ISR can lose a follower, and then still takes writes and has another candidate.
-    pub(super) fn has_spare(&self, found: FoundPartition<'_>) -> bool {
-        let (topic, it) = (found.topic, found.state);
-        let minimum = self.minimums.with_config(topic.config());
-        let suffices =
-            |id: &i32| it.isr().len() > minimum.needed_with(*id, it.replicas().len()).max(2);
-        it.leader() >= 0 && !it.reassigning() && it.isr().iter().all(suffices)
+    /// Whether the ISR can lose a follower, and then still accept `acks=all` writes and still have
+    /// a follower that could take over. Never true during a reassignment.
+    pub(super) fn has_spare_follower(&self, found: FoundPartition<'_>) -> bool {
+        let partition = found.state;
+        let min_isr = self.min_isr_defaults.with_config(found.topic.config());
+        let has_spare_under = |leader: &i32| {
+            let needed = min_isr.needed_with(*leader, partition.replicas().len());
+            partition.isr().len() > needed.max(2)
+        };
+
+        partition.leader() >= 0
+            && !partition.reassigning()
+            && partition.isr().iter().all(has_spare_under)
     }
 
-    /// Whether the ISR has just enough members for writes. Taking a hung one out restores no
-    /// writes, and ends them if only the metadata of that broker hangs.
-    fn needs_all(&self, found: FoundPartition<'_>) -> bool {
-        let (topic, it) = (found.topic, found.state);
-        it.isr().len() == self.minimums.with_config(topic.config()).needed(it)
+    /// Whether the ISR has exactly `min.insync.replicas` members. Removing a hung one then restores
+    /// no writes, and even ends them if only the metadata of that broker hangs.
+    pub(super) fn is_at_min_isr(&self, found: FoundPartition<'_>) -> bool {
+        let min_isr = self.min_isr_defaults.with_config(found.topic.config());
+        found.state.isr().len() == min_isr.needed(found.state)
     }
 
-    /// Whether a leader that applies no metadata may still commit messages of this partition.
-    fn may_commit(&self, found: FoundPartition<'_>) -> bool {
-        let (topic, index, partition) = (found.topic, found.index, found.state);
-        let signs = self.watch.signs(NodeId(partition.leader()));
-        let output = signs.and_then(|signs| signs.output.as_ref());
-        let (key, now) = (PartitionKey::new(topic.id(), index), self.view.now.instant);
-        !output.is_some_and(|output| output.stands_still(key, self.watch.times, now))
+    /// Whether a leader that applies no metadata may still commit messages to this partition.
+    fn may_still_commit(&self, found: FoundPartition<'_>) -> bool {
+        let now = self.view.now.instant;
+        let has_stopped = self
+            .monitor
+            .observations(NodeId(found.state.leader()))
+            .and_then(|observed| observed.commit_progress.as_ref())
+            .is_some_and(|commits| {
+                commits.has_stopped_committing(found.key(), self.monitor.thresholds, now)
+            });
+        !has_stopped
     }
 
-    /// The change to this leader and ISR. `None` if the partition would get another leader or none,
-    /// as at the end of a reassignment.
-    pub(super) fn change(
+    /// The record that gives the partition this `leader` and `isr`. `None` if the partition would
+    /// get another leader or none, as at the end of a reassignment.
+    pub(super) fn plan_leader_and_isr(
         &self,
         found: FoundPartition<'a>,
         leader: i32,
         isr: Vec<i32>,
     ) -> Option<VersionedRecord> {
-        let is_leader = |id| id == leader && self.rules.image.may_lead(found.state, id);
-        let change = Change::new(
-            self.rules,
-            found,
-            self.configs.of_topic(found.topic).min_isr,
-        );
-        change.may_lead(&is_leader).isr(isr).clean_record()
+        let may_lead = |id| id == leader && self.rules.image.may_lead(found.state, id);
+        let min_isr = self.election_configs.of_topic(found.topic).min_isr;
+        Change::new(self.rules, found, min_isr)
+            .may_lead(&may_lead)
+            .isr(isr)
+            .clean_record()
     }
 
-    /// Takes a follower out of the ISR.
-    pub(super) fn remove(&self, found: FoundPartition<'a>, id: NodeId) -> Option<VersionedRecord> {
-        let leader = found.state.leader();
-        let is_possible =
-            found.state.isr().contains(&id.0) && leader != id.0 && self.is_well(leader);
-        self.change(found, is_possible.then_some(leader)?, without(found, id.0))
-    }
-
-    /// Changes nothing but the order of the ISR. A leader that misses a change can no longer shrink
-    /// its ISR.
-    pub(super) fn touch(&self, found: FoundPartition<'a>) -> Option<VersionedRecord> {
-        let isr = found.state.isr().iter().rev().copied().collect();
-        let leader = Some(found.state.leader()).filter(|id| self.applies(*id))?;
-        self.change(found, leader, isr)
-    }
-
-    /// Whether the next [`Pass`] would take a leadership from this broker.
-    pub(super) fn can_relieve(&self, id: NodeId) -> bool {
-        let led = self
-            .view
-            .image
-            .partitions_with_leader_from(id, ScanPosition::default());
-        led.take(CHECKS_MAX)
-            .any(|it| self.hand_over(it.1, None).is_some())
-    }
-
-    /// An eligible replica can lack many `acks=1` messages, so it leads only after a verdict.
-    fn hand_over(
+    /// The record that removes `follower` from the ISR. `None` if it is not a follower in the ISR,
+    /// or if the leader is not healthy.
+    pub(super) fn plan_isr_shrink(
         &self,
         found: FoundPartition<'a>,
-        illness: Option<Illness>,
+        follower: NodeId,
     ) -> Option<VersionedRecord> {
-        let (old, is_alone) = (found.state, found.state.isr().len() == 1);
-        if !self.applies(old.leader()) && (self.needs_all(found) || self.may_commit(found)) {
+        let leader = found.state.leader();
+        let is_in_sync_follower = found.state.isr().contains(&follower.0) && leader != follower.0;
+        if !is_in_sync_follower || !self.is_healthy(leader) {
             return None;
         }
-        let successors = if is_alone && illness.is_some() {
-            old.elr()
+        self.plan_leader_and_isr(found, leader, isr_without(found, follower.0))
+    }
+
+    /// The record that reverses the order of the ISR, and changes nothing else.
+    pub(super) fn plan_isr_reorder(&self, found: FoundPartition<'a>) -> Option<VersionedRecord> {
+        // A leader that misses a change of its partition can no longer shrink the ISR.
+        let leader = found.state.leader();
+        if !self.is_applying_metadata(leader) {
+            return None;
+        }
+
+        let reversed = found.state.isr().iter().rev().copied().collect();
+        self.plan_leader_and_isr(found, leader, reversed)
+    }
+
+    /// Whether broker `id` leads a partition that a healthy ISR member could take over now.
+    pub(super) fn has_movable_leadership(&self, id: NodeId) -> bool {
+        self.view
+            .image
+            .partitions_with_leader_from(id, ScanPosition::default())
+            .take(CHECKS_MAX)
+            .any(|(_, found)| self.plan_leader_move(found, None).is_some())
+    }
+
+    /// The record that moves the leadership from a quarantined leader to a healthy replica, or
+    /// `None` if the leader must stay. `verdict` is the leader's illness, if one is current.
+    pub(super) fn plan_leader_move(
+        &self,
+        found: FoundPartition<'a>,
+        verdict: Option<Illness>,
+    ) -> Option<VersionedRecord> {
+        let partition = found.state;
+
+        // A leader that applies no metadata would not learn of the move. It stays if the move would
+        // restore no writes, or if it may still acknowledge writes that a new leader would drop.
+        if !self.is_applying_metadata(partition.leader())
+            && (self.is_at_min_isr(found) || self.may_still_commit(found))
+        {
+            return None;
+        }
+
+        // An ELR member can lack many `acks=1` messages, so it takes over only after a verdict.
+        let is_alone_in_isr = partition.isr().len() == 1;
+        let candidates = if is_alone_in_isr && verdict.is_some() {
+            partition.elr()
         } else {
-            old.isr()
+            partition.isr()
         };
-        let successor = self.rules.first_of(old.replicas(), |id| {
-            successors.contains(&id)
-                && self.is_well(id)
-                && self.rules.image.may_lead(old, id)
-                && !(is_alone && self.view.image.is_blank(found, id))
+        let successor = self.rules.first_of(partition.replicas(), |id| {
+            candidates.contains(&id)
+                && self.is_healthy(id)
+                && self.rules.image.may_lead(partition, id)
+                && !(is_alone_in_isr && self.view.image.is_blank(found, id))
         })?;
-        match is_alone || illness == Some(Illness::Hung) {
-            true => self.change(found, successor, without(found, old.leader())),
-            false => self.change(found, successor, old.isr().to_vec()),
-        }
-    }
-}
 
-pub(super) fn without(found: FoundPartition<'_>, id: i32) -> Vec<i32> {
-    found
-        .state
-        .isr()
-        .iter()
-        .copied()
-        .filter(|it| *it != id)
-        .collect()
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Stage {
-    #[default]
-    Leaders,
-    Followers,
-    Fence,
-}
-
-/// One pass over the partitions of a listed broker, a slice in each step.
-#[derive(Debug, Default)]
-pub(super) struct Pass {
-    stage: Stage,
-    position: ScanPosition,
-}
-
-impl Pass {
-    /// Returns false after the last step. A hung broker also leaves its other ISRs, and is fenced
-    /// if it has left all of them.
-    pub(super) fn step(
-        &mut self,
-        moves: &Moves<'_>,
-        (broker, illness): (&Broker, Option<Illness>),
-        spared: Option<PartitionKey>,
-        records: &mut Vec<VersionedRecord>,
-    ) -> bool {
-        let (image, id, from) = (moves.view.image, broker.id, self.position);
-        let max = moves.view.settings.slice;
-        let (next, stage) = match self.stage {
-            Stage::Leaders => {
-                let led = image.partitions_with_leader_from(id, from);
-                let led = led.filter(|(_, it)| spared != Some(it.key()));
-                (
-                    slice(led, max, records, |it| moves.hand_over(it, illness)),
-                    Stage::Followers,
-                )
-            }
-            _ if illness != Some(Illness::Hung) => return false,
-            Stage::Followers => {
-                let all = image.partitions_with_member_from(id, from);
-                (
-                    slice(all, max, records, |it| {
-                        moves.remove(it, id).filter(|_| !moves.needs_all(it))
-                    }),
-                    Stage::Fence,
-                )
-            }
-            Stage::Fence => {
-                if image
-                    .partitions_with_isr_member_around(id, from)
-                    .next()
-                    .is_none()
-                {
-                    tracing::warn!("Fencing broker {id}: it is hung");
-                    records.push(registration_change(0, id, broker.epoch, |it| it.fenced = 1));
-                }
-                return false;
-            }
+        // An unreachable leader can still work as a follower, so it stays in the ISR.
+        let isr = if is_alone_in_isr || verdict == Some(Illness::Hung) {
+            isr_without(found, partition.leader())
+        } else {
+            partition.isr().to_vec()
         };
-        (self.stage, self.position) = match next {
-            Some(position) => (self.stage, position),
-            None => (stage, ScanPosition::default()),
-        };
-        next.is_some() || illness == Some(Illness::Hung)
+        self.plan_leader_and_isr(found, successor, isr)
     }
 }
 
-/// Returns the position to continue from.
-fn slice<'a>(
-    partitions: impl Iterator<Item = (ScanPosition, FoundPartition<'a>)>,
-    max: usize,
-    records: &mut Vec<VersionedRecord>,
-    change: impl Fn(FoundPartition<'a>) -> Option<VersionedRecord>,
-) -> Option<ScanPosition> {
-    for (count, (position, found)) in partitions.enumerate() {
-        if records.len() >= max || count >= CHECKS_MAX {
-            return Some(position);
-        }
-        records.extend(change(found));
-    }
-    None
-}
-
-/// Tests the link from a follower to its leader, without a login and without writes: the
-/// controller has taken the follower out of one ISR, and only a fetch brings it back.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct LinkTest {
-    pub key: PartitionKey,
-    pub leader: i32,
-    /// Without a follower to spare, the test passes if the leader drops none until the deadline.
-    pub follower: Option<i32>,
-    pub deadline: Instant,
-}
-
-impl LinkTest {
-    /// `None` while the test runs.
-    pub(super) fn result(&self, image: &Image, now: Instant) -> Option<bool> {
-        let found = image.find(self.key);
-        let Some(FoundPartition { state: it, .. }) =
-            found.filter(|it| it.state.leader() == self.leader)
-        else {
-            return Some(false);
-        };
-        match self.follower {
-            Some(_) if now > self.deadline => Some(false),
-            Some(id) => it.isr().contains(&id).then_some(true),
-            None if it.isr().len() == 1 => Some(false),
-            None => (now > self.deadline).then_some(true),
-        }
-    }
+/// A copy of the partition's ISR without broker `id`.
+pub(super) fn isr_without(found: FoundPartition<'_>, id: i32) -> Vec<i32> {
+    let members = found.state.isr().iter().copied();
+    members.filter(|member| *member != id).collect()
 }

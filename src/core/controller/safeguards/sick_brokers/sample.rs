@@ -1,153 +1,188 @@
-//! Which partitions a watch follows. Each leader has a fixed number of places. A partition with
-//! writes keeps its place, and idle ones make way for the leader's next partitions.
+//! Chooses the partitions whose log end offsets the monitor queries.
+//!
+//! Each leader has a fixed number of slots in the sample. A partition with writes keeps its slot,
+//! and an idle one makes way for the leader's next partition.
 
 use std::collections::BTreeMap;
 
-use super::times::Times;
-use super::track::Track;
+use super::partition_progress::PartitionProgress;
+use super::thresholds::SicknessThresholds;
 use crate::image::{FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::types::{Instant, NodeId, Uuid};
 
-const PLACES_MIN: usize = 6;
-/// So many partitions are examined for each free place.
-const TRIES: usize = 8;
-/// A scan that reaches the end may have read all partitions. One round may read so many, and the
-/// leader's next scan waits a millisecond for so many.
-const ROUND_ROWS_MAX: usize = 1_000_000;
-const ROWS_PER_MS: usize = 20;
-/// Brokers log each denied request, so a denied topic stays out of the sample for this time.
-const DENIED_MS: u64 = 600_000;
-const THROTTLES: [&str; 2] = [
+const SLOTS_PER_LEADER_MIN: usize = 6;
+/// One scan for partitions to sample examines at most this many for each slot of the leader.
+const CANDIDATES_PER_SLOT: usize = 8;
+/// One round starts no further scan once its scans may have read this many partitions.
+const SCANNED_PER_ROUND_MAX: usize = 1_000_000;
+/// After a scan that reached the end, the leader's next scan waits one millisecond for this many
+/// partitions in the cluster.
+const PARTITIONS_PER_BACKOFF_MS: usize = 20;
+/// How long a topic stays out of the sample after a query was denied. Brokers log each denial.
+const DENIED_TOPIC_BACKOFF_MS: u64 = 600_000;
+const THROTTLE_CONFIGS: [&str; 2] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
 ];
 
+/// One leader's share of the sample, and where the scan for its next partitions continues.
 #[derive(Debug, Default)]
-struct Share {
-    count: usize,
-    position: ScanPosition,
-    next_scan: Instant,
+struct LeaderSlots {
+    used: usize,
+    scan_position: ScanPosition,
+    next_scan_at: Instant,
 }
 
+/// The partitions whose replication progress the monitor currently tracks.
 #[derive(Debug, Default)]
-pub(super) struct Sample {
-    pub tracks: BTreeMap<PartitionKey, Track>,
-    size: usize,
-    shares: BTreeMap<NodeId, Share>,
-    denied: BTreeMap<Uuid, Instant>,
+pub(super) struct PartitionSample {
+    pub partitions: BTreeMap<PartitionKey, PartitionProgress>,
+    /// The number of partitions to sample in the whole cluster, to be divided among the brokers.
+    target_size: usize,
+    slots: BTreeMap<NodeId, LeaderSlots>,
+    /// The topics that we lack the permission to query, each with the time of the last denial.
+    denied_topics: BTreeMap<Uuid, Instant>,
 }
 
-impl Sample {
-    pub(super) fn new(size: usize) -> Self {
+impl PartitionSample {
+    pub(super) fn new(target_size: usize) -> Self {
         Self {
-            size,
+            target_size,
             ..Self::default()
         }
     }
 
-    fn places(&self, image: &Image) -> usize {
-        PLACES_MIN.max(self.size / image.brokers().len().max(1))
+    fn slots_per_leader(&self, image: &Image) -> usize {
+        SLOTS_PER_LEADER_MIN.max(self.target_size / image.brokers().len().max(1))
     }
 
-    pub(super) fn deny(&mut self, topic: Uuid, now: Instant) {
-        self.denied.insert(topic, now);
+    pub(super) fn on_topic_denied(&mut self, topic: Uuid, now: Instant) {
+        self.denied_topics.insert(topic, now);
     }
 
-    pub(super) fn is_denied(&self, topic: Uuid) -> bool {
-        self.denied.contains_key(&topic)
+    pub(super) fn is_topic_denied(&self, topic: Uuid) -> bool {
+        self.denied_topics.contains_key(&topic)
     }
 
-    /// The track of a partition that shows trouble. Such partitions have as many extra places.
-    pub(super) fn include(
+    /// Adds a partition with a suspect follower to the sample. Such partitions may double the
+    /// leader's usual number of slots. Returns `None` if those are all in use.
+    pub(super) fn add_suspect_partition(
         &mut self,
         image: &Image,
         found: FoundPartition<'_>,
-        kept_until: Instant,
-    ) -> Option<&mut Track> {
-        let (key, places) = (found.key(), self.places(image));
-        if !self.tracks.contains_key(&key) {
-            let share = self.shares.entry(NodeId(found.state.leader())).or_default();
-            if share.count >= 2 * places {
+        sampled_until: Instant,
+    ) -> Option<&mut PartitionProgress> {
+        let key = found.key();
+        let slots_per_leader = self.slots_per_leader(image);
+        if !self.partitions.contains_key(&key) {
+            let slots = self.slots.entry(NodeId(found.state.leader())).or_default();
+            if slots.used >= 2 * slots_per_leader {
                 return None;
             }
-            share.count += 1;
+            slots.used += 1;
         }
-        let track = self
-            .tracks
+
+        let progress = self
+            .partitions
             .entry(key)
-            .or_insert_with(|| Track::new(kept_until));
-        follow(track, image, found);
-        Some(track)
+            .or_insert_with(|| PartitionProgress::new(sampled_until));
+        apply_metadata(progress, image, found);
+        Some(progress)
     }
 
-    /// Applies the metadata to all tracks, and frees places.
-    pub(super) fn update(&mut self, image: &Image, times: Times, now: Instant) {
-        let places = self.places(image);
-        self.denied.retain(|_, at| now.since(*at) < DENIED_MS);
-        self.shares.retain(|id, _| image.broker(*id).is_some());
-        let mut counts = BTreeMap::<NodeId, usize>::new();
-        self.tracks.retain(|key, track| {
-            let found = image.find(*key);
-            let Some(found) = found.filter(|it| it.state.leader() >= 0) else {
+    /// Applies the current metadata to all sampled partitions, and evicts those that are deleted,
+    /// leaderless, idle, or beyond their leader's number of slots.
+    pub(super) fn refresh(&mut self, image: &Image, thresholds: SicknessThresholds, now: Instant) {
+        let slots_per_leader = self.slots_per_leader(image);
+        self.denied_topics
+            .retain(|_, denied_at| now.since(*denied_at) < DENIED_TOPIC_BACKOFF_MS);
+        self.slots.retain(|id, _| image.broker(*id).is_some());
+
+        let mut kept_by_leader = BTreeMap::<NodeId, usize>::new();
+        self.partitions.retain(|key, progress| {
+            let Some(found) = image.find(*key).filter(|found| found.state.leader() >= 0) else {
                 return false;
             };
-            follow(track, image, found);
-            track.expire(times, now);
-            let share = self.shares.entry(track.leader).or_default();
-            let has_ends = track.replicas.iter().any(|it| it.end.is_some());
-            let count = counts.entry(track.leader).or_default();
-            let is_wanted = track.kept_until > now || (has_ends && share.count < places);
-            let has_trouble = track.stalls().any(|it| it.1.last_seen() > it.1.since);
-            let stays = *count < 2 * places && has_trouble || *count < places && is_wanted;
-            *count += usize::from(stays);
+            apply_metadata(progress, image, found);
+            progress.expire_drop_requests(thresholds, now);
+
+            // An idle partition can stay while its leader has free slots.
+            let had_free_slot =
+                self.slots.entry(progress.leader).or_default().used < slots_per_leader;
+            let has_samples = progress
+                .replicas
+                .iter()
+                .any(|replica| replica.log_end.is_some());
+            let is_wanted = progress.sampled_until > now || (has_samples && had_free_slot);
+            let is_suspect = progress.stalls().any(|(_, stall)| stall.has_persisted());
+
+            let kept = kept_by_leader.entry(progress.leader).or_default();
+            let stays = (is_suspect && *kept < 2 * slots_per_leader)
+                || (is_wanted && *kept < slots_per_leader);
+            *kept += usize::from(stays);
             stays
         });
-        for (id, share) in &mut self.shares {
-            share.count = counts.get(id).copied().unwrap_or(0);
+
+        for (id, slots) in &mut self.slots {
+            slots.used = kept_by_leader.get(id).copied().unwrap_or(0);
         }
     }
 
-    /// Fills the free places of these leaders.
-    pub(super) fn fill(
+    /// Fills the free slots of each of `leaders` with its next partitions that have followers.
+    pub(super) fn fill_free_slots(
         &mut self,
         image: &Image,
         leaders: impl Iterator<Item = NodeId>,
         now: Instant,
-        kept_until: Instant,
+        sampled_until: Instant,
     ) {
-        let (places, mut rows) = (self.places(image), 0);
-        for id in leaders {
-            let share = self.shares.entry(id).or_default();
-            if share.count >= places || share.next_scan > now || rows >= ROUND_ROWS_MAX {
+        let slots_per_leader = self.slots_per_leader(image);
+        let mut scanned = 0;
+        for leader in leaders {
+            let slots = self.slots.entry(leader).or_default();
+            if slots.used >= slots_per_leader
+                || slots.next_scan_at > now
+                || scanned >= SCANNED_PER_ROUND_MAX
+            {
                 continue;
             }
-            let led = image.partitions_with_leader_from(id, share.position);
-            let next = led.enumerate().find(|&(tries, (_, found))| {
-                if share.count >= places || tries >= TRIES * places {
-                    return true;
+
+            let mut resume_at = None;
+            let led = image.partitions_with_leader_from(leader, slots.scan_position);
+            for (examined, (position, found)) in led.enumerate() {
+                if slots.used >= slots_per_leader
+                    || examined >= CANDIDATES_PER_SLOT * slots_per_leader
+                {
+                    resume_at = Some(position);
+                    break;
                 }
+
                 let key = found.key();
-                if found.state.replicas().len() > 1 && !self.denied.contains_key(&key.topic_id) {
-                    let track = self.tracks.entry(key).or_insert_with(|| {
-                        share.count += 1;
-                        Track::new(kept_until)
+                let has_followers = found.state.replicas().len() > 1;
+                if has_followers && !self.denied_topics.contains_key(&key.topic_id) {
+                    let progress = self.partitions.entry(key).or_insert_with(|| {
+                        slots.used += 1;
+                        PartitionProgress::new(sampled_until)
                     });
-                    follow(track, image, found);
+                    apply_metadata(progress, image, found);
                 }
-                false
-            });
-            share.position = next.map(|(_, it)| it.0).unwrap_or_default();
-            if next.is_none() {
-                rows += image.partition_count();
-                share.next_scan = now.plus_ms((image.partition_count() / ROWS_PER_MS) as u64);
+            }
+            slots.scan_position = resume_at.unwrap_or_default();
+
+            // A scan that reaches the end may have read all partitions of the cluster.
+            if resume_at.is_none() {
+                scanned += image.partition_count();
+                let backoff_ms = image.partition_count() / PARTITIONS_PER_BACKOFF_MS;
+                slots.next_scan_at = now.plus_ms(backoff_ms as u64);
             }
         }
     }
 }
 
-fn follow(track: &mut Track, image: &Image, found: FoundPartition<'_>) {
-    let (topic, partition) = (found.topic, found.state);
-    let value = |key| topic.config()?.get(key);
-    let is_set = |key| value(key).is_some_and(|it| !it.trim().is_empty());
-    track.follow(image, partition, || THROTTLES.into_iter().any(is_set));
+/// Updates `progress` from the partition's state and from its topic's replication throttles.
+fn apply_metadata(progress: &mut PartitionProgress, image: &Image, found: FoundPartition<'_>) {
+    let topic_config = |name| found.topic.config()?.get(name);
+    let is_set = |name| topic_config(name).is_some_and(|value| !value.trim().is_empty());
+    let is_throttled = || THROTTLE_CONFIGS.into_iter().any(is_set);
+    progress.apply_metadata(image, found.state, is_throttled);
 }

@@ -1,322 +1,477 @@
-//! Who is sick. One stalled follower never shows that; the pattern of all stalls does.
+//! Diagnoses sick brokers. One stalled follower does not show whether it or its leader is at fault;
+//! the pattern of all stalls does.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::applied_offset::AppliedOffset;
-use super::times::Times;
-use super::track::{Replica, Stall, Track};
-use super::watch::{BrokerMonitor, limit};
+use super::monitor::{BrokerMonitor, max_sick_brokers};
+use super::partition_progress::{FollowerStall, PartitionProgress, ReplicaProgress};
+use super::thresholds::SicknessThresholds;
 use crate::image::{Image, PartitionKey};
 use crate::types::{Diagnosis, Illness, Instant, NodeId};
 
-/// What the other followers of the partition do.
+/// What the other followers of a partition do while one follower stalls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Others {
+pub(super) enum OtherFollowers {
+    /// No other follower is in sync or stalls.
     None,
-    Advance,
-    Stall,
+    AllAdvance,
+    AllStall,
     Unclear,
 }
 
-/// A stalled follower with its leader.
+/// A follower of one partition whose stall has lasted long enough to count as evidence.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pair<'a> {
+pub(super) struct ConfirmedStall<'a> {
     pub key: PartitionKey,
     pub leader: NodeId,
-    pub follower: &'a Replica,
-    pub stall: &'a Stall,
-    pub others: Others,
+    pub follower: &'a ReplicaProgress,
+    pub stall: &'a FollowerStall,
+    pub other_followers: OtherFollowers,
 }
 
 impl BrokerMonitor {
-    /// The active brokers that seem sick after the last round, by id.
+    /// The verdicts on the active brokers that seem sick, in the order of their ids.
     #[must_use]
     pub fn diagnoses(&self, image: &Image, now: Instant) -> Vec<Diagnosis> {
-        Pattern::new(self, image, now).diagnoses()
+        StallPattern::new(self, image, now).diagnoses()
     }
 }
 
-/// The metadata offsets of the active brokers.
-struct Offsets {
-    active: usize,
-    /// Of those that apply the metadata well; ascending.
-    of_well: Vec<i64>,
+/// The applied metadata offsets against which the offset of a stuck broker is compared.
+struct ClusterOffsets {
+    active_broker_count: usize,
+    /// The offsets of the active brokers that keep up with the metadata, in ascending order.
+    healthy_offsets: Vec<i64>,
 }
 
-/// All stalls at one time.
-pub(super) struct Pattern<'a> {
-    watch: &'a BrokerMonitor,
+/// All follower stalls in the sample at one moment, indexed by follower and by leader.
+pub(super) struct StallPattern<'a> {
+    monitor: &'a BrokerMonitor,
     image: &'a Image,
-    times: Times,
+    thresholds: SicknessThresholds,
     now: Instant,
-    pairs: Vec<Pair<'a>>,
-    /// The indexes of the pairs of each follower, and of each leader.
+    confirmed: Vec<ConfirmedStall<'a>>,
+    /// For each follower, the indexes of its stalls in `confirmed`.
     by_follower: BTreeMap<NodeId, Vec<usize>>,
+    /// For each leader, the indexes in `confirmed` of the stalls of its followers.
     by_leader: BTreeMap<NodeId, Vec<usize>>,
-    /// Computed for the first broker whose metadata stands still.
-    offsets: OnceCell<Offsets>,
-    /// For each follower, the leaders behind which a stall has at least begun.
-    slow_behind: BTreeMap<NodeId, BTreeSet<NodeId>>,
+    /// Computed only when needed, for the first broker whose metadata offset is stuck.
+    cluster_offsets: OnceCell<ClusterOffsets>,
+    /// For each follower, the leaders behind which it has a suspected or a confirmed stall.
+    leaders_stalled_behind: BTreeMap<NodeId, BTreeSet<NodeId>>,
 }
 
-impl<'a> Pattern<'a> {
-    pub(super) fn new(watch: &'a BrokerMonitor, image: &'a Image, now: Instant) -> Self {
-        let mut all = Self {
-            watch,
+impl<'a> StallPattern<'a> {
+    pub(super) fn new(monitor: &'a BrokerMonitor, image: &'a Image, now: Instant) -> Self {
+        let mut pattern = Self {
+            monitor,
             image,
-            times: watch.times,
+            thresholds: monitor.thresholds,
             now,
-            pairs: Vec::new(),
+            confirmed: Vec::new(),
             by_follower: BTreeMap::new(),
             by_leader: BTreeMap::new(),
-            offsets: OnceCell::new(),
-            slow_behind: BTreeMap::new(),
+            cluster_offsets: OnceCell::new(),
+            leaders_stalled_behind: BTreeMap::new(),
         };
-        for (&key, track) in &watch.sample.tracks {
-            for (follower, stall) in track.stalls() {
-                let leader = track.leader;
+
+        for (&key, progress) in &monitor.sample.partitions {
+            let leader = progress.leader;
+            for (follower, stall) in progress.stalls() {
                 // A replica that has failed for good says nothing about its broker.
-                if all.has_begun(stall) && (follower.is_in_sync || !follower.is_unaware) {
-                    all.slow_behind
+                let has_failed = !follower.is_in_sync && follower.is_unaware_of_leader;
+                if pattern.is_suspected(stall) && !has_failed {
+                    pattern
+                        .leaders_stalled_behind
                         .entry(follower.id)
                         .or_default()
                         .insert(leader);
                 }
-                if stall.counts(all.times, now) {
-                    let others = all.others(track, follower, stall);
-                    let at = all.pairs.len();
-                    all.by_follower.entry(follower.id).or_default().push(at);
-                    all.by_leader.entry(leader).or_default().push(at);
-                    all.pairs.push(Pair {
+
+                if stall.is_confirmed(pattern.thresholds, now) {
+                    let other_followers = pattern.other_followers(progress, follower, stall);
+                    let index = pattern.confirmed.len();
+                    pattern
+                        .by_follower
+                        .entry(follower.id)
+                        .or_default()
+                        .push(index);
+                    pattern.by_leader.entry(leader).or_default().push(index);
+                    pattern.confirmed.push(ConfirmedStall {
                         key,
                         leader,
                         follower,
                         stall,
-                        others,
+                        other_followers,
                     });
                 }
             }
         }
-        all
+        pattern
     }
 
-    fn has_begun(&self, stall: &Stall) -> bool {
-        stall.dropped_at.is_some() || stall.is_sampled(self.times, self.times.short, self.now)
+    /// Whether there is first evidence of a stall: a request to drop the follower from the ISR, or
+    /// samples that span the short window. Every confirmed stall is also suspected.
+    fn is_suspected(&self, stall: &FollowerStall) -> bool {
+        stall.drop_requested_at.is_some()
+            || stall.is_sampled_for(self.thresholds.short_window_ms, self.thresholds, self.now)
     }
 
-    /// A follower at its leader's end advances: one stalled replica blocks the producers.
-    fn others(&self, track: &Track, follower: &Replica, stall: &Stall) -> Others {
-        let is_slow = |replica: &Replica| replica.stall.is_some_and(|it| self.has_begun(&it));
-        let is_ahead = |it: &Replica| it.end.zip(follower.end).is_some_and(|(a, b)| a.0 > b.0);
-        let advances = |it| !is_slow(it) && (is_ahead(it) || stall.dropped_at.is_some());
-        let stalls = |replica: &Replica| {
-            replica
-                .stall
-                .is_some_and(|it| it.counts(self.times, self.now))
+    /// Whether recent samples show that the stall has lasted for a whole session timeout.
+    fn is_sampled_for_session(&self, stall: &FollowerStall) -> bool {
+        stall.is_sampled_for(self.thresholds.session_ms, self.thresholds, self.now)
+    }
+
+    /// Classifies what the partition's other followers do during the `stall` of `follower`.
+    fn other_followers(
+        &self,
+        progress: &PartitionProgress,
+        follower: &ReplicaProgress,
+        stall: &FollowerStall,
+    ) -> OtherFollowers {
+        let is_slow =
+            |other: &ReplicaProgress| other.stall.is_some_and(|stall| self.is_suspected(&stall));
+        let is_ahead = |other: &ReplicaProgress| {
+            let ends = other.log_end.zip(follower.log_end);
+            ends.is_some_and(|(other_end, stalled_end)| other_end.offset > stalled_end.offset)
         };
-        let others = track.followers().filter(|it| it.id != follower.id);
-        let mut others = others.filter(|it| it.is_in_sync || is_slow(it));
+        // One stalled ISR member blocks the producers. So a follower that has merely reached its
+        // leader's log end counts as advancing.
+        let advances =
+            |other| !is_slow(other) && (is_ahead(other) || stall.drop_requested_at.is_some());
+        let stalls = |other: &ReplicaProgress| {
+            other
+                .stall
+                .is_some_and(|stall| stall.is_confirmed(self.thresholds, self.now))
+        };
+
+        let mut others = progress
+            .followers()
+            .filter(|other| other.id != follower.id)
+            .filter(|other| other.is_in_sync || is_slow(other));
         if others.clone().next().is_none() {
-            Others::None
+            OtherFollowers::None
         } else if others.clone().all(advances) {
-            Others::Advance
+            OtherFollowers::AllAdvance
         } else if others.all(stalls) {
-            Others::Stall
+            OtherFollowers::AllStall
         } else {
-            Others::Unclear
+            OtherFollowers::Unclear
         }
     }
 
-    /// The followers whose stalls have at least begun behind several leaders.
-    pub(super) fn cut_off(&self) -> Vec<NodeId> {
-        let slow = self.slow_behind.iter();
-        ids(slow.filter_map(|(id, leaders)| (leaders.len() > 1).then_some(*id)))
+    /// The followers that have suspected stalls behind more than one leader.
+    pub(super) fn cut_off_followers(&self) -> Vec<NodeId> {
+        let cut_off = self
+            .leaders_stalled_behind
+            .iter()
+            .filter(|(_, leaders)| leaders.len() > 1);
+        sorted_unique(cut_off.map(|(follower, _)| *follower))
     }
 
-    /// The stalls of this follower.
-    pub(super) fn of(&self, id: NodeId) -> impl Iterator<Item = &Pair<'a>> + Clone {
-        let own = self.by_follower.get(&id).into_iter().flatten();
-        own.map(|at| &self.pairs[*at])
+    /// The confirmed stalls in which broker `id` is the follower.
+    pub(super) fn stalls_of_follower(
+        &self,
+        id: NodeId,
+    ) -> impl Iterator<Item = &ConfirmedStall<'a>> + Clone {
+        let indexes = self.by_follower.get(&id).into_iter().flatten();
+        indexes.map(|index| &self.confirmed[*index])
     }
 
-    /// The stalls behind this leader.
-    pub(super) fn behind(&self, id: NodeId) -> impl Iterator<Item = &Pair<'a>> + Clone {
-        let own = self.by_leader.get(&id).into_iter().flatten();
-        own.map(|at| &self.pairs[*at])
+    /// The confirmed stalls in partitions that broker `id` leads.
+    pub(super) fn stalls_behind_leader(
+        &self,
+        id: NodeId,
+    ) -> impl Iterator<Item = &ConfirmedStall<'a>> + Clone {
+        let indexes = self.by_leader.get(&id).into_iter().flatten();
+        indexes.map(|index| &self.confirmed[*index])
     }
 
-    fn active(&self) -> impl Iterator<Item = NodeId> + Clone {
+    fn active_brokers(&self) -> impl Iterator<Item = NodeId> + Clone {
         let brokers = self.image.brokers().values();
-        brokers.filter(|it| it.is_active()).map(|it| it.id)
+        brokers
+            .filter(|broker| broker.is_active())
+            .map(|broker| broker.id)
     }
 
-    fn is_recent(&self, time: Option<Instant>) -> bool {
-        time.is_some_and(|it| self.now.since(it) < self.times.long)
+    fn is_recent(&self, time: Instant) -> bool {
+        self.now.since(time) < self.thresholds.long_window_ms
     }
 
-    fn serves(&self, leader: NodeId) -> bool {
-        self.is_recent(self.watch.signs(leader).and_then(|it| it.served_at))
+    /// Whether any follower has recently replicated from `leader`.
+    fn has_served_recently(&self, leader: NodeId) -> bool {
+        self.monitor
+            .observations(leader)
+            .and_then(|observed| observed.served_follower_at)
+            .is_some_and(|served_at| self.is_recent(served_at))
     }
 
-    pub(super) fn has_passed_test(&self, pair: &Pair<'_>) -> bool {
-        let both = self
-            .watch
-            .applied_offset(pair.follower.id)
-            .zip(pair.stall.test);
-        both.is_some_and(|(applied_offset, test)| applied_offset.offset >= test)
+    /// Whether the broker has recently appended to any sampled log as a follower.
+    fn has_replicated_recently(&self, id: NodeId) -> bool {
+        self.monitor
+            .observations(id)
+            .and_then(|observed| observed.last_follower_append)
+            .is_some_and(|append| self.is_recent(append.by))
     }
 
-    /// Whether a large change of the metadata explains the stall.
-    fn is_excused(&self, pair: &Pair<'_>) -> bool {
-        let is_busy = |it: &AppliedOffset| {
-            it.is_busy(self.times) && it.current_as_of < Some(pair.stall.since)
+    /// Whether the stalled follower has applied a change of the partition since the stall began. It
+    /// could not have done so with a fetcher that hangs in a disk write.
+    pub(super) fn has_passed_disk_test(&self, stalled: &ConfirmedStall<'_>) -> bool {
+        self.monitor
+            .applied_offset(stalled.follower.id)
+            .zip(stalled.stall.disk_test_offset)
+            .is_some_and(|(applied, test_offset)| applied.offset >= test_offset)
+    }
+
+    /// Whether the follower may stall only because it is applying a large metadata change.
+    fn is_excused_by_large_change(&self, stalled: &ConfirmedStall<'_>) -> bool {
+        self.monitor
+            .applied_offset(stalled.follower.id)
+            .is_some_and(|applied| {
+                applied.is_applying_large_change(self.thresholds)
+                    && applied.caught_up_as_of < Some(stalled.stall.since)
+            })
+    }
+
+    /// Whether the broker's metadata offset has been stuck for `duration_ms`, while at least half
+    /// of the other active brokers are ahead of it.
+    fn is_metadata_stuck(&self, id: NodeId, duration_ms: u64) -> bool {
+        let Some(applied) = self.monitor.applied_offset(id) else {
+            return false;
         };
-        self.watch
-            .applied_offset(pair.follower.id)
-            .is_some_and(is_busy)
+        if !applied.has_recent_heartbeat(self.thresholds, self.now)
+            || applied.stuck_ms() < duration_ms
+        {
+            return false;
+        }
+
+        let cluster = self
+            .cluster_offsets
+            .get_or_init(|| self.collect_cluster_offsets());
+        let not_ahead = cluster
+            .healthy_offsets
+            .partition_point(|other| *other <= applied.offset);
+        let ahead = cluster.healthy_offsets.len() - not_ahead;
+        2 * ahead >= cluster.active_broker_count.max(2) - 1
     }
 
-    /// Whether the broker's metadata has stood still for so long, while most others' has moved.
-    fn is_outdated(&self, id: NodeId, ms: u64) -> bool {
-        let own = self.watch.applied_offset(id);
-        let own = own.filter(|it| it.is_present(self.times, self.now) && it.still_ms() >= ms);
-        own.is_some_and(|own| {
-            let Offsets { active, of_well } = self.offsets.get_or_init(|| self.offsets());
-            let ahead = of_well.len() - of_well.partition_point(|offset| *offset <= own.offset);
-            2 * ahead >= (*active).max(2) - 1
-        })
-    }
+    fn collect_cluster_offsets(&self) -> ClusterOffsets {
+        let mut healthy_offsets: Vec<_> = self
+            .active_brokers()
+            .filter_map(|id| self.monitor.applied_offset(id))
+            .filter(|applied| applied.is_keeping_up(self.thresholds, self.now))
+            .map(|applied| applied.offset)
+            .collect();
+        healthy_offsets.sort_unstable();
 
-    fn offsets(&self) -> Offsets {
-        let pulses = self.active().filter_map(|id| self.watch.applied_offset(id));
-        let well = pulses.filter(|pulse| pulse.is_well(self.times, self.now));
-        let mut of_well = Vec::from_iter(well.map(|pulse| pulse.offset));
-        of_well.sort_unstable();
-        Offsets {
-            active: self.active().count(),
-            of_well,
+        ClusterOffsets {
+            active_broker_count: self.active_brokers().count(),
+            healthy_offsets,
         }
     }
 
+    /// Whether the broker seems to hang on its disk: it applies no metadata, replicates nothing,
+    /// and has a stall as a follower that has no other explanation.
     fn is_hung(&self, id: NodeId) -> bool {
-        let points_to_disk = |it: &Pair<'_>| {
-            let is_sampled = it
-                .stall
-                .is_sampled(self.times, self.times.session, self.now);
-            matches!(it.others, Others::None | Others::Advance)
-                && !it.follower.is_unaware
-                && !self.is_excused(it)
-                && (is_sampled || !self.has_passed_test(it))
+        let points_to_disk = |stalled: &ConfirmedStall<'_>| {
+            matches!(
+                stalled.other_followers,
+                OtherFollowers::None | OtherFollowers::AllAdvance
+            ) && !stalled.follower.is_unaware_of_leader
+                && !self.is_excused_by_large_change(stalled)
+                && (self.is_sampled_for_session(stalled.stall)
+                    || !self.has_passed_disk_test(stalled))
         };
-        // With one hung disk of several, a broker still writes as a leader, but its fetchers hang.
-        let copied = self.watch.signs(id).and_then(|it| it.copied);
-        self.is_outdated(id, self.times.long)
-            && !self.is_recent(copied.map(|it| it.by))
-            && self.of(id).any(points_to_disk)
+
+        // Only appends as a follower clear the broker. With one hung disk of several, it still
+        // writes as a leader, but its fetchers hang.
+        self.is_metadata_stuck(id, self.thresholds.long_window_ms)
+            && !self.has_replicated_recently(id)
+            && self.stalls_of_follower(id).any(points_to_disk)
     }
 
-    /// Hung followers are at the end of each other's logs too, so each follower must show that its
-    /// disk works.
-    fn is_unreachable(&self, id: NodeId) -> bool {
-        let served_at = self.watch.signs(id).and_then(|it| it.served_at);
-        let pairs = self
-            .behind(id)
-            .filter(|it| served_at <= Some(it.stall.last_seen()));
-        let is_sound = |pair: &Pair<'_>| {
-            let is_steady = |applied_offset: &AppliedOffset| {
-                applied_offset.is_steady(self.times, pair.stall.last_seen(), self.now)
-            };
-            let wrote = self.watch.signs(pair.follower.id).and_then(|it| it.wrote);
-            let writes = wrote
-                .is_some_and(|time| time.after > pair.stall.since && self.is_recent(Some(time.by)));
-            [id, pair.follower.id]
-                .into_iter()
-                .all(|id| self.watch.applied_offset(id).is_none_or(is_steady))
-                && self
-                    .slow_behind
-                    .get(&pair.follower.id)
-                    .is_some_and(|all| all.len() == 1)
-                && (writes || self.has_passed_test(pair))
+    /// Whether the followers of `leader` seem unable to reach it: at least two stall behind it,
+    /// none has replicated from it recently, and all stalled ones work otherwise.
+    fn is_unreachable(&self, leader: NodeId) -> bool {
+        // A stall is no evidence if the leader has served a follower since we last saw that stall.
+        let observed = self.monitor.observations(leader);
+        let served_at = observed.and_then(|observed| observed.served_follower_at);
+        let stalls = self
+            .stalls_behind_leader(leader)
+            .filter(|stalled| served_at <= Some(stalled.stall.last_seen()));
+
+        let followers = sorted_unique(stalls.clone().map(|stalled| stalled.follower.id));
+        if followers.len() < 2 || self.has_served_recently(leader) {
+            return false;
+        }
+
+        let has_fully_stalled_partition = stalls.clone().any(|stalled| {
+            matches!(
+                stalled.other_followers,
+                OtherFollowers::None | OtherFollowers::AllStall
+            )
+        });
+        if !has_fully_stalled_partition {
+            return false;
+        }
+
+        // Followers that all hang would look the same, so each one must show that it works.
+        let cleared = stalls.filter(|stalled| self.is_follower_cleared(stalled));
+        followers == sorted_unique(cleared.map(|stalled| stalled.follower.id))
+    }
+
+    /// Whether the follower is ruled out as the cause of its stall: it stalls behind no other
+    /// leader, its disk works, and neither broker has faltered in its heartbeats or metadata.
+    fn is_follower_cleared(&self, stalled: &ConfirmedStall<'_>) -> bool {
+        let follower = stalled.follower.id;
+        let is_steady = |applied: &AppliedOffset| {
+            applied.has_kept_up_steadily(self.thresholds, stalled.stall.last_seen(), self.now)
         };
-        let followers = ids(pairs.clone().map(|it| it.follower.id));
-        followers.len() > 1
-            && !self.serves(id)
-            && pairs
-                .clone()
-                .any(|it| matches!(it.others, Others::None | Others::Stall))
-            && followers == ids(pairs.filter(|it| is_sound(it)).map(|it| it.follower.id))
+        let are_both_steady = [stalled.leader, follower]
+            .into_iter()
+            .all(|id| self.monitor.applied_offset(id).is_none_or(is_steady));
+
+        let stalls_behind_one_leader = self
+            .leaders_stalled_behind
+            .get(&follower)
+            .is_some_and(|leaders| leaders.len() == 1);
+
+        let has_written_during_stall = self
+            .monitor
+            .observations(follower)
+            .and_then(|observed| observed.last_append)
+            .is_some_and(|append| append.after > stalled.stall.since && self.is_recent(append.by));
+
+        are_both_steady
+            && stalls_behind_one_leader
+            && (has_written_during_stall || self.has_passed_disk_test(stalled))
     }
 
-    /// Whether the stall is worth a report without a further sign. A broker that catches up copies
-    /// some partitions before others, and a past request of a leader says nothing about now.
-    fn is_notable(&self, pair: &Pair<'_>) -> bool {
-        let copied = self.watch.signs(pair.follower.id).and_then(|it| it.copied);
-        pair.stall
-            .is_sampled(self.times, self.times.session, self.now)
-            && (pair.stall.began_in_sync || !self.is_recent(copied.map(|it| it.by)))
-            && !self.is_excused(pair)
+    /// Whether the stall is worth a report even without further evidence against either broker.
+    fn is_worth_reporting(&self, stalled: &ConfirmedStall<'_>) -> bool {
+        // A broker that catches up copies some partitions before others.
+        let is_catching_up =
+            !stalled.stall.began_in_sync && self.has_replicated_recently(stalled.follower.id);
+
+        // Only samples count here: a leader's past request to drop a follower says nothing about
+        // the present.
+        self.is_sampled_for_session(stalled.stall)
+            && !is_catching_up
+            && !self.is_excused_by_large_change(stalled)
     }
 
-    pub(super) fn is_lagging(&self, pair: &Pair<'_>) -> bool {
-        let is_alone = pair.others == Others::None && self.serves(pair.leader);
-        (pair.others == Others::Advance || is_alone) && self.is_notable(pair)
+    /// Whether the follower stalls although its leader serves other followers.
+    pub(super) fn is_lagging(&self, stalled: &ConfirmedStall<'_>) -> bool {
+        let leader_serves_others = match stalled.other_followers {
+            OtherFollowers::AllAdvance => true,
+            OtherFollowers::None => self.has_served_recently(stalled.leader),
+            OtherFollowers::AllStall | OtherFollowers::Unclear => false,
+        };
+        leader_serves_others && self.is_worth_reporting(stalled)
     }
 
+    /// The most serious illness that fits the broker, before the verdicts on others are considered.
     fn illness(&self, id: NodeId) -> Option<Illness> {
-        let is_busy = self
-            .watch
+        let is_applying_large_change = self
+            .monitor
             .applied_offset(id)
-            .is_some_and(|it| it.is_busy(self.times));
+            .is_some_and(|applied| applied.is_applying_large_change(self.thresholds));
+
         if self.is_hung(id) {
             Some(Illness::Hung)
         } else if self.is_unreachable(id) {
             Some(Illness::Unreachable)
-        } else if self.of(id).any(|it| self.is_lagging(it)) {
+        } else if self
+            .stalls_of_follower(id)
+            .any(|stalled| self.is_lagging(stalled))
+        {
             Some(Illness::Lagging)
-        } else if !is_busy && self.is_outdated(id, self.times.session) {
+        } else if !is_applying_large_change
+            && self.is_metadata_stuck(id, self.thresholds.session_ms)
+        {
             Some(Illness::Outdated)
         } else {
             None
         }
     }
 
+    /// The verdicts on the active brokers that seem sick, in the order of their ids.
     pub(super) fn diagnoses(&self) -> Vec<Diagnosis> {
-        let mut all =
-            BTreeMap::from_iter(self.active().filter_map(|id| Some((id, self.illness(id)?))));
-        let is_grave = |it: &Illness| matches!(it, Illness::Hung | Illness::Unreachable);
-        let grave = ids(all.iter().filter(|it| is_grave(it.1)).map(|it| *it.0));
-        let is_explained = |it: &Pair<'_>| grave.binary_search(&it.leader).is_ok();
-        all.retain(|id, it| *it != Illness::Lagging || !self.of(*id).all(is_explained));
-        let sick = Vec::from_iter(all.values_mut().filter(|it| **it != Illness::Outdated));
-        if sick.len() > limit(self.image) {
-            sick.into_iter().for_each(|it| *it = Illness::Unknown);
-        }
-        let unexplained = self.pairs.iter().filter(|it| !is_explained(it));
-        for pair in unexplained.filter(|it| self.is_notable(it)) {
-            all.entry(pair.follower.id).or_insert(Illness::Unknown);
-        }
-        // "Outdated" would claim that writes work.
-        for (id, it) in all.iter_mut().filter(|it| *it.1 == Illness::Outdated) {
-            if self.slow_behind.contains_key(id) {
-                *it = Illness::Unknown;
+        let mut illnesses: BTreeMap<_, _> = self
+            .active_brokers()
+            .filter_map(|id| Some((id, self.illness(id)?)))
+            .collect();
+
+        // A follower is not to blame for a stall behind a hung or unreachable leader.
+        let failed_leaders = sorted_unique(
+            illnesses
+                .iter()
+                .filter(|(_, illness)| matches!(illness, Illness::Hung | Illness::Unreachable))
+                .map(|(id, _)| *id),
+        );
+        let is_explained =
+            |stalled: &ConfirmedStall<'_>| failed_leaders.binary_search(&stalled.leader).is_ok();
+        illnesses.retain(|id, illness| {
+            *illness != Illness::Lagging || !self.stalls_of_follower(*id).all(is_explained)
+        });
+
+        // Too many sick brokers point to a common cause, so none of them gets the blame.
+        let actionable: Vec<_> = illnesses
+            .values_mut()
+            .filter(|illness| **illness != Illness::Outdated)
+            .collect();
+        if actionable.len() > max_sick_brokers(self.image) {
+            for illness in actionable {
+                *illness = Illness::Unknown;
             }
         }
-        let diagnosis = |(broker, illness)| Diagnosis {
-            broker,
-            illness,
-            peers: match illness {
-                Illness::Unreachable => ids(self.behind(broker).map(|it| it.follower.id)),
-                Illness::Unknown => {
-                    ids(self.slow_behind.get(&broker).into_iter().flatten().copied())
-                }
-                _ => ids(self.of(broker).map(|it| it.leader)),
-            },
-        };
-        all.into_iter().map(diagnosis).collect()
+
+        for stalled in &self.confirmed {
+            if !is_explained(stalled) && self.is_worth_reporting(stalled) {
+                illnesses
+                    .entry(stalled.follower.id)
+                    .or_insert(Illness::Unknown);
+            }
+        }
+
+        // The verdict "outdated" claims that the broker still replicates, which a stall refutes.
+        for (id, illness) in &mut illnesses {
+            if *illness == Illness::Outdated && self.leaders_stalled_behind.contains_key(id) {
+                *illness = Illness::Unknown;
+            }
+        }
+
+        illnesses
+            .into_iter()
+            .map(|(broker, illness)| Diagnosis {
+                broker,
+                illness,
+                peers: self.stall_peers(broker, illness),
+            })
+            .collect()
+    }
+
+    /// The brokers at the other end of the stalls that have led to the verdict on `broker`.
+    fn stall_peers(&self, broker: NodeId, illness: Illness) -> Vec<NodeId> {
+        match illness {
+            Illness::Unreachable => sorted_unique(
+                self.stalls_behind_leader(broker)
+                    .map(|stalled| stalled.follower.id),
+            ),
+            Illness::Unknown => {
+                let leaders = self.leaders_stalled_behind.get(&broker);
+                sorted_unique(leaders.into_iter().flatten().copied())
+            }
+            _ => sorted_unique(
+                self.stalls_of_follower(broker)
+                    .map(|stalled| stalled.leader),
+            ),
+        }
     }
 }
 
-fn ids(all: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
-    Vec::from_iter(BTreeSet::from_iter(all))
+fn sorted_unique(ids: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
+    Vec::from_iter(BTreeSet::from_iter(ids))
 }

@@ -230,7 +230,7 @@ impl Cluster {
         let answer = LogAnswer { query, ends };
         self.world.rule(|view, soft| {
             soft.safeguards.comparisons.answered(view, &answer);
-            soft.safeguards.sickness.answered(view, &answer);
+            soft.safeguards.sickness.on_answer(view, &answer);
         });
     }
 }

@@ -5,7 +5,7 @@ mod cluster;
 use std::collections::BTreeSet;
 
 use self::cluster::{Cluster, Fault};
-use super::BrokerMonitor;
+use super::{BrokerMonitor, IsrDecision};
 use crate::controller::tests::{World, partition};
 use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS, TOPIC};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord};
@@ -122,7 +122,10 @@ fn outdated_broker_is_not_fenced_for_a_topic_that_it_cannot_know() {
         .topic("u", id, vec![partition(&[2, 3, 1], &[2, 3, 1], 2)]);
     assert!(it.world.rule(|view, soft| {
         let found = view.image.partition(id, PartitionId(0)).unwrap();
-        soft.safeguards.sickness.allows_isr(view, found, &[2, 3], 2)
+        soft.safeguards
+            .sickness
+            .decide_isr_change(view, found, &[2, 3], 2)
+            == IsrDecision::Allow
     }));
     assert!(!it.within(30, Cluster::has_list));
 }
@@ -188,9 +191,9 @@ fn silent_listener_is_replaced_unless_it_is_configured() {
     );
     for (takes_any, expected) in [(true, &[1, 3][..]), (false, &[1])] {
         let mut watch = BrokerMonitor::new(9_000, 20);
-        watch.takes_any_listener = takes_any;
+        watch.may_use_any_listener = takes_any;
         let all = (0..3).flat_map(|it| {
-            watch.round(&world.image, Instant(it * 1_000), |it| it.endpoints.first())
+            watch.start_round(&world.image, Instant(it * 1_000), |it| it.endpoints.first())
         });
         let own = all.filter(|it| it.broker.0 == 1 && matches!(it.wanted, Wanted::Ends(_)));
         assert_eq!(Vec::from_iter(own.map(|it| it.port)), expected);
@@ -203,7 +206,7 @@ fn rejection_at_another_listener_keeps_the_login() {
     it.world.rule(|view, soft| {
         let broker = view.image.broker(NodeId(1)).unwrap();
         let all = BrokerMonitor::new(9_000, 20)
-            .round(view.image, view.now.instant, |it| it.endpoints.first());
+            .start_round(view.image, view.now.instant, |it| it.endpoints.first());
         let usual = all.into_iter().find(|it| it.broker == broker.id).unwrap();
         for is_other in [true, false] {
             let (mut query, ends) = (usual.clone(), Err(QueryFailure::Rejected(String::new())));
@@ -234,7 +237,7 @@ fn sample_visits_all_partitions_and_keeps_the_busy_one() {
     let (mut watch, mut seen) = (BrokerMonitor::new(9_000, 20), BTreeSet::new());
     for second in 0..50 {
         let now = Instant(second * 1_000);
-        for query in watch.round(&world.image, now, |it| it.endpoints.first()) {
+        for query in watch.start_round(&world.image, now, |it| it.endpoints.first()) {
             let indexes = Vec::from_iter(query.partitions.iter().map(|it| it.index.0));
             assert!(indexes.len() <= 10 && (indexes.contains(&42) || !seen.contains(&42)));
             let ends = indexes
@@ -248,7 +251,7 @@ fn sample_visits_all_partitions_and_keeps_the_busy_one() {
                     })
                 })
                 .collect());
-            watch.answered(&world.image, &LogAnswer { query, ends }, now);
+            watch.on_answer(&world.image, &LogAnswer { query, ends }, now);
             seen.extend(indexes);
         }
     }

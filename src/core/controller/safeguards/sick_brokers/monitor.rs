@@ -1,0 +1,545 @@
+//! Collects evidence on the health of all brokers: from their heartbeats, from their requests to
+//! change ISRs, and from queries for their log end offsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::applied_offset::AppliedOffset;
+use super::commit_progress::CommitProgress;
+use super::partition_progress::TimeBounds;
+use super::sample::PartitionSample;
+use super::thresholds::SicknessThresholds;
+use crate::controller::safeguards::broker_access::{build_query, queried_partition};
+use crate::image::{Broker, FoundPartition, Image, PartitionKey};
+use crate::records::Endpoint;
+use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
+use crate::types::{BrokerEpoch, Instant, NodeId};
+
+/// One round queries up to this many brokers, or a third of all brokers if that is more.
+const BROKERS_PER_ROUND: usize = 100;
+/// How long a partition stays in the sample after its last observed write.
+const SAMPLED_AFTER_WRITE_MS: u64 = 300_000;
+/// The backoff after a broker has refused our credentials. The broker logs each refusal.
+const REFUSAL_BACKOFF_MS: u64 = 60_000;
+
+/// How many brokers can count as sick at the same time. More would point to a common cause.
+pub(super) fn max_sick_brokers(image: &Image) -> usize {
+    (image.brokers().len() / 10).max(1)
+}
+
+/// What the monitor has observed of one broker during one broker epoch.
+#[derive(Debug)]
+pub(super) struct BrokerObservations {
+    epoch: BrokerEpoch,
+    pub applied_offset: Option<AppliedOffset>,
+    /// When any sampled log of this broker last grew, as a leader or as a follower.
+    pub last_append: Option<TimeBounds>,
+    /// When a sampled log of this broker last grew as a follower, that is, by fetching.
+    pub last_follower_append: Option<TimeBounds>,
+    /// When we last saw a follower replicate from this broker.
+    pub served_follower_at: Option<Instant>,
+    /// The metadata image from the time at which this broker stopped applying metadata.
+    image_when_stuck: Option<Box<Image>>,
+    /// The high watermarks of the broker's partitions, tracked while it applies no metadata.
+    pub commit_progress: Option<CommitProgress>,
+    answered_at: Option<Instant>,
+    next_query_at: Instant,
+    /// Whether the last query for log end offsets still lacks a successful answer.
+    is_query_unanswered: bool,
+    /// How many queries have ended without a successful answer. Each one selects the next listener.
+    unanswered_queries: usize,
+}
+
+impl BrokerObservations {
+    const fn new(epoch: BrokerEpoch) -> Self {
+        Self {
+            epoch,
+            applied_offset: None,
+            last_append: None,
+            last_follower_append: None,
+            served_follower_at: None,
+            image_when_stuck: None,
+            commit_progress: None,
+            answered_at: None,
+            next_query_at: Instant(0),
+            is_query_unanswered: false,
+            unanswered_queries: 0,
+        }
+    }
+
+    /// Records that a query is sent to the broker, and returns which of `listeners` it goes to.
+    fn start_query<'a>(
+        &mut self,
+        listeners: &[&'a Endpoint],
+        thresholds: SicknessThresholds,
+        now: Instant,
+    ) -> &'a Endpoint {
+        let is_retry = std::mem::replace(&mut self.is_query_unanswered, true);
+        self.unanswered_queries += usize::from(is_retry);
+
+        // The first listener can be the one for replication, which a firewall may hide from this
+        // process too. So the first unanswered query soon makes way for one to another listener.
+        let timeout_ms = if is_retry || listeners.len() == 1 {
+            thresholds.session_ms
+        } else {
+            2 * thresholds.round_interval_ms
+        };
+        self.next_query_at = now.plus_ms(timeout_ms);
+        listeners[self.unanswered_queries % listeners.len()]
+    }
+
+    fn stop_stuck_tracking(&mut self) {
+        self.image_when_stuck = None;
+        self.commit_progress = None;
+    }
+}
+
+/// The sampled partitions about which one broker is queried in a round.
+#[derive(Default)]
+struct PartitionsToQuery {
+    log_ends: Vec<PartitionKey>,
+    high_watermarks: Vec<PartitionKey>,
+}
+
+/// Collects the evidence from which sick brokers are diagnosed. It does no I/O: the caller sends
+/// the queries of [`Self::start_round`], and passes the answers to [`Self::on_answer`].
+#[derive(Debug)]
+pub struct BrokerMonitor {
+    pub(super) thresholds: SicknessThresholds,
+    pub(super) sample: PartitionSample,
+    brokers: BTreeMap<NodeId, BrokerObservations>,
+    pub(super) rounds_started: usize,
+    /// Whether a query may go to any listener with the same security protocol as the usual one.
+    /// That is so if the operator has configured no listener for the queries.
+    pub(super) may_use_any_listener: bool,
+}
+
+impl BrokerMonitor {
+    /// The number of partitions to sample for a process that monitors the brokers continuously.
+    pub const SAMPLE_SIZE: usize = 256;
+
+    /// Creates a monitor that samples about `sample_size` partitions, but at least six per leader.
+    #[must_use]
+    pub fn new(session_ms: u64, sample_size: usize) -> Self {
+        Self {
+            thresholds: SicknessThresholds::new(session_ms),
+            sample: PartitionSample::new(sample_size),
+            brokers: BTreeMap::new(),
+            rounds_started: 0,
+            may_use_any_listener: false,
+        }
+    }
+
+    /// The interval at which the caller should call [`Self::start_round`].
+    #[must_use]
+    pub const fn round_interval_ms(&self) -> u64 {
+        self.thresholds.round_interval_ms
+    }
+
+    /// The number of rounds that it takes to query each broker once.
+    pub(super) fn rounds_per_cycle(image: &Image) -> usize {
+        image
+            .brokers()
+            .len()
+            .div_ceil(BROKERS_PER_ROUND)
+            .clamp(1, 3)
+    }
+
+    pub(super) fn observations(&self, id: NodeId) -> Option<&BrokerObservations> {
+        self.brokers.get(&id)
+    }
+
+    pub(super) fn applied_offset(&self, id: NodeId) -> Option<&AppliedOffset> {
+        self.observations(id)?.applied_offset.as_ref()
+    }
+
+    /// Whether the broker sends heartbeats, and keeps up with the metadata log.
+    pub(super) fn is_applying_metadata(&self, id: NodeId, now: Instant) -> bool {
+        self.applied_offset(id)
+            .is_some_and(|applied| applied.is_keeping_up(self.thresholds, now))
+    }
+
+    /// The observations of `broker`. They start from scratch with each new broker epoch.
+    fn observations_mut(&mut self, broker: &Broker) -> &mut BrokerObservations {
+        let empty = || BrokerObservations::new(broker.epoch);
+        let observed = self.brokers.entry(broker.id).or_insert_with(empty);
+        if observed.epoch != broker.epoch {
+            *observed = empty();
+        }
+        observed
+    }
+
+    /// Records that `broker` is alive and has applied the metadata up to `offset`, while the
+    /// metadata log ends at `metadata_log_end`.
+    pub fn on_applied_offset(
+        &mut self,
+        broker: &Broker,
+        offset: i64,
+        metadata_log_end: i64,
+        now: Instant,
+    ) {
+        let thresholds = self.thresholds;
+        match &mut self.observations_mut(broker).applied_offset {
+            Some(applied) => applied.on_heartbeat(thresholds, offset, metadata_log_end, now),
+            unknown => *unknown = Some(AppliedOffset::new(offset, metadata_log_end, now)),
+        }
+    }
+
+    /// Starts to collect the evidence that a failover needs for a broker that applies no metadata,
+    /// unless that has begun already: the current image, and the broker's high watermarks.
+    pub(super) fn start_stuck_tracking(&mut self, image: &Image, broker: &Broker, now: Instant) {
+        let observed = self.observations_mut(broker);
+        observed
+            .image_when_stuck
+            .get_or_insert_with(|| Box::new(image.clone()));
+        observed
+            .commit_progress
+            .get_or_insert_with(|| CommitProgress::new(now));
+    }
+
+    /// Discards the evidence that [`Self::start_stuck_tracking`] has collected for `broker`.
+    pub(super) fn stop_stuck_tracking(&mut self, broker: &Broker) {
+        self.observations_mut(broker).stop_stuck_tracking();
+    }
+
+    /// Adds a partition with a suspect follower to the sample, if its leader has a free slot.
+    pub fn add_to_sample(&mut self, image: &Image, found: FoundPartition<'_>, now: Instant) {
+        let sampled_until = now.plus_ms(self.thresholds.session_ms);
+        self.sample
+            .add_suspect_partition(image, found, sampled_until);
+    }
+
+    /// Records that the leader of `found` has asked to change the partition's ISR to `new_isr`.
+    pub fn on_isr_requested(
+        &mut self,
+        image: &Image,
+        found: FoundPartition<'_>,
+        new_isr: &[i32],
+        now: Instant,
+    ) {
+        // A leader keeps only those followers in the ISR that fetch from it.
+        if new_isr.len() > 1
+            && let Some(leader) = image.broker(NodeId(found.state.leader()))
+        {
+            self.observations_mut(leader).served_follower_at = Some(now);
+        }
+
+        let old_isr = found.state.isr();
+        let mut dropped = old_isr.iter().filter(|id| !new_isr.contains(id)).peekable();
+        let progress = if dropped.peek().is_some() {
+            self.sample.add_suspect_partition(image, found, now)
+        } else {
+            self.sample.partitions.get_mut(&found.key())
+        };
+        let Some(progress) = progress else {
+            return;
+        };
+
+        for id in dropped.map(|id| NodeId(*id)) {
+            progress.on_drop_requested(self.thresholds, id, now);
+
+            // A broker that applies no metadata cannot follow a leader that was elected since. Its
+            // stall behind that leader says nothing about its disk.
+            if let Some(observed) = self.brokers.get(&id)
+                && let Some(old_image) = &observed.image_when_stuck
+                && let Some(replica) = progress.replica_mut(id)
+            {
+                let known = old_image.partition(found.topic.id(), found.index);
+                replica.is_unaware_of_leader |= known
+                    .is_none_or(|known| known.state.leader_epoch() != found.state.leader_epoch());
+            }
+        }
+
+        // This request supersedes earlier requests to drop the followers that it keeps.
+        for replica in &mut progress.replicas {
+            if new_isr.contains(&replica.id.0) {
+                replica
+                    .stall
+                    .take_if(|stall| stall.drop_requested_at.is_some());
+            }
+        }
+    }
+
+    /// Records that the metadata record at `offset` changes the partition. That record becomes the
+    /// disk test of each stalled follower of the partition that has none yet.
+    pub(super) fn on_partition_changed(&mut self, key: PartitionKey, offset: i64) {
+        let Some(progress) = self.sample.partitions.get_mut(&key) else {
+            return;
+        };
+        for stall in progress
+            .replicas
+            .iter_mut()
+            .flat_map(|replica| &mut replica.stall)
+        {
+            stall.disk_test_offset.get_or_insert(offset);
+        }
+    }
+
+    /// Whether a follower or a broker's metadata offset has stood still between two observations,
+    /// so that more rounds can lead to a diagnosis.
+    #[must_use]
+    pub fn has_suspicion(&self) -> bool {
+        let mut stalls = self
+            .sample
+            .partitions
+            .values()
+            .flat_map(|progress| progress.stalls());
+        let mut offsets = self
+            .brokers
+            .values()
+            .filter_map(|observed| observed.applied_offset);
+        stalls.any(|(_, stall)| stall.has_persisted())
+            || offsets.any(|applied| applied.stuck_ms() > 0)
+    }
+
+    /// Updates the sample from the metadata, and returns the queries to send in this round. A
+    /// broker for which `listener_of` returns `None` gets no query.
+    pub fn start_round<'a>(
+        &mut self,
+        image: &'a Image,
+        now: Instant,
+        listener_of: impl Fn(&'a Broker) -> Option<&'a Endpoint>,
+    ) -> Vec<LogQuery> {
+        let thresholds = self.thresholds;
+        self.forget_departed_brokers(image, now);
+        self.sample.refresh(image, thresholds, now);
+        let mut queries = self.start_commit_queries(image, now, &listener_of);
+
+        // In a large cluster, the brokers take turns.
+        let rounds_per_cycle = Self::rounds_per_cycle(image);
+        let cycle_ms = rounds_per_cycle as u64 * thresholds.round_interval_ms;
+        self.rounds_started += 1;
+        let is_due = |id| {
+            self.observations(id)
+                .is_none_or(|observed| observed.next_query_at <= now)
+        };
+        let targets: Vec<_> = image
+            .brokers()
+            .values()
+            .skip(self.rounds_started % rounds_per_cycle)
+            .step_by(rounds_per_cycle)
+            .filter(|broker| broker.is_active() && is_due(broker.id))
+            .filter_map(|broker| Some((broker, listener_of(broker)?)))
+            .collect();
+        let target_ids = || targets.iter().map(|(broker, _)| broker.id);
+
+        self.sample
+            .fill_free_slots(image, target_ids(), now, now.plus_ms(3 * cycle_ms));
+        let silent = self.silent_brokers(image, now, cycle_ms + thresholds.round_interval_ms);
+        let plans = self.partitions_to_query(target_ids(), &silent);
+
+        // Both `targets` and `plans` are in the order of the broker ids.
+        for ((broker, usual_listener), plan) in targets.into_iter().zip(plans.into_values()) {
+            if plan.log_ends.is_empty() {
+                continue;
+            }
+
+            let listeners = self.usable_listeners(broker, usual_listener);
+            let listener = self
+                .observations_mut(broker)
+                .start_query(&listeners, thresholds, now);
+            for (wanted, keys) in [
+                (Wanted::Ends(now), plan.log_ends),
+                (Wanted::Watermarks(now), plan.high_watermarks),
+            ] {
+                let partitions = keys
+                    .iter()
+                    .filter_map(|key| image.partition(key.topic_id, key.index))
+                    .map(|found| queried_partition(found, []))
+                    .collect();
+                queries.extend(build_query(broker, listener, wanted, partitions));
+            }
+        }
+        queries
+    }
+
+    /// For each of `brokers`, the sampled partitions to ask it about. `silent` are the brokers that
+    /// have not answered recently.
+    fn partitions_to_query(
+        &self,
+        brokers: impl Iterator<Item = NodeId>,
+        silent: &BTreeSet<NodeId>,
+    ) -> BTreeMap<NodeId, PartitionsToQuery> {
+        let mut plans = BTreeMap::from_iter(brokers.map(|id| (id, PartitionsToQuery::default())));
+        for (key, progress) in &self.sample.partitions {
+            if self.sample.is_topic_denied(key.topic_id) {
+                continue;
+            }
+
+            for replica in &progress.replicas {
+                if let Some(plan) = plans.get_mut(&replica.id) {
+                    plan.log_ends.push(*key);
+                }
+            }
+
+            // Writes to a hung disk can occupy all request threads of a follower, so that it cannot
+            // answer. The leader's high watermark then shows where the follower's log ends.
+            let has_silent_follower = progress
+                .followers()
+                .any(|follower| follower.is_in_sync && silent.contains(&follower.id));
+            if has_silent_follower && let Some(plan) = plans.get_mut(&progress.leader) {
+                plan.high_watermarks.push(*key);
+            }
+        }
+        plans
+    }
+
+    /// Starts the queries for the high watermarks of the brokers that apply no metadata.
+    fn start_commit_queries<'a>(
+        &mut self,
+        image: &'a Image,
+        now: Instant,
+        listener_of: impl Fn(&'a Broker) -> Option<&'a Endpoint>,
+    ) -> Vec<LogQuery> {
+        let stuck: Vec<_> = self
+            .brokers
+            .iter_mut()
+            .filter_map(|(id, observed)| Some((*id, observed.commit_progress.as_mut()?)))
+            .collect();
+
+        // A common cause can stop the metadata of many brokers. The controller then moves no
+        // leaders, and so needs no high watermarks.
+        if stuck.len() > 2 * max_sick_brokers(image) {
+            return Vec::new();
+        }
+
+        let mut queries = Vec::new();
+        for (id, commits) in stuck {
+            if let Some(broker) = image.broker(id)
+                && let Some(listener) = listener_of(broker)
+            {
+                queries.extend(commits.start_query(image, broker, listener, self.thresholds, now));
+            }
+        }
+        queries
+    }
+
+    /// Forgets the registrations that have ended, and stops tracking a stuck broker once it has
+    /// sent no heartbeat for a session timeout.
+    fn forget_departed_brokers(&mut self, image: &Image, now: Instant) {
+        let session_ms = self.thresholds.session_ms;
+        self.brokers.retain(|id, observed| {
+            let has_expired = observed
+                .applied_offset
+                .is_none_or(|applied| now.since(applied.last_heartbeat_at) > session_ms);
+            if has_expired {
+                observed.stop_stuck_tracking();
+            }
+            image
+                .broker(*id)
+                .is_some_and(|broker| broker.epoch == observed.epoch)
+        });
+    }
+
+    /// The listeners of `broker` that a query may go to, with the `usual` one first.
+    fn usable_listeners<'a>(&self, broker: &'a Broker, usual: &'a Endpoint) -> Vec<&'a Endpoint> {
+        let alternatives = broker.endpoints.iter().filter(|endpoint| {
+            self.may_use_any_listener
+                && endpoint.security_protocol == usual.security_protocol
+                && endpoint.name != usual.name
+        });
+        [usual].into_iter().chain(alternatives).collect()
+    }
+
+    /// The brokers that have answered no query for log end offsets in the last `duration_ms`.
+    fn silent_brokers(&self, image: &Image, now: Instant, duration_ms: u64) -> BTreeSet<NodeId> {
+        let ids = image.brokers().keys().copied();
+        ids.filter(|id| self.is_silent(*id, now, duration_ms))
+            .collect()
+    }
+
+    fn is_silent(&self, id: NodeId, now: Instant, duration_ms: u64) -> bool {
+        self.observations(id)
+            .and_then(|observed| observed.answered_at)
+            .is_none_or(|answered_at| now.since(answered_at) >= duration_ms)
+    }
+
+    /// Records a broker's answer to a query of [`Self::start_round`]. The answer is ignored where
+    /// the broker epoch or a partition's leader epoch has changed since the query.
+    pub fn on_answer(&mut self, image: &Image, answer: &LogAnswer, now: Instant) {
+        let query = &answer.query;
+        let round_interval_ms = self.thresholds.round_interval_ms;
+        let Some(broker) = image
+            .broker(query.broker)
+            .filter(|broker| broker.epoch == query.epoch)
+        else {
+            return;
+        };
+        let (Wanted::Ends(sent_at) | Wanted::Watermarks(sent_at)) = query.wanted else {
+            return;
+        };
+        let has_log_ends = query.wanted == Wanted::Ends(sent_at);
+
+        let observed = self.observations_mut(broker);
+        if has_log_ends {
+            match &answer.ends {
+                Ok(_) => {
+                    observed.answered_at = Some(now);
+                    observed.next_query_at = now;
+                    observed.is_query_unanswered = false;
+                }
+                Err(failure) if failure.is_refusal() => {
+                    observed.next_query_at = now.plus_ms(REFUSAL_BACKOFF_MS);
+                }
+                Err(_) => observed.next_query_at = now.plus_ms(round_interval_ms),
+            }
+        } else if let Some(commits) = &mut observed.commit_progress {
+            commits.on_answer(answer, now);
+        }
+
+        let read = TimeBounds {
+            after: sent_at,
+            by: now,
+        };
+        for (partition, result) in query.partitions.iter().zip(answer.ends.iter().flatten()) {
+            let key = PartitionKey::new(partition.topic_id, partition.index);
+            let Some(progress) = self.sample.partitions.get_mut(&key) else {
+                continue;
+            };
+            if progress.leader_epoch != partition.leader_epoch {
+                continue;
+            }
+
+            match result {
+                Ok(log) if has_log_ends => self.record_log_end(key, broker.id, log.end, read),
+                // The high watermark stands in for the answer of a silent follower.
+                Ok(log) => {
+                    if let Some(follower) = progress.follower_at_high_watermark(log.end, read)
+                        && self.is_silent(follower, now, round_interval_ms)
+                    {
+                        self.record_log_end(key, follower, log.end, read);
+                    }
+                }
+                Err(NoLogEnd::Denied) => self.sample.on_topic_denied(key.topic_id, now),
+                Err(NoLogEnd::Throttled) => {}
+                Err(NoLogEnd::Unavailable) => {
+                    if let Some(replica) = progress.replica_mut(broker.id) {
+                        replica.is_unaware_of_leader |= has_log_ends;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Records the log end offset of the replica on broker `id`. If the log has grown, that shows
+    /// that this broker can write, and for a follower also that its leader serves fetches.
+    fn record_log_end(&mut self, key: PartitionKey, id: NodeId, offset: i64, read: TimeBounds) {
+        let Some(progress) = self.sample.partitions.get_mut(&key) else {
+            return;
+        };
+        let Some(append) = progress.record_log_end(id, offset, read) else {
+            return;
+        };
+        progress.sampled_until = read.by.plus_ms(SAMPLED_AFTER_WRITE_MS);
+
+        let is_follower = id != progress.leader;
+        if let Some(writer) = self.brokers.get_mut(&id) {
+            writer.last_append = writer.last_append.max(Some(append));
+            if is_follower {
+                writer.last_follower_append = writer.last_follower_append.max(Some(append));
+            }
+        }
+        if is_follower && let Some(leader) = self.brokers.get_mut(&progress.leader) {
+            leader.served_follower_at = Some(append.by);
+        }
+    }
+}

@@ -1,0 +1,326 @@
+//! The state of a broker in `kraftd.sick.brokers`, from its verdict to its readmission.
+//!
+//! An unreachable broker looks healthy as long as it only follows. So before its quarantine ends,
+//! the broker must pass a *probation*: it leads one partition, and a follower must fetch from it.
+//! The backoff before the next probation doubles with each failure.
+
+use super::evacuation::{Evacuation, EvacuationStatus};
+use super::fault_isolation::{LinkTest, LinkTestStatus};
+use super::moves::{MovePlanner, isr_without};
+use crate::controller::View;
+use crate::controller::partitions::leaders::CHECKS_MAX;
+use crate::image::{Broker, FoundPartition, ScanPosition};
+use crate::records::VersionedRecord;
+use crate::types::{BrokerEpoch, Illness, Instant};
+
+/// The longest backoff before a probation, in multiples of the first backoff.
+const BACKOFF_FACTOR_MAX: u64 = 10;
+
+/// The brokers' `replica.lag.time.max.ms`, after which a leader drops a lagging follower. We assume
+/// that the controller's static config has the same value as theirs.
+pub(super) fn replica_lag_max_ms(view: &View<'_>) -> u64 {
+    view.settings
+        .static_configs
+        .get(crate::keys::REPLICA_LAG)
+        .and_then(|text| text.trim().parse::<u32>().ok())
+        .map_or(30_000, u64::from)
+}
+
+/// How long a quarantined broker waits for its next probation after this number of `failures`.
+pub(super) fn probation_backoff_ms(view: &View<'_>, failures: u32) -> u64 {
+    replica_lag_max_ms(view) * 2_u64.saturating_pow(failures).min(BACKOFF_FACTOR_MAX)
+}
+
+/// The illness that was diagnosed for one registration of a broker.
+#[derive(Clone, Copy, Debug)]
+struct EpochVerdict {
+    broker_epoch: BrokerEpoch,
+    illness: Illness,
+}
+
+/// Whether a broker's quarantine ends in this round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReleaseDecision {
+    Release,
+    KeepInQuarantine,
+}
+
+/// The active controller's in-memory state for one broker in `kraftd.sick.brokers`.
+#[derive(Debug)]
+pub(super) struct Quarantine {
+    /// The verdict that evacuations act on. "Hung" lasts until the broker applies metadata again,
+    /// and "unreachable" until the end of the first evacuation.
+    verdict: Option<EpochVerdict>,
+    /// The metadata offset that the broker must apply before it is unfenced or gets a probation.
+    pub required_offset: i64,
+    /// The number of failed probations and relapses, which determines the backoff.
+    pub failures: u32,
+    next_probation_at: Instant,
+    probation: Option<LinkTest>,
+    evacuation: Option<Evacuation>,
+}
+
+impl Quarantine {
+    pub(super) fn new(view: &View<'_>, failures: u32) -> Self {
+        Self {
+            verdict: None,
+            required_offset: view.last_of(&[]).0,
+            failures,
+            next_probation_at: view
+                .now
+                .instant
+                .plus_ms(probation_backoff_ms(view, failures)),
+            probation: None,
+            evacuation: None,
+        }
+    }
+
+    /// Restarts the quarantine after a new verdict, and begins to move the broker's leaders. A
+    /// running probation counts as failed.
+    pub(super) fn on_verdict(&mut self, view: &View<'_>, broker: &Broker, illness: Illness) {
+        self.fail_probation(view);
+        *self = Self {
+            verdict: Some(EpochVerdict {
+                broker_epoch: broker.epoch,
+                illness,
+            }),
+            evacuation: Some(Evacuation::default()),
+            ..Self::new(view, self.failures)
+        };
+    }
+
+    /// Withdraws the verdict "hung", because the broker has applied more metadata.
+    pub(super) fn on_metadata_applied(&mut self) {
+        self.verdict
+            .take_if(|verdict| verdict.illness == Illness::Hung);
+    }
+
+    /// Ends the broker's probation as failed, if one is running, and extends the backoff.
+    pub(super) fn fail_probation(&mut self, view: &View<'_>) {
+        let Some(probation) = self.probation.take() else {
+            return;
+        };
+
+        self.failures = self.failures.saturating_add(1);
+        let id = probation.leader;
+        let backoff_ms = probation_backoff_ms(view, self.failures);
+        tracing::warn!(
+            "Broker {id} has failed its trial as a leader; the next one is in {backoff_ms} ms"
+        );
+        self.next_probation_at = view.now.instant.plus_ms(backoff_ms);
+    }
+
+    pub(super) const fn is_evacuating(&self) -> bool {
+        self.evacuation.is_some()
+    }
+
+    /// Returns the next batch of records that take partitions away from the broker.
+    pub(super) fn continue_evacuation(
+        &mut self,
+        planner: &MovePlanner<'_>,
+        broker: &Broker,
+    ) -> Vec<VersionedRecord> {
+        // A verdict does not carry over to a restarted broker.
+        let illness = self
+            .verdict
+            .filter(|verdict| verdict.broker_epoch == broker.epoch)
+            .map(|verdict| verdict.illness);
+        let probation_partition = self.probation.map(|probation| probation.partition);
+
+        let mut records = Vec::new();
+        let status = if broker.is_active()
+            && let Some(evacuation) = &mut self.evacuation
+        {
+            evacuation.step(planner, broker, illness, probation_partition, &mut records)
+        } else {
+            EvacuationStatus::Finished
+        };
+
+        if status == EvacuationStatus::Finished {
+            self.evacuation = None;
+            self.verdict
+                .take_if(|verdict| verdict.illness != Illness::Hung);
+        }
+        records
+    }
+
+    /// Decides, once in each round, whether the quarantine ends. On the way, this schedules another
+    /// evacuation, and evaluates the running probation or adds the start of one to `records`.
+    pub(super) fn decide_release(
+        &mut self,
+        planner: &MovePlanner<'_>,
+        broker: &Broker,
+        records: &mut Vec<VersionedRecord>,
+    ) -> ReleaseDecision {
+        let view = planner.view;
+        let now = view.now.instant;
+        let thresholds = planner.monitor.thresholds;
+
+        // The broker may lead new partitions by now, or ones whose other replicas have returned.
+        self.evacuation = broker.is_active().then(Evacuation::default);
+
+        let has_recovered = broker.is_active()
+            && planner
+                .monitor
+                .applied_offset(broker.id)
+                .is_some_and(|applied| {
+                    applied.is_keeping_up(thresholds, now) && applied.offset >= self.required_offset
+                });
+
+        if let Some(probation) = self.probation {
+            let has_stall = has_stalled_follower(planner, probation);
+            match probation.status(view.image, now) {
+                LinkTestStatus::Passed if has_recovered && !has_stall => {
+                    return ReleaseDecision::Release;
+                }
+                LinkTestStatus::Running if !has_stall => {}
+                _ => self.fail_probation(view),
+            }
+            return ReleaseDecision::KeepInQuarantine;
+        }
+
+        // A probation starts only in a round without other changes, so no partition changes twice.
+        if !has_recovered || now < self.next_probation_at || !records.is_empty() {
+            return ReleaseDecision::KeepInQuarantine;
+        }
+
+        // A demoted broker gets no leaders back anyway: only the operator ends a demotion.
+        if planner.rules.demoted.contains(broker.id.0) {
+            return ReleaseDecision::Release;
+        }
+        if planner.has_movable_leadership(broker.id) {
+            return ReleaseDecision::KeepInQuarantine;
+        }
+
+        // While no follower has returned to the partitions that the broker has kept, a probation
+        // would only stop the writes to one more partition.
+        self.next_probation_at = now.plus_ms(thresholds.session_ms);
+        if leads_only_without_followers(planner, broker) {
+            return ReleaseDecision::KeepInQuarantine;
+        }
+        records.extend(self.start_probation(planner, broker));
+
+        // A broker that shares no partition with another broker could never pass a probation.
+        let is_shared = |found: FoundPartition<'_>| {
+            let replicas = found.state.replicas();
+            replicas.len() > 1 && replicas.contains(&broker.id.0)
+        };
+        if self.probation.is_none() && !view.image.partitions().any(is_shared) {
+            ReleaseDecision::Release
+        } else {
+            ReleaseDecision::KeepInQuarantine
+        }
+    }
+
+    /// Returns the record that makes the broker the leader of one partition, if one is suitable.
+    fn start_probation(
+        &mut self,
+        planner: &MovePlanner<'_>,
+        broker: &Broker,
+    ) -> Option<VersionedRecord> {
+        let view = planner.view;
+        let id = broker.id.0;
+        let found = choose_probation_partition(planner, broker)?;
+        let partition = found.state;
+
+        let removed_follower = if planner.has_spare_follower(found) {
+            let mut members = partition.isr().iter().copied();
+            members.find(|member| ![id, partition.leader()].contains(member))
+        } else {
+            None
+        };
+        let (isr, duration_ms) = match removed_follower {
+            Some(follower) => (
+                isr_without(found, follower),
+                planner.monitor.thresholds.long_window_ms,
+            ),
+            // A new leader drops a follower that has never fetched, even without writes.
+            None => (partition.isr().to_vec(), 2 * replica_lag_max_ms(view)),
+        };
+        let record = planner.plan_leader_and_isr(found, id, isr)?;
+
+        tracing::info!(
+            "Trying broker {id} as the leader of {}-{}",
+            found.topic.name(),
+            found.index
+        );
+        self.probation = Some(LinkTest {
+            partition: found.key(),
+            leader: id,
+            removed_follower,
+            deadline: view.now.instant.plus_ms(duration_ms),
+        });
+        Some(record)
+    }
+}
+
+/// The partition for the probation of `broker`: one that has it in the ISR, has a healthy leader,
+/// and whose ISR members all apply metadata.
+fn choose_probation_partition<'a>(
+    planner: &MovePlanner<'a>,
+    broker: &Broker,
+) -> Option<FoundPartition<'a>> {
+    let id = broker.id.0;
+    let is_suitable = |found: &FoundPartition<'_>| {
+        let partition = found.state;
+        planner.is_healthy(partition.leader())
+            && !partition.reassigning()
+            && planner.rules.image.may_lead(partition, id)
+            && partition
+                .isr()
+                .iter()
+                .all(|member| planner.is_applying_metadata(*member))
+    };
+
+    // A spare follower makes the probation short. A partition that prefers this broker as its
+    // leader need not move again afterwards.
+    let drawbacks = |found: &FoundPartition<'_>| {
+        let lacks_spare_follower = !planner.has_spare_follower(*found);
+        let prefers_other_leader = found.state.replicas().first() != Some(&id);
+        let is_internal_topic = found.topic.name().starts_with("__");
+        (
+            lacks_spare_follower,
+            prefers_other_leader,
+            is_internal_topic,
+        )
+    };
+
+    planner
+        .view
+        .image
+        .partitions_with_isr_member_around(broker.id, ScanPosition::default())
+        .map(|(_, found)| found)
+        .filter(is_suitable)
+        .take(CHECKS_MAX)
+        .min_by_key(drawbacks)
+}
+
+/// Whether samples show a stalled follower in the partition of this `probation`.
+fn has_stalled_follower(planner: &MovePlanner<'_>, probation: LinkTest) -> bool {
+    let thresholds = planner.monitor.thresholds;
+    let now = planner.view.now.instant;
+    let progress = planner.monitor.sample.partitions.get(&probation.partition);
+    progress
+        .into_iter()
+        .flat_map(|progress| progress.stalls())
+        .any(|(_, stall)| stall.is_sampled_for(thresholds.long_window_ms, thresholds, now))
+}
+
+/// Whether `broker` still leads partitions that a healthy replica could follow, and is alone in the
+/// ISR of each of them.
+fn leads_only_without_followers(planner: &MovePlanner<'_>, broker: &Broker) -> bool {
+    let largest_isr = planner
+        .view
+        .image
+        .partitions_with_leader_from(broker.id, ScanPosition::default())
+        .take(CHECKS_MAX)
+        .map(|(_, found)| found.state)
+        .filter(|partition| {
+            let could_follow =
+                |id: &i32| planner.is_healthy(*id) && planner.rules.image.may_lead(*partition, *id);
+            !partition.reassigning() && partition.replicas().iter().any(could_follow)
+        })
+        .map(|partition| partition.isr().len())
+        .max();
+    largest_isr == Some(1)
+}
